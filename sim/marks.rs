@@ -140,6 +140,7 @@ marks! {
     HistoryRepaired "history-repaired": "the history had all its copies again after a lost node";
     AlertRaised "alert-raised": "a mail reported a silent gateway";
     AlertCleared "alert-cleared": "a mail reported that a silent gateway is back";
+    Backlog "backlog": "a gateway kept an uplink in its backlog";
     SetAsideResent "set-aside-resent": "an operator asked for the events that were set aside";
     DeliveryFinished "delivery-finished": "all integrations had delivered the whole event log";
     PayloadDecoded "payload-decoded": "an uplink with a decoded payload reached a target";

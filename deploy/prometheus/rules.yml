@@ -87,6 +87,12 @@ groups:
           severity: warning
         annotations:
           summary: "Events that integration {{ $labels.integration }} has set aside: {{ $value }}."
+      - alert: TernEventsAwaitCodec
+        expr: max by (job) (min_over_time(tern_events_awaiting_codec[5m])) > 1000
+        labels:
+          severity: warning
+        annotations:
+          summary: "Payload codecs do not keep up. Events that wait: {{ $value }}."
       - alert: TernAnswersLate
         expr: |
           histogram_quantile(0.99,

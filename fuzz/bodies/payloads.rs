@@ -23,7 +23,7 @@ pub fn run(bytes: &[u8]) {
         }
     }
     if let Ok(Some(message)) = take_message(&mut bytes.to_vec(), 1_024) {
-        assert!(bytes.starts_with(&frame(&message)));
+        assert!(message.len() <= 1_024 && (bytes[0] != 0 || bytes.starts_with(&frame(&message))));
         proto::reflection::answer(&message).ok();
     }
 }

@@ -48,6 +48,7 @@ pub(super) const SETTING: Setting = Setting {
     on_disk: 9,
     epoch: WallTime::from_unix_secs(crate::clocks::EPOCH_UNIX_SECS),
     ping_slot_periodicity: 7,
+    takes_backlogs: true,
 };
 
 pub(super) const ADDRESS: DevAddr = DevAddr::from_u32(0x0100_0001);
@@ -255,6 +256,7 @@ pub(super) fn put_gateway(number: u8) -> Command {
         channel_plan: None,
         enforce_duty_cycle: None,
         credentials: None,
+        is_location_locked: None,
     };
     Command::PutGateway(Box::new(Put { must_exist: None, value }))
 }
@@ -274,6 +276,7 @@ fn heard_by(number: u8) -> Vec<Reception> {
         tmst: 0,
         crc_ok: true,
         missing: None,
+        extras: None,
     }]
 }
 
@@ -305,6 +308,7 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
         late: false,
         repeats: None,
         decoded: None,
+        awaits_codec: false,
     }))
 }
 

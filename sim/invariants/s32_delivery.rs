@@ -59,6 +59,9 @@ impl Delivery {
                     format!("{node} has taken over at {position}, and sends event {sequence}")
                 })
             }
+            DeliveryFact::Reading { .. }
+            | DeliveryFact::Unreached { .. }
+            | DeliveryFact::Listed { .. } => None,
             DeliveryFact::Finished { integration, owed } => {
                 let missing =
                     owed.iter().find(|one| !self.arrived.contains(&(*integration, **one)))?;

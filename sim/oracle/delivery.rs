@@ -28,6 +28,27 @@ pub enum DeliveryFact {
         /// Whether the target has taken it, and not refused it.
         is_taken: bool,
     },
+    /// A target has taken an uplink that has a payload.
+    Reading {
+        /// Its sequence number in the event log.
+        sequence: u64,
+        /// Whether it has the object that the codec makes of that payload.
+        has_values: bool,
+    },
+    /// A node that never reaches the target has tried it.
+    Unreached {
+        /// The node.
+        node: String,
+        /// The integration.
+        integration: Id,
+    },
+    /// At rest, an integration lists events as set aside.
+    Listed {
+        /// The integration.
+        integration: Id,
+        /// Whether an alert says so.
+        is_told: bool,
+    },
     /// At rest, an integration says that it has nothing left to deliver, and nothing set aside.
     Finished {
         /// The integration.

@@ -39,6 +39,8 @@ pub struct Setting {
     pub min_members: usize,
     /// True if the buffer for uncommitted uplinks is so small that it might overflow.
     pub small_buffer: bool,
+    /// Whether the cluster accepts an uplink that newer ones have long overtaken.
+    pub takes_backlogs: bool,
     /// The number of nodes that have a disk. Those behind them have `schema` in RAM.
     pub on_disk: u32,
     /// Whether a downlink may last at most 400 ms.

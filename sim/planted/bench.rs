@@ -209,6 +209,7 @@ impl Bench {
             board: None,
             tmst: Some(self.counter(place)),
             crc: CrcStatus::Ok,
+            extras: None,
         };
         let push = PushData { rxpks: vec![rxpk], ..PushData::default() }.encode(head);
         for bytes in [encode_pull_data(head), push] {

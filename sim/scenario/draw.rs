@@ -27,6 +27,8 @@ pub struct Draw {
     pub firmware: Share,
     /// Sets `nodes.alerts`.
     pub alerts: Share,
+    /// One uplink in twenty waits in the backlogs of the gateways.
+    pub backlogs: Share,
     /// Adds an administrator. A single node then keeps its disk, which has the account.
     pub admin: Share,
     /// Adds a node that has `schema` in RAM.
@@ -62,6 +64,9 @@ impl Scenario {
         self.devices.class_c |= has("class_c", draw.class_c);
         self.gateways.duty_cycle |= has("duty_cycle", draw.duty_cycle);
         self.nodes.alerts |= has("alerts", draw.alerts);
+        if has("backlogs", draw.backlogs) {
+            self.gateways.backlog_share = Share(0.05);
+        }
         if has("dwell_time", draw.dwell_time) {
             (self.nodes.region, self.devices.dwell_time) = ("AS923".to_owned(), true);
         } else if has("us915", draw.us915) {

@@ -21,6 +21,9 @@ pub struct Integrations {
     pub away_every: SpanRange,
     /// Length of an outage.
     pub away_for: SpanRange,
+    /// The only node that ever reaches the targets. Without it, each node of a cluster has outages
+    /// of its own, beside those of the target.
+    pub only_from: Option<String>,
 }
 
 impl Default for Integrations {
@@ -31,6 +34,7 @@ impl Default for Integrations {
             failures: Share(0.05),
             away_every: SpanRange::ms(10_000, 60_000),
             away_for: SpanRange::ms(1_000, 15_000),
+            only_from: None,
         }
     }
 }

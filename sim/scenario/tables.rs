@@ -46,6 +46,8 @@ pub struct Nodes {
     pub discovery: bool,
     /// Whether the nodes raise alerts for problems that last 9 s, and send them by mail.
     pub alerts: bool,
+    /// Whether the cluster awaits the backlogs of gateways. Otherwise its `late_max` is 0.
+    pub takes_backlogs: bool,
 }
 
 impl Default for Nodes {
@@ -65,6 +67,7 @@ impl Default for Nodes {
             ring: false,
             discovery: false,
             alerts: false,
+            takes_backlogs: true,
         }
     }
 }
@@ -181,6 +184,10 @@ pub struct Gateways {
     pub late_share: Share,
     /// Delay after which a gateway forwards a frame a second time (at most 2 minutes).
     pub late_by: SpanRange,
+    /// Share of the unconfirmed uplinks that wait in a backlog, at every gateway that hears them.
+    pub backlog_share: Share,
+    /// For how long they wait. All backlogs are sent when the workload ends.
+    pub backlog_for: SpanRange,
     /// Fraction of TX_ACK messages that are lost. With a TX_ACK, a gateway reports whether it can
     /// send a downlink.
     pub tx_ack_lost: Share,
@@ -232,6 +239,8 @@ impl Default for Gateways {
             twins: 0,
             late_share: Share(0.0),
             late_by: SpanRange::ms(200, 30_000),
+            backlog_share: Share(0.0),
+            backlog_for: SpanRange::ms(1_000, 90_000),
             tx_ack_lost: Share(0.0),
             tx_refused: Share(0.0),
             tx_ack_late: Span(Duration::ZERO),

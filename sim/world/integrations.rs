@@ -2,8 +2,8 @@
 //!
 //! A target is away or refuses everything now and then, fails before or after it has taken a
 //! request, hangs, asks for a pause, and refuses some events each time. Every other one takes
-//! batches. It is well again when the workload ends. The script gives the payload as text,
-//! sometimes too late.
+//! batches. Each node of a cluster also fails to reach it for times of its own. It is well again
+//! when the workload ends. The script gives the payload as text, sometimes late or not at once.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -31,6 +31,8 @@ use crate::runtime::{MadsimRuntime, locked};
 
 const ONE_WAY: Range<Duration> = Duration::from_millis(1)..Duration::from_millis(60);
 const SCRIPT_TAKES: Range<Duration> = Duration::ZERO..Duration::from_millis(220);
+/// The share of the scripts that find no turn.
+const BUSY_SHARE: f64 = 0.05;
 /// One event of so many is refused.
 const REFUSED_EACH: u8 = 40;
 /// Shorter than the default, so that a request that hangs ends within a run.
@@ -41,6 +43,7 @@ struct Outside {
     node: String,
     settings: scenario::Integrations,
     well_from: Duration,
+    is_in_cluster: bool,
     seed: Seed,
     rng: Arc<Mutex<Rng>>,
     record: Record,
@@ -64,6 +67,7 @@ pub(super) fn of_node(
         node: node.to_owned(),
         settings: Some(scenario.integrations.clone()).filter(|it| it.count > 0)?,
         well_from: scenario.duration.0,
+        is_in_cluster: scenario.nodes.count > 1,
         seed,
         rng: Arc::new(Mutex::new(seed.stream(&format!("targets of {node}")))),
         record: record.clone(),
@@ -78,13 +82,29 @@ fn object_of(payload: &[u8]) -> Object {
 impl Applications for Outside {
     fn run_script(&self, job: Job, done: Box<dyn FnOnce(Report) + Send>) {
         let takes = locked(&self.rng).between(&SCRIPT_TAKES);
+        let is_busy = locked(&self.rng).chance(BUSY_SHARE);
         madsim::task::spawn(async move {
             MadsimRuntime::sleep(takes).await;
             done(match job.input.task {
+                Task::Compile => Ok(Output::Object(Object::new())).into(),
+                Task::Decode { .. } if is_busy => Report::busy(),
                 Task::Decode { bytes, .. } => Ok(Output::Object(object_of(&bytes))).into(),
                 Task::Encode { .. } => Report::failed("this script only decodes"),
             });
         });
+    }
+}
+
+impl Outside {
+    fn outages(&self, of: &str, statuses: &[Option<u16>]) -> Vec<(Range<Duration>, Option<u16>)> {
+        let mut rng = self.seed.stream(&format!("outages of {of}"));
+        let (mut outages, mut end) = (Vec::new(), Duration::ZERO);
+        while end < self.well_from {
+            let start = end + rng.between(&self.settings.away_every.0);
+            end = start + rng.between(&self.settings.away_for.0);
+            outages.push((start..end.min(self.well_from), statuses[rng.index(statuses.len())]));
+        }
+        outages
     }
 }
 
@@ -95,14 +115,11 @@ impl Connector for Outside {
         _: &Target,
         _: Option<DownlinkSink>,
     ) -> Box<dyn TargetClient> {
-        // All nodes draw the same outages.
-        let mut rng = self.seed.stream(&format!("outages of {}", one.name));
-        let (mut outages, mut end) = (Vec::new(), Duration::ZERO);
-        while end < self.well_from {
-            let start = end + rng.between(&self.settings.away_every.0);
-            end = start + rng.between(&self.settings.away_for.0);
-            let status = [None, None, Some(400), Some(500)][rng.index(4)];
-            outages.push((start..end.min(self.well_from), status));
+        // All nodes draw the same outages of the target itself.
+        let statuses = [None, None, Some(400), Some(500)];
+        let mut outages = self.outages(&one.name, &statuses);
+        if self.is_in_cluster && self.settings.only_from.is_none() {
+            outages.extend(self.outages(&format!("{} at {}", one.name, self.node), &[None]));
         }
         Box::new(Client { outside: self.clone(), integration: one.id, outages })
     }
@@ -119,13 +136,19 @@ impl TargetClient for Client {
 
 impl Client {
     async fn post(&self, events: &[EventRecord]) -> Outcome {
-        let Outside { settings, well_from, rng, .. } = &self.outside;
+        let Outside { node, settings, well_from, rng, record, .. } = &self.outside;
         let (one_way, failure) = {
             let mut rng = locked(rng);
             let fails = rng.chance(settings.failures.0) && virtual_now() < *well_from;
             (rng.between(&ONE_WAY), fails.then(|| rng.below(6)))
         };
         MadsimRuntime::sleep(one_way).await;
+        if settings.only_from.as_ref().is_some_and(|only| only != node) {
+            let fact =
+                DeliveryFact::Unreached { node: node.clone(), integration: self.integration };
+            record.observe(Fact::Delivery(fact));
+            return Cause::Unavailable.because("there is no route");
+        }
         let now = virtual_now();
         let outage = self.outages.iter().find(|(time, _)| time.contains(&now)).map(|it| it.1);
         if matches!(failure, Some(0 | 1)) || outage == Some(None) {
@@ -161,12 +184,13 @@ impl Client {
             Fact::Delivery(fact),
         );
         if let Event::Up(up) = &event.event
-            && let Some(object) = &up.object
+            && up.f_port > Some(0)
+            && is_taken
         {
+            let object = up.object.as_ref().and_then(|it| serde_json::from_str(it).ok());
+            let has_values = object == Some(object_of(&up.data));
+            record.observe(Fact::Delivery(DeliveryFact::Reading { sequence, has_values }));
             record.hit(Mark::PayloadDecoded);
-            if serde_json::from_str::<Object>(object).ok() != Some(object_of(&up.data)) {
-                record.violate("S32", format!("event {sequence} has the object of another frame"));
-            }
         }
     }
 }
@@ -193,6 +217,23 @@ pub(super) fn creations(scenario: &Scenario, application: &str) -> Vec<api::Oper
 }
 
 impl World {
+    /// Errors: the nodes raise alerts, and none is about events that are set aside.
+    async fn await_alert(&self, integration: Id) -> Result<(), String> {
+        if !self.scenario.nodes.alerts {
+            return Ok(());
+        }
+        let query = wire::ListQuery { limit: 1_000, ..wire::ListQuery::default() };
+        let list = ops::ListAlerts { query, ended: false };
+        let Response::Alerts(open) = self.operator.call(list.into()).await? else {
+            return Err("alerts were asked for, and something else came".to_owned());
+        };
+        let is_told = open.result.iter().any(|it| it.kind == wire::AlertKind::IntegrationSetAside);
+        self.record.observe(Fact::Delivery(DeliveryFact::Listed { integration, is_told }));
+        is_told
+            .then_some(())
+            .ok_or_else(|| "no alert tells of the events that are set aside".into())
+    }
+
     /// Tells the checker what each integration was owed. Errors: one is not through yet.
     pub(super) async fn finish_deliveries(&self, events: &[wire::EventItem]) -> Result<(), String> {
         if self.scenario.integrations.count == 0 {
@@ -211,13 +252,14 @@ impl World {
             if owed.last().is_some_and(|last| *last >= position) {
                 return Err(format!("{} is only at event {position}: {last_error}", one.name));
             }
+            let integration = one.id.parse().map_err(|_| "an integration has no id")?;
             if status.set_aside > 0 {
+                self.await_alert(integration).await?;
                 self.record.hit(Mark::SetAsideResent);
                 let resend = ops::ResendSetAside(one.id, wire::SetAsideChoice::default());
                 self.operator.call(resend.into()).await?;
                 return Err(format!("{} has set {} events aside", one.name, status.set_aside));
             }
-            let integration = one.id.parse().map_err(|_| "an integration has no id")?;
             self.record.observe(Fact::Delivery(DeliveryFact::Finished { integration, owed }));
         }
         self.record.hit(Mark::DeliveryFinished);

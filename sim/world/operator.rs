@@ -230,6 +230,11 @@ impl Operator {
             ..Application::default()
         };
         self.make(&ops::CreateApplication(application).into()).await?;
+        if !scenario.nodes.takes_backlogs {
+            let settings =
+                wire::ClusterSettings { late_max: Some("0".into()), ..Default::default() };
+            self.make(&ops::SetClusterSettings(Box::new(settings)).into()).await?;
+        }
         for creation in super::integrations::creations(scenario, APPLICATION) {
             self.make(&creation).await?;
         }

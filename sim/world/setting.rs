@@ -31,6 +31,7 @@ pub(super) fn setting(scenario: &Scenario) -> Setting {
         calm: scenario.bounds.calm.0,
         autoclean: scenario.nodes.autoclean.0,
         min_members: scenario.nodes.min_members as usize,
+        takes_backlogs: scenario.nodes.takes_backlogs,
         small_buffer: scenario.nodes.hold_kib < 1_024,
         on_disk: scenario.nodes.on_disk(),
         dwell_time: scenario.devices.dwell_time,

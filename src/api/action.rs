@@ -86,13 +86,20 @@ impl<T: 'static> Action<T> {
     }
 
     /// Until an upgrade is finished, names stay unique.
-    pub(super) fn allowing_equal_name(mut self, state: &State) -> Self {
-        if let (Self::Propose { commands, .. }, true) =
-            (&mut self, state.supports(Feature::EqualNames))
-        {
-            *commands = commands.drain(..).map(Command::allowing_equal_name).collect();
+    pub(super) fn allowing_equal_name(self, state: &State) -> Self {
+        let allow =
+            |commands: Vec<_>| commands.into_iter().map(Command::allowing_equal_name).collect();
+        match self {
+            _ if !state.supports(Feature::EqualNames) => self,
+            Self::Propose { commands, outcome } => {
+                Self::Propose { commands: allow(commands), outcome }
+            }
+            Self::Script { job, then } => {
+                let then = move |report| then(report).map(|(commands, it)| (allow(commands), it));
+                Self::Script { job, then: Box::new(then) }
+            }
+            Self::Respond(_) | Self::Hash { .. } | Self::Defer(_) => self,
         }
-        self
     }
 
     /// Converts the response.

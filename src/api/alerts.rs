@@ -9,7 +9,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::wire::{self, AlertSeverity};
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, wire::AlertKind); 14] = [
+pub const KINDS: [(AlertKind, &str, wire::AlertKind); 16] = [
     (AlertKind::NoMajority, "no_majority", wire::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", wire::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", wire::AlertKind::Disk),
@@ -24,6 +24,8 @@ pub const KINDS: [(AlertKind, &str, wire::AlertKind); 14] = [
     (AlertKind::Overloaded, "overloaded", wire::AlertKind::Overloaded),
     (AlertKind::GatewayAirtime, "gateway_airtime", wire::AlertKind::GatewayAirtime),
     (AlertKind::IntegrationSetAside, "integration_set_aside", wire::AlertKind::IntegrationSetAside),
+    (AlertKind::CodecFailing, "codec_failing", wire::AlertKind::CodecFailing),
+    (AlertKind::FramesDropped, "frames_dropped", wire::AlertKind::FramesDropped),
 ];
 
 /// An authorised call about alerts, which the I/O layer answers.
@@ -101,6 +103,7 @@ pub const fn is_critical(kind: AlertKind) -> bool {
             | AlertKind::Disk
             | AlertKind::GatewaySilent
             | AlertKind::Overloaded
+            | AlertKind::FramesDropped
     )
 }
 
@@ -141,6 +144,8 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::MemberDown, _) => format!("Member {name} is down"),
         (AlertKind::Disk, _) => format!("The disk of {name} is running full"),
         (AlertKind::Overloaded, _) => format!("Member {name} is overloaded and drops frames"),
+        (AlertKind::FramesDropped, _) => format!("Member {name} has dropped frames"),
+        (AlertKind::CodecFailing, _) => format!("Codecs of {name} that keep failing: {count}"),
         (AlertKind::Clock, _) => format!("The clock of {name} is wrong"),
         (AlertKind::Certificate, _) => format!("The certificate of {name} is near its end"),
         (AlertKind::HistoryCopies, _) => "The history has too few copies".to_owned(),

@@ -173,7 +173,11 @@ impl Fixture {
                     }
                     None => self.apply(proposal),
                 },
-                Effect::RunScript { .. } => panic!("scripts run in the tests with real processes"),
+                Effect::RunScript { token, job } => {
+                    assert_eq!(job.input.task, codec::Task::Compile, "real processes run scripts");
+                    let compiled = Ok(codec::Output::Object(codec::Object::new()));
+                    self.api.handle_script_ran(token, compiled.into());
+                }
                 Effect::HashPassword { token, password, .. } => {
                     let phc = format!("phc:{}", password.expose());
                     assert!(self.api.handle_password_hashed(self.now(), token, phc));

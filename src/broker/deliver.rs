@@ -262,7 +262,9 @@ impl Broker {
                     let _ = client.connection.send(view.now.instant, Packet::Pubrel(ack));
                 }
                 Outgoing::Publish { message, delivery } => {
-                    let sent = match message.packet(view.now.wall, delivery) {
+                    let account = client.identity.as_ref().map(|identity| &identity.account);
+                    let is_strict = account.is_some_and(|account| account.is_strict.is_some());
+                    let sent = match message.packet(view.now.wall, delivery, is_strict) {
                         Some(publish) => {
                             client.connection.send(view.now.instant, Packet::Publish(publish))
                         }

@@ -79,6 +79,7 @@ pub(super) fn account_without_rights(name: String) -> Arc<MqttAccount> {
         created_at: clock::WallTime::UNIX_EPOCH,
         rules: None,
         updated_at: None,
+        is_strict: None,
     })
 }
 
@@ -139,6 +140,12 @@ impl Broker {
     /// Returns what has come for gateways since the last call.
     pub fn take_gateway_inputs(&mut self) -> Vec<GatewayInput> {
         core::mem::take(&mut self.gateway_inputs)
+    }
+
+    /// Sets whether the node delivers frames. If it does not, a gateway that publishes one is
+    /// disconnected without an acknowledgement, and so sends it again.
+    pub const fn set_taking_frames(&mut self, takes_frames: bool) {
+        self.takes_frames = takes_frames;
     }
 
     pub(super) fn tell_gateway(

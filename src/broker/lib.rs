@@ -214,6 +214,8 @@ pub struct Broker {
     /// accounts. The broker then rejects clients as "server unavailable" rather than "bad
     /// password", so that they try another node.
     left: bool,
+    /// Whether the node delivers what gateways publish.
+    takes_frames: bool,
     quorum: bool,
     incidents: Vec<Incident>,
     gateway_inputs: Vec<GatewayInput>,
@@ -298,6 +300,7 @@ impl Broker {
             closing: BTreeSet::new(),
             serving: false,
             left: false,
+            takes_frames: true,
             quorum: false,
             incidents: Vec::new(),
             gateway_inputs: Vec::new(),

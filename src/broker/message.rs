@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::{Duration, WallTime};
+use integration::event_json;
 use mqtt::{
     Delivery, MessageProperties, OWN_PACKET_ID_MAX, PacketId, Publish, Qos, TopicName, Will,
 };
@@ -15,6 +16,8 @@ use store::{EventRecord, MqttMessage};
 pub(crate) struct Message {
     pub(crate) topic: TopicName,
     pub(crate) payload: Bytes,
+    /// What a strict account gets, if the payload has fields that ChirpStack's events lack.
+    pub(crate) strict_payload: Option<Bytes>,
     /// QoS with which the message was published.
     pub(crate) qos: Qos,
     /// Whether the broker must retain the message as the latest value of its topic.
@@ -32,6 +35,7 @@ impl Message {
             expires_at: expiry(now, &publish.properties),
             topic: publish.topic,
             payload: publish.payload,
+            strict_payload: None,
             qos: publish.delivery.qos(),
             retain: publish.retain,
             properties: publish.properties,
@@ -44,6 +48,7 @@ impl Message {
             expires_at: expiry(now, &will.properties),
             topic: will.topic,
             payload: will.payload,
+            strict_payload: None,
             qos: will.qos,
             retain: will.retain,
             properties: will.properties,
@@ -54,8 +59,13 @@ impl Message {
     /// Builds the MQTT message that delivers an event to applications. Returns `None` if the
     /// event's topic is invalid. Server-generated messages use QoS 1 and are not retained.
     pub(crate) fn from_event(record: &EventRecord) -> Option<Self> {
-        let (topic, json) = integration::event_json::topic_and_json(record);
-        Self::from_server(&topic, json)
+        let (topic, json) = event_json::topic_and_json(record);
+        let strict_payload = event_json::has_own_fields(record).then(|| {
+            let mut strict = record.clone();
+            event_json::remove_own_fields(&mut strict);
+            event_json::topic_and_json(&strict).1.into()
+        });
+        Some(Self { strict_payload, ..Self::from_server(&topic, json)? })
     }
 
     /// Builds a message that is published by the server. Server-generated messages use QoS 1 and
@@ -64,6 +74,7 @@ impl Message {
         Some(Self {
             topic: TopicName::parse(topic).ok()?,
             payload: json.into(),
+            strict_payload: None,
             qos: Qos::AtLeastOnce,
             retain: false,
             properties: MessageProperties::default(),
@@ -79,6 +90,7 @@ impl Message {
         Some(Self {
             topic: TopicName::parse(&stored.topic).ok()?,
             payload: stored.payload.clone(),
+            strict_payload: None,
             qos: Qos::from_u8(stored.qos).unwrap_or_default(),
             retain: stored.retain,
             properties: MessageProperties {
@@ -149,7 +161,12 @@ impl QueuedMessage {
     }
 
     /// Builds the PUBLISH packet for the client. Returns `None` if the message has expired.
-    pub(crate) fn packet(&self, now: WallTime, delivery: Delivery) -> Option<Publish> {
+    pub(crate) fn packet(
+        &self,
+        now: WallTime,
+        delivery: Delivery,
+        is_strict: bool,
+    ) -> Option<Publish> {
         let mut properties = self.message.properties.clone();
         if let Some(expires_at) = self.message.expires_at {
             if expires_at <= now {
@@ -158,9 +175,10 @@ impl QueuedMessage {
             let left = expires_at.since(now).as_secs();
             properties.message_expiry_secs = Some(u32::try_from(left).unwrap_or(u32::MAX));
         }
+        let strict_payload = self.message.strict_payload.as_ref().filter(|_| is_strict);
         Some(Publish {
             topic: self.message.topic.clone(),
-            payload: self.message.payload.clone(),
+            payload: strict_payload.unwrap_or(&self.message.payload).clone(),
             delivery,
             retain: self.retain,
             properties,

@@ -31,6 +31,10 @@ impl Broker {
         publish: Publish,
         report: Option<Report>,
     ) {
+        if !self.takes_frames && super::gateways::is_of_gateway(view.state, publish.topic.as_str())
+        {
+            return self.end(view, stream, ReasonCode::ServerShuttingDown);
+        }
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let Some(identity) = client.identity.clone() else { return };
         let fence = client.fence.filter(|_| client.persistent);

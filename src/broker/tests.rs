@@ -95,6 +95,7 @@ impl Fixture {
             rules: None,
             updated_at: None,
             created_at: WallTime::UNIX_EPOCH,
+            is_strict: None,
         };
         let (cluster_id, cluster_name) = (Id([9; 16]), "test".to_owned());
         let found = Command::Bootstrap {
@@ -118,8 +119,16 @@ impl Fixture {
         let password = PasswordHash::Sha256(Sha256::digest(PASSWORD.as_bytes()).into());
         let (name, created_at) = (name.to_owned(), WallTime::UNIX_EPOCH);
         let (rules, updated_at) = (None, None);
-        let value =
-            MqttAccount { name, scope, can_publish, password, created_at, rules, updated_at };
+        let value = MqttAccount {
+            name,
+            scope,
+            can_publish,
+            password,
+            created_at,
+            rules,
+            updated_at,
+            is_strict: None,
+        };
         let command = Command::PutMqttAccount(Put { must_exist: None, value });
         let request = RequestId([self.index.to_le_bytes(); 2].concat().try_into().unwrap());
         self.apply(vec![Proposal { request, command }]);

@@ -206,6 +206,9 @@ pub(super) enum MqttUserCommand {
 /// The access rules and the imported password hash of an MQTT account.
 #[derive(Debug, clap::Args)]
 pub(super) struct AccessArgs {
+    /// Whether events have only the fields that ChirpStack's have [default: false].
+    #[arg(long, value_name = "BOOL")]
+    strict: Option<bool>,
     /// An access rule such as 'allow publish plant/%u/#'; can be given more than once. This option
     /// replaces all of the account's existing access rules. When an account's access rules change,
     /// its MQTT sessions are ended.
@@ -238,7 +241,7 @@ pub(super) fn mqtt_user(
         C::Get { name } => out.object(&client.get(&one(&name))?),
         C::Add { name, application, tenant, all, publish, access } => {
             let user = json!({"name": name, "applicationId": application, "tenantId": tenant,
-                "all": all, "canPublish": publish, "rules": access.rule,
+                "all": all, "canPublish": publish, "rules": access.rule, "isStrict": access.strict,
                 "passwordHash": access.password_hash});
             let response = client.post("/api/v1/mqtt-users", &json!({"mqttUser": user}))?;
             if access.password_hash.is_some() || name == store::ANONYMOUS {
@@ -259,6 +262,7 @@ pub(super) fn mqtt_user(
             let rules = (no_rules || !access.rule.is_empty()).then(|| json!(access.rule));
             let (publish, hash) = (publish.map(Value::from), access.password_hash.map(Value::from));
             set(&mut user, &[("canPublish", publish), ("rules", rules), ("passwordHash", hash)]);
+            set(&mut user, &[("isStrict", access.strict.map(Value::from))]);
             let read = query(&[("ifUpdatedAt", user["updatedAt"].as_str().map(str::to_owned))]);
             let path = format!("{}{read}", one(&name));
             let response = client.put(&path, &json!({"mqttUser": user}))?;

@@ -129,6 +129,9 @@ pub(super) enum ClusterCommand {
         /// subscription: round_robin, hash_topic, hash_clientid or sticky.
         #[arg(long)]
         shared_strategy: Option<String>,
+        /// For how long a gateway may bring an uplink that newer ones have overtaken, like 1d.
+        #[arg(long, value_name = "DURATION")]
+        late_max: Option<String>,
         #[command(flatten)]
         limits: Box<MqttLimits>,
     },
@@ -182,11 +185,12 @@ pub(super) fn cluster(
             members(&info, detailed).iter().try_for_each(|line| out.line(line))
         }
         ClusterCommand::Netsplit => netsplit::show(client, out),
-        ClusterCommand::Set { autoclean, min_members, shared_strategy, limits } => {
+        ClusterCommand::Set { autoclean, min_members, shared_strategy, late_max, limits } => {
             let mut change = json!(limits);
             change["autoclean"] = json!(autoclean);
             change["minMembers"] = json!(min_members);
             change["sharedStrategy"] = json!(shared_strategy);
+            change["lateMax"] = json!(late_max);
             netsplit::set(&change, client, out)
         }
         ClusterCommand::Upgrade { command } => upgrade::upgrade(command.as_ref(), client, out),

@@ -1,4 +1,6 @@
-//! `tern codec try`, and the options that name a payload codec.
+//! `tern codec`, and the options that name a payload codec.
+
+mod redecode;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -16,7 +18,8 @@ pub(super) const HELP: &str = "\
 Examples:
   tern codec try --codec decoder.js --fport 2 --hex 0110
   tern codec try --codec decoder.js --device room-1 --last 5
-  tern codec try --profile valve --hex 0110";
+  tern codec try --profile valve --hex 0110
+  tern codec redecode --profile valve --since 2026-11-20T12:00:00Z --integration db";
 
 /// A script is read no further than this, in bytes. The server names the exact limit.
 const FILE_BYTES_MAX: u64 = 600_000;
@@ -25,6 +28,8 @@ const FILE_BYTES_MAX: u64 = 600_000;
 pub(super) enum CodecCommand {
     /// Decode a payload or encode an object, without storing or sending anything.
     Try(TryArgs),
+    /// Decode stored uplinks anew, after their codec was mended.
+    Redecode(redecode::RedecodeArgs),
 }
 
 #[derive(Debug, Args)]
@@ -99,10 +104,17 @@ pub(super) fn read(path: &Path) -> Result<String, Box<dyn std::error::Error>> {
 
 /// Fails if the codec has failed on any input.
 pub(super) fn run(
-    CodecCommand::Try(args): CodecCommand,
+    command: CodecCommand,
     client: &Client,
     out: &Printer,
 ) -> Result<ExitCode, CliError> {
+    match command {
+        CodecCommand::Try(args) => try_codec(&args, client, out),
+        CodecCommand::Redecode(args) => redecode::run(&args, client, out),
+    }
+}
+
+fn try_codec(args: &TryArgs, client: &Client, out: &Printer) -> Result<ExitCode, CliError> {
     let variables: serde_json::Map<_, _> =
         args.variables.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
     let mut trial = json!({"deviceProfileId": args.profile, "devEui": args.device,
@@ -111,7 +123,7 @@ pub(super) fn run(
         super::network::set(&mut trial, &fields(codec)?);
     }
     let mut has_failed = false;
-    for (f_port, data) in inputs(&args, client)? {
+    for (f_port, data) in inputs(args, client)? {
         if args.last.is_some() && !out.json {
             out.line(&format!("port {f_port}, {}:", hex_of(&data)))?;
         }

@@ -9,12 +9,13 @@ use super::network::{ListArgs, change, id, set, text};
 use super::print::{Printer, clean};
 
 const INTEGRATIONS: &str = "/api/v1/integrations";
-const COLUMNS: [(&str, &str); 10] = [
+const COLUMNS: [(&str, &str); 11] = [
     ("ID", "/integration/id"),
     ("NAME", "/integration/name"),
     ("APPLICATION", "/integration/applicationId"),
     ("KIND", "/integration/kind"),
     ("PAUSED", "/integration/isPaused"),
+    ("NODE", "/servedBy"),
     ("DELIVERED", "/delivered"),
     ("SKIPPED", "/skipped"),
     ("SET ASIDE", "/setAside"),
@@ -210,7 +211,9 @@ pub(super) fn run(
     match command {
         C::List { list, application } => {
             let query = list.query(&[("applicationId", application)]);
-            out.list(&client.get(&format!("{INTEGRATIONS}{query}"))?, &COLUMNS)
+            let all = client.get(&format!("{INTEGRATIONS}{query}"))?;
+            out.list(&all, &COLUMNS)?;
+            all["result"].as_array().into_iter().flatten().try_for_each(|it| tell_unlisted(out, it))
         }
         C::Get { name } => out.object(&client.get(&one(&name))?),
         C::Add { name, application, endpoint, influxdb, thingsboard, target } => {
@@ -250,11 +253,13 @@ pub(super) fn run(
         }
         C::SetAside { name, list } => {
             let path = format!("{}/set-aside{}", one(&name), list.query(&[]));
-            out.list(&client.get(&path)?, &SET_ASIDE_COLUMNS)
+            out.list(&client.get(&path)?, &SET_ASIDE_COLUMNS)?;
+            tell_unlisted(out, &client.get(&one(&name))?)
         }
         C::Resend { name, event } => {
             let response = client.post(&(one(&name) + "/resend"), &json!({"sequence": event}))?;
-            out.done(&format!("integration {name} sends {} again", chosen(event)), &response)
+            out.done(&format!("integration {name} sends {} again", chosen(event)), &response)?;
+            tell_unlisted(out, &client.get(&one(&name))?)
         }
         C::Discard { name, event, sure } => {
             sure.confirm(out, &format!("{} of integration {name}", chosen(event)), || Ok(vec![]))?;
@@ -263,6 +268,15 @@ pub(super) fn run(
         }
         C::Delete { name, sure } => delete(client, out, &name, sure),
     }
+}
+
+/// Says how to send the events for which the list of those that are set aside had no room.
+fn tell_unlisted(out: &Printer, status: &Value) -> Result<(), CliError> {
+    let Some(since) = status["unlistedSince"].as_str().filter(|_| !out.json) else { return Ok(()) };
+    let name = clean(status["integration"]["name"].as_str().unwrap_or_default());
+    out.line(&format!(
+        "{name} has set more events aside than it lists. To send those, replay it since {since}."
+    ))
 }
 
 fn one(name: &str) -> String {
@@ -275,9 +289,11 @@ fn chosen(event: Option<u64>) -> String {
 
 fn test(client: &Client, out: &Printer, name: &str) -> Result<(), CliError> {
     let response = client.post(&(one(name) + "/test"), &json!({}))?;
+    let from = response["node"].as_str().map(|node| format!(" (sent by {})", clean(node)));
+    let from = from.unwrap_or_default();
     match response["error"].as_str().filter(|error| !error.is_empty()) {
-        Some(error) => Err(CliError::Serve(format!("the test has failed: {}", clean(error)))),
-        None => out.done("the target has taken the event", &response),
+        Some(error) => Err(CliError::Serve(format!("the test has failed: {}{from}", clean(error)))),
+        None => out.done(&format!("the target has taken the event{from}"), &response),
     }
 }
 

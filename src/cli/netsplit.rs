@@ -56,6 +56,7 @@ pub(super) fn set(change: &Value, client: &Client, out: &Printer) -> Result<(), 
     out.line(&format!("min_members: {}", now["minMembers"]))?;
     let strategy = clean(now["sharedStrategy"].as_str().unwrap_or_default());
     out.line(&format!("shared_strategy: {strategy}"))?;
+    out.line(&format!("late_max: {}", clean(now["lateMax"].as_str().unwrap_or_default())))?;
     super::mqtt_limits::lines(&now).iter().try_for_each(|line| out.line(line))
 }
 

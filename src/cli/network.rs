@@ -357,6 +357,9 @@ pub(super) struct GatewayArgs {
     /// LATITUDE,LONGITUDE or LATITUDE,LONGITUDE,ALTITUDE
     #[arg(long, value_name = "PLACE", allow_hyphen_values = true, value_parser = location)]
     location: Option<Value>,
+    /// Whether the location stays, whatever position the gateway reports [default: false].
+    #[arg(long, value_name = "BOOL")]
+    lock_location: Option<bool>,
     #[command(flatten)]
     tags: TagArgs,
 }
@@ -382,6 +385,7 @@ impl GatewayArgs {
                 ("maxEirp", self.max_eirp.map(|power| json!(power))),
                 ("statsInterval", self.stats_interval.map(|seconds| json!(seconds))),
                 ("location", self.location.clone()),
+                ("isLocationLocked", self.lock_location.map(Value::from)),
                 ("channelPlan", text(self.channel_plan.as_ref())),
                 ("enforceDutyCycle", self.enforce_duty_cycle.map(Value::from)),
             ],

@@ -14,16 +14,18 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Method, Request, Response, Uri};
 use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{Connected, Connection};
+use hyper_util::client::legacy::connect::{self, Connected};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
+
+use crate::proxy::Proxy;
 
 /// The delay between two connection attempts that RFC 8305 recommends.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
@@ -102,8 +104,10 @@ impl HttpError {
 pub struct HttpClient {
     client: Client<Connector, Full<Bytes>>,
     authority: String,
-    /// Only HTTP/2 sends scheme and authority of the URL.
+    /// Only HTTP/2, and a request to a proxy, has scheme and authority of the URL.
     base: String,
+    /// The login for a proxy that gets each request.
+    proxy_authorization: Option<HeaderValue>,
 }
 
 impl HttpClient {
@@ -112,15 +116,22 @@ impl HttpClient {
         // A server may close an idle connection just as a request is written to it, and a POST
         // cannot be repeated.
         let mut builder = Client::builder(TokioExecutor::new());
-        let client = builder.pool_max_idle_per_host(0).build(Connector(transport, |_| true));
-        Self { client, authority, base: "http://server".into() }
+        let client = builder.pool_max_idle_per_host(0).build(Connector(transport, None, None));
+        Self { client, authority, base: "http://server".into(), proxy_authorization: None }
     }
 
-    /// Creates a client that keeps its connections, for requests that may be repeated. It connects
-    /// only to the resolved addresses that `admits` allows.
-    pub fn pooled(transport: Transport, authority: String, admits: fn(IpAddr) -> bool) -> Self {
-        let client = Client::builder(TokioExecutor::new()).build(Connector(transport, admits));
-        Self { client, authority, base: "http://server".into() }
+    /// Creates a client that keeps its connections, for requests that may be repeated. With
+    /// `admits` it connects only to the resolved addresses which that allows, also through a proxy.
+    pub fn pooled(
+        transport: Transport,
+        authority: String,
+        (admits, proxy): (Option<Admits>, Option<Proxy>),
+    ) -> Self {
+        let connector = Connector(transport, admits, proxy);
+        let proxy_authorization = connector.forwarder().and_then(Proxy::authorization);
+        let base = format!("http://{}", connector.forwarder().map_or("server", |_| &authority));
+        let client = Client::builder(TokioExecutor::new()).build(connector);
+        Self { client, authority, base, proxy_authorization }
     }
 
     /// Creates a client that speaks HTTP/2 from the first byte, over one connection.
@@ -132,8 +143,9 @@ impl HttpClient {
         }
         let client = Client::builder(TokioExecutor::new())
             .http2_only(true)
-            .build(Connector(transport, |_| true));
-        Self { client, base: format!("{scheme}://{authority}"), authority }
+            .build(Connector(transport, None, None));
+        let base = format!("{scheme}://{authority}");
+        Self { client, base, authority, proxy_authorization: None }
     }
 
     /// Posts a body, and returns when the response's head has arrived.
@@ -145,6 +157,8 @@ impl HttpClient {
     ) -> Result<Response<Incoming>, HttpError> {
         let request = Request::post(format!("{}{path}", self.base)).header(HOST, &self.authority);
         let request = headers.into_iter().fold(request, |it, (name, value)| it.header(name, value));
+        let login = self.proxy_authorization.iter();
+        let request = login.fold(request, |it, login| it.header(PROXY_AUTHORIZATION, login));
         self.exchange(request, body.into()).await
     }
 
@@ -189,17 +203,76 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-impl Connection for Box<dyn Stream> {
+/// Says to which addresses a connection may go.
+pub type Admits = fn(IpAddr) -> bool;
+
+/// A connection as hyper-util wants it.
+struct Connection {
+    stream: TokioIo<Box<dyn Stream>>,
+    /// Whether requests name the whole URL, because a proxy gets them.
+    is_forwarded: bool,
+}
+
+impl connect::Connection for Connection {
     fn connected(&self) -> Connected {
-        Connected::new()
+        Connected::new().proxy(self.is_forwarded)
+    }
+}
+
+impl hyper::rt::Read for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: hyper::rt::ReadBufCursor<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, buffer)
+    }
+}
+
+impl hyper::rt::Write for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }
 
 #[derive(Clone, Debug)]
-struct Connector(Transport, fn(IpAddr) -> bool);
+struct Connector(Transport, Option<Admits>, Option<Proxy>);
+
+impl Connector {
+    /// Returns the proxy if it gets the requests themselves. Many allow tunnels only to port 443.
+    /// But it would resolve a name that must be checked.
+    const fn forwarder(&self) -> Option<&Proxy> {
+        let Self(Transport::Tcp { tls: None, .. }, None, proxy) = self else { return None };
+        proxy.as_ref()
+    }
+
+    async fn open(self) -> Result<Box<dyn Stream>, HttpError> {
+        if let Some(proxy) = self.forwarder() {
+            return proxy.connect().await;
+        }
+        match self {
+            Self(Transport::Tcp { host, port, tls }, admits, Some(proxy)) => {
+                secure(proxy.tunnel((&host, port), admits).await?, host, tls).await
+            }
+            Self(transport, admits, _) => connect(transport, admits.unwrap_or(|_| true)).await,
+        }
+    }
+}
 
 impl tower_service::Service<Uri> for Connector {
-    type Response = TokioIo<Box<dyn Stream>>;
+    type Response = Connection;
     type Error = HttpError;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, HttpError>> + Send>>;
 
@@ -208,17 +281,15 @@ impl tower_service::Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let Self(transport, admits) = self.clone();
-        Box::pin(async move { connect(transport, admits).await.map(TokioIo::new) })
+        let (opened, is_forwarded) = (self.clone().open(), self.forwarder().is_some());
+        Box::pin(
+            async move { Ok(Connection { stream: TokioIo::new(opened.await?), is_forwarded }) },
+        )
     }
 }
 
 /// Returns the addresses of a host that `admits` allows. There is at least one.
-pub async fn resolve(
-    host: &str,
-    port: u16,
-    admits: fn(IpAddr) -> bool,
-) -> Result<Vec<SocketAddr>, HttpError> {
+pub async fn resolve(host: &str, port: u16, admits: Admits) -> Result<Vec<SocketAddr>, HttpError> {
     let resolved = tokio::net::lookup_host((host, port)).await.map_err(failed)?;
     let admitted: Vec<_> = resolved.filter(|address| admits(address.ip())).collect();
     let none = || HttpError::NotAdmitted(format!("{host} has no address that is allowed"));
@@ -245,23 +316,28 @@ async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
 }
 
 /// Opens a connection to an address that `admits` allows.
-pub async fn connect(
-    transport: Transport,
-    admits: fn(IpAddr) -> bool,
-) -> Result<Box<dyn Stream>, HttpError> {
+pub async fn connect(transport: Transport, admits: Admits) -> Result<Box<dyn Stream>, HttpError> {
     match transport {
         Transport::Unix(path) => Ok(Box::new(UnixStream::connect(path).await.map_err(failed)?)),
         Transport::Tcp { host, port, tls } => {
             let admitted = resolve(&host, port, admits).await?;
             let stream = connect_to_any(&admitted).await.map_err(failed)?;
             stream.set_nodelay(true).map_err(failed)?;
-            let Some(config) = tls else { return Ok(Box::new(stream)) };
-            let name = ServerName::try_from(host);
-            let name = name.map_err(|error| HttpError::Handshake(error.to_string()))?;
-            let stream = TlsConnector::from(config).connect(name, stream).await;
-            Ok(Box::new(stream.map_err(|error| HttpError::Handshake(tls::explain(&error)))?))
+            secure(Box::new(stream), host, tls).await
         }
     }
+}
+
+async fn secure(
+    stream: Box<dyn Stream>,
+    host: String,
+    tls: Option<Arc<ClientConfig>>,
+) -> Result<Box<dyn Stream>, HttpError> {
+    let Some(config) = tls else { return Ok(stream) };
+    let name =
+        ServerName::try_from(host).map_err(|error| HttpError::Handshake(error.to_string()))?;
+    let stream = TlsConnector::from(config).connect(name, stream).await;
+    Ok(Box::new(stream.map_err(|error| HttpError::Handshake(tls::explain(&error)))?))
 }
 
 #[cfg(test)]

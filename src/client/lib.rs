@@ -6,6 +6,7 @@ extern crate terminal;
 
 pub mod grpc;
 pub mod http;
+pub mod proxy;
 mod remote;
 
 use std::path::{Path, PathBuf};

@@ -71,6 +71,7 @@ const TYPES: [Type; 26] = [
 pub fn run(task: &Task) -> Report {
     let result = match task {
         Task::Decode { bytes, .. } => decode(bytes).map(Output::Object),
+        Task::Compile => Ok(Output::Object(Object::new())),
         Task::Encode { object, .. } => {
             encode(object).map(|bytes| Output::Payload { bytes, f_port: None })
         }

@@ -44,6 +44,8 @@ pub enum Task {
         /// The FPort, if the application has named one.
         f_port: Option<u8>,
     },
+    /// Only compile the script. The answer is an empty object.
+    Compile,
 }
 
 /// All that a script gets to see.
@@ -81,6 +83,8 @@ pub struct Job {
     pub script: Arc<str>,
     /// The script's input.
     pub input: Input,
+    /// Whether its answer is of no use after a deduplication window.
+    pub is_urgent: bool,
 }
 
 /// What a codec has made.
@@ -108,6 +112,9 @@ pub struct Report {
     pub warnings: Vec<String>,
     /// What it has written to `console`.
     pub console: Vec<String>,
+    /// Whether the script was not run for want of time, so that it is worth asking again.
+    #[serde(skip)]
+    pub is_busy: bool,
 }
 
 impl Report {
@@ -115,6 +122,20 @@ impl Report {
     #[must_use]
     pub fn failed(why: &str) -> Self {
         Err(shortened(why)).into()
+    }
+
+    /// Returns the report for a job that has found no turn.
+    #[must_use]
+    pub fn busy() -> Self {
+        Self { is_busy: true, ..Self::failed("too many payloads wait for a codec") }
+    }
+
+    /// Returns the object of an uplink as JSON, or the error with its line.
+    pub fn into_json(self) -> Result<String, String> {
+        match self.into_result()? {
+            Output::Object(object) => Ok(Value::from(object).to_string()),
+            Output::Payload { .. } => Err("the codec has made no object".to_owned()),
+        }
     }
 
     /// Returns the output, or the error with its line.
@@ -126,7 +147,7 @@ impl Report {
 
 impl From<Result<Output, String>> for Report {
     fn from(result: Result<Output, String>) -> Self {
-        Self { result, line: None, warnings: Vec::new(), console: Vec::new() }
+        Self { result, line: None, warnings: Vec::new(), console: Vec::new(), is_busy: false }
     }
 }
 

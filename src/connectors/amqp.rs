@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use amqprs::callbacks::ChannelCallback;
 use amqprs::channel::{BasicPublishArguments, Channel, ConfirmSelectArguments};
@@ -18,15 +19,45 @@ use host::integrations::{Batch, TargetClient};
 use integration::delivery::{Cause, Outcome};
 use integration::{event_json, topic};
 use store::EventRecord;
+use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{OnceCell, oneshot};
 
 use crate::{OwnTask, Server, explain, unavailable};
 
 const LOST: &str = "the connection to the broker has ended";
+/// The time that a broker gets to confirm the end of a connection.
+const CLOSES_WITHIN: Duration = Duration::from_secs(1);
 
 pub(crate) struct Amqp {
     server: Server,
     open: OnceCell<Result<Open, String>>,
+    tasks: OnceLock<Option<LibraryTasks>>,
+}
+
+/// Runs the tasks of the client library. They would wait for a broker that hangs for ever, each
+/// with its socket.
+struct LibraryTasks(Option<Runtime>);
+
+impl LibraryTasks {
+    fn start() -> Option<Self> {
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let runtime = builder.worker_threads(1).thread_name("amqp").enable_all().build();
+        Some(Self(Some(runtime.ok()?)))
+    }
+}
+
+impl Drop for LibraryTasks {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+impl Drop for Amqp {
+    fn drop(&mut self) {
+        if let (Some(tasks), Ok(runtime)) = (self.tasks.take(), Handle::try_current()) {
+            runtime.spawn(tokio::time::sleep(CLOSES_WITHIN).map(move |()| drop(tasks)));
+        }
+    }
 }
 
 struct Open {
@@ -49,7 +80,7 @@ struct Unconfirmed {
 
 impl Amqp {
     pub(crate) fn new(server: Server) -> Self {
-        Self { server, open: OnceCell::new() }
+        Self { server, open: OnceCell::new(), tasks: OnceLock::new() }
     }
 
     fn arguments(&self, address: SocketAddr) -> OpenConnectionArguments {
@@ -76,9 +107,13 @@ impl Amqp {
         let url = &self.server.url;
         let addresses = client::http::resolve(&url.host, url.port, self.server.admits()).await;
         let mut why = String::new();
+        let tasks = self.tasks.get_or_init(LibraryTasks::start).as_ref();
+        let runtime = tasks.and_then(|tasks| tasks.0.as_ref()).ok_or("no thread for AMQP")?;
         for address in addresses.map_err(explain)? {
-            match Connection::open(&self.arguments(address)).await {
-                Ok(connection) => return Open::new(connection).await.map_err(|it| it.to_string()),
+            let arguments = self.arguments(address);
+            let open = async move { Open::new(Connection::open(&arguments).await?).await };
+            match runtime.spawn(open).await.map_err(|it| it.to_string())? {
+                Ok(open) => return Ok(open),
                 Err(error) if why.is_empty() || why.contains("os error") => why = error.to_string(),
                 Err(_) => {}
             }

@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use client::http::HttpClient;
+use client::proxy::Proxy;
 use clock::WallTime;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -31,9 +32,9 @@ struct Refusal {
 }
 
 impl Http {
-    pub(crate) fn new(server: Server) -> Self {
-        let client =
-            HttpClient::pooled(server.transport(), server.url.authority.clone(), server.admits());
+    pub(crate) fn new(server: Server, proxy: Option<Proxy>) -> Self {
+        let way = (server.is_guarded.then(|| server.admits()), proxy);
+        let client = HttpClient::pooled(server.transport(), server.url.authority.clone(), way);
         Self { server, client }
     }
 
@@ -60,6 +61,9 @@ impl Http {
         let request = self.attempt(batch).web_hook(self.server.content_type(), payload);
         match self.post(request, batch.now).await? {
             None => Ok(()),
+            Some(Refusal { status: 302 | 303, location, .. }) if is_login_page(&location) => {
+                Err(Cause::Error.because("the target redirects to a login page"))
+            }
             // These lead to the result of a POST that was processed (RFC 9110 §15.4.4).
             Some(Refusal { status: 302 | 303, location, .. }) if !self.is_own_path(&location) => {
                 Ok(())
@@ -131,6 +135,14 @@ impl Http {
             body: body.map(|body| body.to_bytes().into()).unwrap_or_default(),
         }))
     }
+}
+
+/// Returns whether a URL looks like that of a login, which a server in front of the hook asks for.
+fn is_login_page(location: &str) -> bool {
+    let place = location.split('?').next().unwrap_or_default().to_lowercase();
+    let place = place.replace(['-', '_'], "");
+    ["login", "logon", "signin", "oauth"].iter().any(|word| place.contains(word))
+        || place.split(['/', '.']).any(|part| ["auth", "authorize", "sso", "saml"].contains(&part))
 }
 
 /// Reads a number of seconds or a date (RFC 9110 §10.2.3). Returns `None` for no pause.

@@ -28,10 +28,12 @@ const ADMINISTRATOR: &str =
     "a global administrator must name it, or switch on integrations.private_targets";
 
 /// Makes the client for each kind of target.
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Connectors {
     /// The setting `integrations.private_targets`.
     pub allows_private: bool,
+    /// The way to the targets that speak HTTP.
+    pub proxies: client::proxy::Proxies,
 }
 
 impl Connector for Connectors {
@@ -46,14 +48,13 @@ impl Connector for Connectors {
             Err(why) => return Box::new(Unusable(why)),
         };
         match target.kind {
-            Kind::Http | Kind::InfluxDb | Kind::ThingsBoard => Box::new(http::Http::new(server)),
+            Kind::Http | Kind::InfluxDb | Kind::ThingsBoard => {
+                let proxy = self.proxies.of(&server.url.authority);
+                Box::new(http::Http::new(server, proxy))
+            }
             Kind::PostgreSql => Box::new(postgres::Postgres::new(server)),
             Kind::Mqtt => Box::new(mqtt::Mqtt::new(server, one, downlinks)),
             Kind::Amqp => Box::new(amqp::Amqp::new(server)),
-            // Its brokers name further addresses, which the client opens unchecked.
-            Kind::Kafka if server.is_guarded => {
-                Box::new(Unusable(format!("Kafka can lead to private addresses: {ADMINISTRATOR}")))
-            }
             Kind::Kafka => Box::new(kafka::Kafka::new(server)),
         }
     }

@@ -15,6 +15,7 @@ use serde_json::{Map, Value};
 use store::{Event, EventRecord};
 use tokio::sync::OnceCell;
 use tokio_postgres::config::{ChannelBinding, SslMode};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Config, NoTls};
@@ -57,6 +58,11 @@ const TABLES: [[&str; 4]; 6] = [
          battery_level real",
     ],
 ];
+
+/// Gives stored uplinks the objects that were decoded anew.
+const REPLACE_OBJECTS: &str = "UPDATE event_up SET object = sent.object \
+    FROM jsonb_populate_recordset(NULL::event_up, $1::jsonb) AS sent \
+    WHERE event_up.deduplication_id = sent.deduplication_id AND event_up.object <> sent.object";
 
 pub(crate) struct Postgres {
     server: Server,
@@ -113,20 +119,26 @@ impl Postgres {
 
     /// Writes the events in one statement for each kind. If one fails, all count as failed, and
     /// their repeat adds no row.
-    async fn deliver(&self, events: &[EventRecord]) -> Vec<Outcome> {
+    async fn deliver(&self, Batch { events, is_redecoded, .. }: Batch<'_>) -> Vec<Outcome> {
         let client = match self.connection.get_or_init(|| self.connect()).await {
             Ok((client, _)) => client,
             Err(why) => return unavailable(why, events),
         };
-        for [kind, ..] in TABLES {
+        let inserts = TABLES.map(|[kind, ..]| (kind, insert(kind)));
+        let update = is_redecoded.then(|| ("up", REPLACE_OBJECTS.to_owned()));
+        for (kind, statement) in inserts.into_iter().chain(update) {
             let own = events.iter().filter(|one| event_json::kind(&one.event) == kind);
             let rows: Vec<_> = own.map(row).collect();
             if rows.is_empty() {
                 continue;
             }
             let rows = Value::from(rows).to_string();
-            if let Err(error) = client.query_typed(&insert(kind), &[(&rows, Type::TEXT)]).await {
-                return vec![cause_of(&error).because(text(&error)); events.len()];
+            if let Err(error) = client.query_typed(&statement, &[(&rows, Type::TEXT)]).await {
+                // A user who may only insert must go on getting new events.
+                let may_not_update = statement == REPLACE_OBJECTS
+                    && error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE);
+                let cause = if may_not_update { Cause::Invalid } else { cause_of(&error) };
+                return vec![cause.because(text(&error)); events.len()];
             }
         }
         vec![Outcome::Delivered; events.len()]
@@ -135,7 +147,7 @@ impl Postgres {
 
 impl TargetClient for Postgres {
     fn send<'a>(&'a self, batch: Batch<'a>) -> BoxFuture<'a, Vec<Outcome>> {
-        self.deliver(batch.events).boxed()
+        self.deliver(batch).boxed()
     }
 }
 

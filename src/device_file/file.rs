@@ -14,7 +14,7 @@ use super::outline::Outline;
 use super::record::DeviceRecord;
 use super::text::text_of;
 use super::values::{CellType, looks_like_key, number_error, shown};
-use super::{json, table, workbook};
+use super::{byte_order, json, table, workbook};
 
 /// Longest file that can be imported, in bytes.
 pub const FILE_BYTES_MAX: usize = 256 << 20;
@@ -95,6 +95,11 @@ pub enum FileError {
     OpenObject { line: usize },
     #[error("line {line}: a JSON list begins here and does not end: the file may be cut off")]
     OpenList { line: usize },
+    #[error(
+        "line {line}: the last row lacks values and its line break, so the file may be cut off. If \
+         it is whole, add a line break at its end"
+    )]
+    OpenRow { line: usize },
     #[error("line {line}: a JSON object is needed here, like {{\"dev_eui\": \"..\"}}")]
     NotJson { line: usize },
 }
@@ -175,6 +180,7 @@ impl ParsedFile {
         if let Some(choice) = self.unmatched.first() {
             return Err(FileError::NoSuchColumn { name: shown(&choice.name) });
         }
+        byte_order::settle(&mut self.rows, self.options.reverse_euis);
         self.find_duplicates();
         self.find_rounded_euis();
         Ok(())
@@ -257,11 +263,11 @@ impl ParsedFile {
                 // Even a number of the right length is not the digits that were typed: `26011E03`
                 // becomes 26011000. Only a zero is sure.
                 (Some(field), CellType::Number) if field.is_hexadecimal() => {
-                    if text != "0" {
+                    if text.bytes().any(|digit| digit != b'0') {
                         return Err(number_error(&shown(name), text));
                     }
                 }
-                (Some(field), _) => record.set(field, name, text, self.options.reverse_euis)?,
+                (Some(field), _) => record.set(field, name, text)?,
             }
         }
         record.finish()

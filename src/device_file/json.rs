@@ -134,9 +134,9 @@ fn own(fields: Map<String, Value>, reading: &mut ParsedFile) -> Result<DeviceToI
         tolerant_json::read(&Value::Object(fields)).map_err(|error| error.to_string())?;
     let device = &mut one.device;
     let text = digits_of(&device.dev_eui).ok_or("no DevEUI is given")?;
-    device.dev_eui = eui("DevEUI", text, reading.options.reverse_euis)?;
+    device.dev_eui = eui("DevEUI", text)?;
     if let Some(text) = device.join_eui.as_deref().and_then(digits_of) {
-        device.join_eui = Some(eui("JoinEUI", text, reading.options.reverse_euis)?);
+        device.join_eui = Some(eui("JoinEUI", text)?);
     }
     Ok(one)
 }

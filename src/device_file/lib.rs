@@ -6,6 +6,7 @@
 //! frames as CSV. The crate performs no I/O.
 
 mod batch;
+mod byte_order;
 mod columns;
 mod csv;
 pub mod export;
@@ -13,8 +14,10 @@ mod file;
 pub mod history;
 mod json;
 mod names;
+mod number_format;
 mod outline;
 mod record;
+mod sheet_layout;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -23,26 +23,19 @@ impl DeviceRecord {
     /// * `name`: the column or field name as written in the file, for use in error messages.
     /// * Errors: a message that explains why the value is invalid and how to fix it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is about the activation")]
-    pub(super) fn set(
-        &mut self,
-        field: &Field,
-        name: &str,
-        text: &str,
-        reverse_euis: bool,
-    ) -> Result<(), String> {
+    pub(super) fn set(&mut self, field: &Field, name: &str, text: &str) -> Result<(), String> {
         let device = &mut self.device.device;
         let plain = || Some(text.trim().to_owned()).filter(|text| !text.is_empty());
         let given = !text.trim().is_empty();
         match field {
             Field::DevEui => {
                 let digits = digits_of(text);
-                let eui = digits.map(|text| eui("DevEUI", text, reverse_euis)).transpose()?;
+                let eui = digits.map(|text| eui("DevEUI", text)).transpose()?;
                 device.dev_eui = eui.unwrap_or_default();
             }
             Field::JoinEui => {
                 let digits = digits_of(text);
-                device.join_eui =
-                    digits.map(|text| eui("JoinEUI", text, reverse_euis)).transpose()?;
+                device.join_eui = digits.map(|text| eui("JoinEUI", text)).transpose()?;
             }
             Field::Name => device.name = plain(),
             Field::Id => device.default_name = plain(),

@@ -123,7 +123,21 @@ pub(super) fn read_csv(text: &str, reading: &mut ParsedFile) -> Result<(), FileE
         return Err(FileError::ManyRows { rows_max });
     }
     header.begin(reading)?;
-    below().try_for_each(|row| header.add(&row?, reading))
+    // Programs write all separators of a row, even before empty values.
+    let (mut full, mut short) = (0, Vec::new());
+    let mut last_line = line;
+    for row in below() {
+        let row = row?;
+        header.add(&row, reading)?;
+        last_line = row.line;
+        if row.values.len() >= header.columns.len() {
+            full += 1;
+        } else if !row.is_empty() && short.len() < 2 {
+            short.push(row.line);
+        }
+    }
+    let is_cut_off = full > 0 && short == [last_line] && !text.ends_with(['\n', '\r']);
+    if is_cut_off { Err(FileError::OpenRow { line: last_line }) } else { Ok(()) }
 }
 
 fn find_header(

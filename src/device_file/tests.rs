@@ -355,3 +355,11 @@ fn an_export_is_read_as_it_was_and_holds_no_formula() {
         assert!(file.contains("12-34-56-78-90-12-3e-45") && file.contains("26-01-1e-03"), "{file}");
     }
 }
+
+#[test]
+fn a_table_that_ends_within_its_last_row_is_refused() {
+    let cut = "dev_eui,name,app_key\n70b3d57ed0000001,one,\n70b3d57ed0000002,tw";
+    let read = |text: &str| ParsedFile::of(text.as_bytes(), ReadOptions::default()).map(drop);
+    assert_eq!(read(cut), Err(FileError::OpenRow { line: 3 }));
+    assert_eq!(read(&format!("{cut}\n")), Ok(()));
+}

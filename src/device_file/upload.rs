@@ -11,9 +11,10 @@ use api::wire::{
 };
 
 use super::batch::{batches_of, is_written};
+use super::byte_order::REVERSE_ADVICE;
 use super::columns::{COLUMN_ADVICE, ColumnChoice};
 use super::file::{FileError, Limits, NO_WORKBOOK, ParsedFile, ReadOptions, Row};
-use super::values::{REVERSE_ADVICE, shown};
+use super::values::shown;
 
 /// The limits of an upload. They are lower than those of the command line, because the rows take
 /// the memory of a node.

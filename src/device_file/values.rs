@@ -3,43 +3,11 @@
 
 use lorawan::{DevAddr, DevEui, Key};
 
-/// The three-byte EUI prefixes (OUIs) of well-known LoRaWAN device manufacturers.
-///
-/// Source: the MA-L registry of IEEE. Many small device manufacturers share the EUI prefix
-/// `70b3d5`. This list deliberately omits Multi-Tech's prefix, `00 08 00`. The bytes `00 08 00` are
-/// a palindrome, so they do not reveal the byte order of an EUI.
-const MAKERS: [[u8; 3]; 23] = [
-    [0x70, 0xB3, 0xD5], // IEEE Registration Authority
-    [0x00, 0x04, 0xA3], // Microchip
-    [0x00, 0x13, 0x7A], // Netvox
-    [0x00, 0x16, 0xC0], // Semtech
-    [0x00, 0x18, 0xB2], // Adeunis
-    [0x00, 0x25, 0xCA], // LS Research, Laird
-    [0x00, 0x80, 0xE1], // STMicroelectronics
-    [0x0C, 0x11, 0x05], // Akuvox
-    [0x1C, 0xD6, 0xBD], // Leedarson
-    [0x24, 0xE1, 0x24], // Milesight
-    [0x2C, 0xF7, 0xF1], // Seeed
-    [0x58, 0xA0, 0xCB], // TrackNet
-    [0x60, 0x81, 0xF9], // Helium
-    [0x60, 0xC5, 0xA8], // LT Honway
-    [0x64, 0x7F, 0xDA], // Tektelic
-    [0x78, 0xAF, 0x58], // Gimasi
-    [0x8C, 0xF9, 0x57], // RuiXingHengFang
-    [0xA8, 0x17, 0x58], // Elektronik System i Umeå
-    [0xA8, 0x40, 0x41], // Dragino
-    [0xAC, 0x1F, 0x09], // RAKwireless
-    [0xE8, 0xE1, 0xE1], // Gemtek
-    [0xF0, 0x3D, 0x29], // Actility
-    [0xFC, 0xC2, 0x3D], // Atmel
-];
 /// An error message quotes at most this many characters of a value.
 const SHOWN_MAX: usize = 40;
 
 /// A spreadsheet takes a cell that begins with one of these for a formula.
 const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
-/// The end of the message for an EUI that is written backwards.
-pub(super) const REVERSE_ADVICE: &str = " --reverse-euis reverses such EUIs";
 
 /// How a workbook or a JSON file stores a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -103,30 +71,14 @@ pub(super) fn digits_of(text: &str) -> Option<&str> {
 
 /// Reads an EUI, and returns it as 16 hexadecimal digits.
 ///
-/// * `reverse`: whether to reverse an EUI that is written backwards.
 /// * Errors: a message that explains what is wrong with the value and how to fix it.
-pub(super) fn eui(name: &str, text: &str, reverse: bool) -> Result<String, String> {
+pub(super) fn eui(name: &str, text: &str) -> Result<String, String> {
     not_a_number(name, text)?;
     let eui: DevEui = text.parse().map_err(|error| {
         let zeros = lost_zeros(text, 16);
         format!("{name} `{}`: {error}{zeros}", shown(text))
     })?;
-    let turned = eui.reversed();
-    if !is_of_maker(eui) && is_of_maker(turned) {
-        if !reverse {
-            return Err(format!(
-                "{name} {eui} seems to be written backwards, as in C sources. Is it \
-                 {turned}?{REVERSE_ADVICE}"
-            ));
-        }
-        return Ok(turned.to_string());
-    }
     Ok(eui.to_string())
-}
-
-fn is_of_maker(eui: DevEui) -> bool {
-    let [a, b, c, ..] = eui.to_be_bytes();
-    MAKERS.contains(&[a, b, c])
 }
 
 /// Reads a key, and returns it as 32 hexadecimal digits.
@@ -220,10 +172,10 @@ mod tests {
         for number in
             ["7.0B3D5E+15", "1,23457E+15", "7E+15", "1.23457E15", " 4.12E+14 ", "123456789012345.0"]
         {
-            let why = eui("DevEUI", number, false).unwrap_err();
+            let why = eui("DevEUI", number).unwrap_err();
             assert!(why.contains("a spreadsheet has turned it into the number"), "{why}");
         }
-        let short = eui("DevEUI", "4120011223344", false).unwrap_err();
+        let short = eui("DevEUI", "4120011223344").unwrap_err();
         assert!(short.contains("drops zeros"), "{short}");
         // A valid EUI that happens to contain `1E15` must not be mistaken for a number in
         // scientific notation.
@@ -233,23 +185,10 @@ mod tests {
             ("00.00.00.00.00.00.1E.15", "0000000000001e15"),
             ("70-B3-D5-7E-D0-00-1E-15", "70b3d57ed0001e15"),
         ] {
-            assert_eq!(eui("DevEUI", text, false).as_deref(), Ok(wanted));
+            assert_eq!(eui("DevEUI", text).as_deref(), Ok(wanted));
         }
         assert_eq!(digits_of("=\"0018b20000000001\""), Some("0018b20000000001"));
         assert_eq!([digits_of(" - "), digits_of("N/A"), digits_of("")], [None; 3]);
-    }
-
-    #[test]
-    fn an_eui_written_backwards_is_not_taken_unasked() {
-        let why = eui("DevEUI", "341200D07ED5B370", false).unwrap_err();
-        assert!(why.contains("70b3d57ed0001234?"), "{why}");
-        let turned = eui("DevEUI", "341200D07ED5B370", true);
-        assert_eq!(turned.as_deref(), Ok("70b3d57ed0001234"));
-        // An EUI is only reversed if the reversed form starts with a known manufacturer prefix and
-        // the original form does not.
-        for text in ["70b3d50000d5b370", "0102030405060708"] {
-            assert_eq!(eui("DevEUI", text, true).as_deref(), Ok(text));
-        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! A workbook is a ZIP archive, and a small one can unpack to gigabytes. It is therefore measured
 //! first, and then read cell by cell. Formulas are not evaluated: their saved results count.
+//! A row has what a person sees in it: numbers in their format, and the values of merged cells.
 
 use std::io::{self, Cursor, Read};
 
@@ -10,6 +11,8 @@ use zip::ZipArchive;
 
 use super::csv::{CsvRecord, ROW_BYTES_MAX, VALUES_MAX};
 use super::file::{FileError, ParsedFile};
+use super::number_format::shown_number;
+use super::sheet_layout::SheetLayout;
 use super::table::{Header, TITLE_ROWS_MAX};
 use super::values::{CellType, shown};
 
@@ -33,12 +36,25 @@ pub(super) fn read(bytes: &[u8], reading: &mut ParsedFile) -> Result<(), FileErr
     let mut book = Workbook::new(Cursor::new(bytes)).map_err(damaged)?;
     let (sheet, mut header) = find_sheet(&mut book, reading, &mut budget)?;
     header.begin(reading)?;
-    each_row(&mut book, &sheet, &mut budget, |row| {
-        if row.line > header.line {
+    let mut layout = SheetLayout::of(bytes, &sheet).unwrap_or_default();
+    let (mut hidden, mut room) = (0, budget);
+    each_row(&mut book, &sheet, &mut budget, |mut row| {
+        if row.line <= header.line {
+            return Ok(true);
+        }
+        let merged = layout.fill(&mut row);
+        room = room.checked_sub(merged).ok_or(FileError::LargeWorkbook { what: "bytes" })?;
+        if layout.is_hidden(row.line) {
+            hidden += 1;
+        } else {
             header.add(&row, reading)?;
         }
         Ok(true)
-    })
+    })?;
+    if hidden > 0 {
+        reading.note(format!("rows that are hidden or filtered out are not read: {hidden}"));
+    }
+    Ok(())
 }
 
 fn damaged(error: impl std::fmt::Display) -> FileError {
@@ -149,10 +165,11 @@ fn each_row(
 ) -> Result<(), FileError> {
     let mut cells = book.worksheet_cells_reader(sheet).map_err(damaged)?;
     let (mut row, mut row_bytes) = (CsvRecord::default(), 0);
-    while let Some(cell) = cells.next_cell().map_err(damaged)? {
+    while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(damaged)? {
         let (above, column) = cell.get_position();
         let [above, column] = [above, column].map(|at| usize::try_from(at).unwrap_or(usize::MAX));
-        let (text, kind) = value_of(cell.get_value());
+        let format = cells.styles().get(style).and_then(|style| style.number_format.as_ref());
+        let (text, kind) = value_of(cell.get_value(), format.map_or("", |it| &it.format_code));
         let line = above.saturating_add(1);
         let filled = if line == row.line { row.values.len() } else { 0 };
         let skipped = if text.is_empty() { 0 } else { column.saturating_sub(filled) };
@@ -189,14 +206,14 @@ fn each_row(
     Ok(())
 }
 
-fn value_of(cell: &DataRef<'_>) -> (String, CellType) {
+fn value_of(cell: &DataRef<'_>, format: &str) -> (String, CellType) {
     match cell {
         DataRef::Empty => (String::new(), CellType::Text),
         DataRef::SharedString(text) => ((*text).to_owned(), CellType::Text),
         DataRef::String(text) => (text.clone(), CellType::Text),
         DataRef::Bool(yes) => (yes.to_string(), CellType::Text),
         DataRef::Int(number) => (number.to_string(), CellType::Number),
-        DataRef::Float(number) => (number.to_string(), CellType::Number),
+        DataRef::Float(number) => (shown_number(*number, format), CellType::Number),
         DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => (text.clone(), CellType::Number),
         // Excel's calendar ends with the year 9999.
         DataRef::DateTime(time) if !(0.0..2_958_466.0).contains(&time.as_f64()) => {

@@ -38,8 +38,14 @@ fn workbook(sheets: &[(&str, &[String])], more: &[(&str, &str)]) -> Vec<u8> {
     for (id, (name, rows)) in sheets.iter().enumerate() {
         list += &format!(r#"<sheet name="{name}" sheetId="{id}" r:id="r{id}"/>"#);
         links += &link(id, "worksheet", &format!("worksheets/sheet{id}.xml"));
-        let rows: String = rows.iter().map(|row| format!("<row>{row}</row>")).collect();
-        let sheet = format!("<worksheet><sheetData>{rows}</sheetData></worksheet>");
+        let (merges, rows): (Vec<_>, Vec<_>) = rows.iter().partition(|it| it.starts_with("<merge"));
+        let row = |row: &String| match row.starts_with("<row") {
+            true => row.clone(),
+            false => format!("<row>{row}</row>"),
+        };
+        let (rows, merges): (String, String) =
+            (rows.into_iter().map(row).collect(), merges.into_iter().cloned().collect());
+        let sheet = format!("<worksheet><sheetData>{rows}</sheetData>{merges}</worksheet>");
         parts.push((format!("xl/worksheets/sheet{id}.xml"), sheet));
     }
     let root = link(0, "officeDocument", "xl/workbook.xml");
@@ -75,6 +81,26 @@ fn the_sheet_with_devices_is_found_and_read_below_its_title() {
     assert_eq!(one.device.description.as_deref(), Some("Küche & Bad"));
     assert_eq!(one.device.tags["since"], "2025-01-01");
     assert_eq!(reading.notes, ["of the sheets `Read me`, `Keys`, only `Keys` is read"]);
+}
+
+#[test]
+fn a_sheet_is_read_as_it_looks() {
+    let rows = [
+        texts(&["DevEUI", "Name", "Application"]),
+        format!(r#"<row hidden="1">{}</row>"#, texts(&["70b3d57ed0000001", "old", "barn"])),
+        text(EUI) + r#"<c s="1"><v>42</v></c>"#,
+        r#"<mergeCells><mergeCell ref="C2:C3"/></mergeCells>"#.to_owned(),
+    ];
+    let styles = r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/></numFmts>
+        <cellXfs><xf/><xf numFmtId="164"/></cellXfs></styleSheet>"#;
+    let reading = read(&workbook(&[("Keys", &rows)], &[("styles.xml", styles)])).unwrap();
+    let [row] = reading.rows.as_slice() else { panic!("{reading:?}") };
+    let device = &row.device.as_ref().unwrap().device;
+    assert_eq!(
+        [&device.name, &device.application_id].map(Option::as_deref),
+        [Some("00042"), Some("barn")]
+    );
+    assert_eq!(reading.notes, ["rows that are hidden or filtered out are not read: 1"]);
 }
 
 #[test]

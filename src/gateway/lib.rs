@@ -23,3 +23,8 @@ pub use gateways::Gateways;
 pub use values::{
     Acknowledging, GatewaySettings, KnownGateway, Output, PATH_AGE_MAX, Refusal, SendError,
 };
+
+/// Returns whether a station or an MQTT client has brought an uplink, and not a datagram.
+pub fn is_from_connection(uplink: &lorawan::Uplink) -> bool {
+    matches!(uplink.context.first(), Some(&(mqtt::CONTEXT_TAG | station::CONTEXT_TAG)))
+}

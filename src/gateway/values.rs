@@ -19,6 +19,8 @@ pub enum Acknowledging {
     /// The node acknowledges both PUSH_DATA and PULL_DATA.
     #[default]
     All,
+    /// All but the PUSH_DATA of gateways that are not registered.
+    Registered,
     /// The node acknowledges PUSH_DATA, but not PULL_DATA. When PULL_DATA goes unacknowledged, a
     /// packet forwarder or load balancer switches to another node.
     Frames,
@@ -259,4 +261,11 @@ impl Refusal {
         let Self::Semtech(refusal) = self;
         refusal.reason().1
     }
+}
+
+/// Returns a fine timestamp in nanoseconds since the GPS epoch. A gateway counts `nanos` from the
+/// last full second, and says -1 or `u32::MAX` if it has none.
+pub(crate) fn fine_time(gps_micros: u64, nanos: u64) -> Option<u64> {
+    const SECOND: u64 = 1_000_000_000;
+    (gps_micros / 1_000_000).checked_mul(SECOND)?.checked_add(nanos).filter(|_| nanos < SECOND)
 }

@@ -56,6 +56,8 @@ pub const DOWNLINKS_BY_DR: Histogram = Histogram { first: 48, keys: 16 };
 pub const UPLINKS_BY_100_HZ: Histogram = Histogram { first: 1 << 10, keys: 1 << 26 };
 /// Downlinks by frequency in units of 100 Hz.
 pub const DOWNLINKS_BY_100_HZ: Histogram = Histogram { first: 1 << 27, keys: 1 << 26 };
+/// The air time of downlinks in microseconds, by frequency in units of 100 Hz.
+pub const SENT_AIRTIME_US_BY_100_HZ: Histogram = Histogram { first: 3 << 26, keys: 1 << 26 };
 
 /// Maximum number of frequencies in one sum, so that it fits a row. No region has as many.
 const FREQUENCIES_MAX: usize = 256;
@@ -90,7 +92,12 @@ pub struct Histogram {
 impl Histogram {
     /// Counts one for `key`. A key that is too high counts as the highest.
     pub fn add(self, counts: &mut Counts, key: u32) {
-        counts.add(self.first + key.min(self.keys - 1), 1);
+        self.add_amount(counts, key, 1);
+    }
+
+    /// Like [`Self::add`], with another amount than one.
+    pub fn add_amount(self, counts: &mut Counts, key: u32, amount: i64) {
+        counts.add(self.first + key.min(self.keys - 1), amount);
     }
 
     /// Returns the keys that were counted, and how often.
@@ -105,7 +112,8 @@ impl Histogram {
 pub(crate) fn add_bounded(sum: &mut Counts, more: &Counts) {
     for (field, amount) in more.fields() {
         let is_new = || sum.fields().len() >= FREQUENCIES_MAX && sum.get(field) == 0;
-        let mut firsts = [DOWNLINKS_BY_100_HZ.first, UPLINKS_BY_100_HZ.first].into_iter();
+        let by_frequency = [SENT_AIRTIME_US_BY_100_HZ, DOWNLINKS_BY_100_HZ, UPLINKS_BY_100_HZ];
+        let mut firsts = by_frequency.into_iter().map(|histogram| histogram.first);
         let other = firsts.find(|first| field >= *first && is_new());
         sum.add(other.unwrap_or(field), amount);
     }

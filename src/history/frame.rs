@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use clock::WallTime;
-use eventual::{Counts, Key, Row};
+use eventual::{Counts, Key, Row, Stamp};
 use lorawan::{DevAddr, GatewayEui, Modulation, TxStatus};
 
 use crate::owner::Owner;
@@ -195,6 +195,17 @@ impl Record {
             entry: codec::decode(row.value.as_ref()?)?,
         })
     }
+}
+
+/// Returns the row that gives an uplink other numbers; `None` if it has these already.
+pub fn with_numbers(row: &Row, numbers: Vec<(String, f64)>) -> Option<Row> {
+    let Entry::Frame(mut frame) = codec::decode(row.value.as_ref()?)? else { return None };
+    let measurement = |(name, number): (String, f64)| Measurement { name, bits: number.to_bits() };
+    frame.measurements = numbers.into_iter().map(measurement).collect();
+    let value = Some(codec::encode(&Entry::Frame(frame)));
+    // It must also win against the row with the trace, if that is still to come.
+    let stamp = Stamp { count: row.stamp.count + 2, writer: 0 };
+    (value != row.value).then_some(Row { key: row.key, stamp, value })
 }
 
 impl Entry {

@@ -26,7 +26,7 @@ mod tests;
 
 pub use frame::{
     Answer, Attempt, Channel, Entry, Frame, FrameKind, FrameResult, Measurement, Reception, Record,
-    Trace,
+    Trace, with_numbers,
 };
 pub use frame_query::{FrameFilter, FrameQuery, HistoryRules, Place, Registry};
 pub use graph::{Graph, GraphError, POINTS_MAX, Series};

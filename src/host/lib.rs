@@ -28,5 +28,6 @@ pub mod password;
 pub mod peer;
 pub mod raft;
 pub mod recovery;
+mod scripts;
 pub mod service;
 pub mod storage;

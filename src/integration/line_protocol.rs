@@ -3,7 +3,7 @@
 //!
 //! Source: `chirpstack/src/integration/influxdb.rs` of chirpstack/chirpstack, for the names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use clock::WallTime;
@@ -12,6 +12,7 @@ use serde_json::Value;
 struct Lines {
     text: String,
     tags: BTreeMap<String, String>,
+    measurements: BTreeSet<String>,
     nanos: i128,
 }
 
@@ -27,8 +28,8 @@ pub(crate) fn lines(event: &Value, time: WallTime) -> String {
         ("dev_eui", "devEui"),
     ];
     tags.extend(names.map(|(tag, field)| (tag.to_owned(), text(&device[field]))));
-    let mut lines =
-        Lines { text: String::new(), tags, nanos: i128::from(time.unix_micros()) * 1_000 };
+    let nanos = i128::from(time.unix_micros()) * 1_000;
+    let mut lines = Lines { text: String::new(), tags, measurements: BTreeSet::new(), nanos };
     if event.get("fCnt").is_some() {
         lines.uplink(event);
     } else {
@@ -92,7 +93,12 @@ impl Lines {
     fn push(&mut self, measurement: &str, more: &[(&str, &Value)], fields: &str) {
         let mut tags = self.tags.clone();
         tags.extend(more.iter().map(|(name, value)| ((*name).to_owned(), value.to_string())));
-        self.text += &escaped(measurement, ", ");
+        // `a_b` and `a.b` have one name, and the second value would replace the first.
+        let mut name = escaped(measurement, ", ");
+        while !self.measurements.insert(name.clone()) {
+            name.push('_');
+        }
+        self.text += &name;
         for (name, value) in tags.iter().filter(|(name, it)| !name.is_empty() && !it.is_empty()) {
             write!(self.text, ",{name}={}", escaped(value, ",= ")).ok();
         }
@@ -134,6 +140,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn two_paths_with_one_name_keep_both_values() {
+        let event = json!({"fCnt": 7, "fPort": 2, "object": {"a": {"b": 1}, "a_b": 2}});
+        let text = lines(&event, WallTime::UNIX_EPOCH);
+        assert!(text.contains("_a_b,f_port=2 value=1") && text.contains("_a_b_,f_port=2 value=2"));
+    }
 
     #[test]
     fn names_and_texts_cannot_end_a_line_or_a_field() {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::WallTime;
 use codec::{Input, Job, Output, Report, Scope, Task, cayenne_lpp};
-use store::State;
 use store::model::{Device, PayloadCodec, Tags};
+use store::{DeviceInfo, Event, EventRecord, State};
 
 /// The answer to a downlink that has an `object` but no codec.
 pub const NO_CODEC: &str = "the device's profile has no payload codec: give data (base64)";
@@ -29,6 +29,22 @@ pub fn begin_for(state: &State, device: &Device, task: Task, at: WallTime) -> Op
     Some(begin(codec, scope, task, &device.variables, at))
 }
 
+/// Begins to decode the payload of an `up` event with the codec that its device has now. If the
+/// device was deleted meanwhile, the profile that the event names counts.
+#[must_use]
+pub fn begin_for_event(state: &State, record: &EventRecord) -> Option<Step> {
+    let Event::Up(up) = &record.event else { return None };
+    let task = Task::Decode { bytes: up.data.to_vec(), f_port: up.f_port? };
+    let DeviceInfo { dev_eui, tenant_id, device_profile_id, .. } = *record.device;
+    let is_same = |one: &&Device| state.tenant_of(one.application_id) == Some(tenant_id);
+    if let Some(device) = state.device(dev_eui).filter(is_same) {
+        return begin_for(state, device, task, record.time);
+    }
+    let codec = state.device_profile(device_profile_id)?.codec.as_ref()?;
+    let scope = Scope::Profile { tenant: tenant_id.0, profile: device_profile_id.0 };
+    Some(begin(codec, scope, task, &Tags::new(), record.time))
+}
+
 /// Returns the codec of a device's profile.
 #[must_use]
 pub fn codec_of<'a>(state: &'a State, device: &Device) -> Option<&'a PayloadCodec> {
@@ -49,7 +65,12 @@ pub fn begin(
         PayloadCodec::JavaScript(script) => {
             let (variables, unix_ms) = (variables.clone(), at.unix_micros() / 1_000);
             let input = Input { task, variables, unix_ms };
-            Step::Script(Box::new(Job { scope, script: Arc::clone(script), input }))
+            Step::Script(Box::new(Job {
+                scope,
+                script: Arc::clone(script),
+                input,
+                is_urgent: false,
+            }))
         }
     }
 }

@@ -89,6 +89,9 @@ impl Engine {
     }
 
     pub(crate) fn run(&mut self, input: &Input) -> Report {
+        if input.task == Task::Compile {
+            return Ok(Output::Object(codec::Object::new())).into();
+        }
         self.polls.set(0);
         let question = serde_json::to_string(input).expect("an input has only text keys");
         let answer = self.context.with(|ctx| {
@@ -165,7 +168,7 @@ fn read(answer: &str, task: &Task) -> Report {
     let result = match (thrown, task) {
         (Some(thrown), _) => Err(format!("JS error: {thrown}")),
         _ if !errors.is_empty() => Err(format!("{entry} returned errors: {}", errors.join(", "))),
-        (None, Task::Decode { .. }) => object_of(&entry, result),
+        (None, Task::Decode { .. } | Task::Compile) => object_of(&entry, result),
         (None, Task::Encode { .. }) => payload_of(&entry, &result),
     };
     let short = |texts: Vec<String>| texts.iter().map(|text| shortened(text)).collect();
@@ -174,6 +177,7 @@ fn read(answer: &str, task: &Task) -> Report {
         line: line_of(&stack),
         warnings: short(warnings),
         console: short(console),
+        is_busy: false,
     }
 }
 

@@ -6,6 +6,8 @@
 mod engine;
 mod pool;
 mod process;
+#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+mod seccomp;
 mod worker;
 
 pub use pool::Pool;

@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use codec::{Job, Report, Scope, Task};
+use codec::{Job, Report, Scope};
 
 use crate::process::{KILL_AFTER, Process, is_same};
 
@@ -16,14 +16,12 @@ use crate::process::{KILL_AFTER, Process, is_same};
 const WORKERS_MAX: usize = 3;
 /// Number of jobs that one queue holds.
 const QUEUE_MAX: usize = 1_024;
-/// An uplink that has waited this long has been delivered without its object.
-const UPLINK_WAITS_MAX: Duration = Duration::from_millis(500);
+/// An uplink that has waited this long is in the log, and the leader decodes it.
+const URGENT_WAITS_MAX: Duration = Duration::from_millis(200);
 /// How long any other job waits for its turn.
 const CALLER_WAITS_MAX: Duration = Duration::from_secs(5);
 /// How long a script is not run after it has cost a process.
 const SUSPENDED_FOR: Duration = Duration::from_secs(60);
-
-const OVERLOADED: &str = "too many payloads wait for a codec";
 
 /// The ID of a tenant; `None` for the trials.
 type QueueId = Option<[u8; 16]>;
@@ -70,9 +68,9 @@ impl Pool {
             Scope::Trial => None,
         };
         let mut state = self.0.lock();
-        if let Some(why) = state.refusal(id, &job) {
+        if let Some(refusal) = state.refusal(id, &job) {
             drop(state);
-            return done(Report::failed(&why));
+            return done(refusal);
         }
         if !state.queues.contains_key(&id) {
             state.turns.push_back(id);
@@ -98,9 +96,9 @@ impl Drop for Pool {
 }
 
 impl State {
-    fn refusal(&self, id: QueueId, job: &Job) -> Option<String> {
+    fn refusal(&self, id: QueueId, job: &Job) -> Option<Report> {
         let is_full = self.queues.get(&id).is_some_and(|queue| queue.len() >= QUEUE_MAX);
-        self.suspension(job).or_else(|| is_full.then(|| OVERLOADED.to_owned()))
+        self.suspension(job).map(|why| Report::failed(&why)).or_else(|| is_full.then(Report::busy))
     }
 
     fn suspension(&self, job: &Job) -> Option<String> {
@@ -122,12 +120,11 @@ impl Shared {
     fn work(&self) {
         let mut process = None;
         while let Some((id, Waiting { job, since, done })) = self.take() {
-            let is_uplink = id.is_some() && matches!(job.input.task, Task::Decode { .. });
-            let patience = if is_uplink { UPLINK_WAITS_MAX } else { CALLER_WAITS_MAX };
+            let patience = if job.is_urgent { URGENT_WAITS_MAX } else { CALLER_WAITS_MAX };
             let suspension = self.lock().suspension(&job);
             let report = match suspension {
                 Some(why) => Report::failed(&why),
-                None if since.elapsed() > patience => Report::failed(OVERLOADED),
+                None if since.elapsed() > patience => Report::busy(),
                 None => self.run(&mut process, &job),
             };
             self.end_turn(id);
@@ -154,30 +151,35 @@ impl Shared {
         }
     }
 
+    /// A process can end or stall without a fault of the script, as when the kernel lacks memory.
+    /// So the script is blamed only if it uses up its time, or costs a second process too.
     fn run(&self, process: &mut Option<Process>, job: &Job) -> Report {
         process.take_if(Process::has_ended);
-        let mut running = match process.take().map_or_else(Process::start, Ok) {
-            Ok(running) => running,
-            Err(error) => return Report::failed(&format!("no process for the script: {error}")),
-        };
-        let error = match running.run(job) {
-            Ok(report) => {
-                *process = Some(running);
-                return report;
+        let mut why = "the process of the script has ended".to_owned();
+        for _ in 0..2 {
+            let mut running = match process.take().map_or_else(Process::start, Ok) {
+                Ok(running) => running,
+                Err(error) => {
+                    return Report::failed(&format!("no process for the script: {error}"));
+                }
+            };
+            match running.run(job) {
+                Ok(report) => {
+                    *process = Some(running);
+                    return report;
+                }
+                Err(error) if error.kind() == ErrorKind::QuotaExceeded => {
+                    why = format!("the script was killed after {} s", KILL_AFTER.as_secs());
+                    break;
+                }
+                Err(error) => tracing::warn!(%error, "a process for payload codecs is lost"),
             }
-            Err(error) => error,
-        };
+        }
         if job.scope != Scope::Trial {
             let suspended = &mut self.lock().suspended;
             suspended.retain(|_, (_, since)| since.elapsed() < SUSPENDED_FOR);
             suspended.insert(job.scope, (Arc::clone(&job.script), Instant::now()));
         }
-        if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) {
-            return Report::failed(&format!(
-                "the script was killed after {} s",
-                KILL_AFTER.as_secs()
-            ));
-        }
-        Report::failed("the process of the script has ended")
+        Report::failed(&why)
     }
 }

@@ -1,5 +1,6 @@
 //! The parent's end of one worker process, and which scripts that process has compiled.
 
+use std::io::ErrorKind::{QuotaExceeded, TimedOut, WouldBlock};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -13,8 +14,12 @@ use codec::{Job, Report, Scope};
 
 use crate::worker::{Request, WORKER_ARGUMENT};
 
-/// A worker that has not answered by then is killed.
+/// A worker that has computed for so long without an answer is killed.
 pub(crate) const KILL_AFTER: Duration = Duration::from_secs(2);
+/// So is one that has not had that much of a processor by then.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+/// How often the time of a silent worker is looked at.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// Number of scripts that a worker keeps compiled.
 const SLOTS_MAX: usize = 512;
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
@@ -35,8 +40,8 @@ pub(crate) struct Process {
 impl Process {
     pub(crate) fn start() -> io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
-        socket.set_read_timeout(Some(KILL_AFTER))?;
-        socket.set_write_timeout(Some(KILL_AFTER))?;
+        socket.set_read_timeout(Some(CHECK_EVERY))?;
+        socket.set_write_timeout(Some(WAIT_MAX))?;
         let child = Command::new(program()?)
             .arg0("tern")
             .arg(WORKER_ARGUMENT)
@@ -57,16 +62,36 @@ impl Process {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// After an error, the process is of no more use.
+    /// After an error, the process is of no more use. `QuotaExceeded` means that the script has
+    /// used up its processor time.
     pub(crate) fn run(&mut self, job: &Job) -> io::Result<Report> {
         let (slot, is_loaded) = self.slot_for(job);
         let script = (!is_loaded).then(|| job.script.to_string());
         let mut line = serde_json::to_vec(&Request { slot, script, input: job.input.clone() })?;
         line.push(b'\n');
         self.socket.get_mut().write_all(&line)?;
-        line.clear();
-        self.socket.by_ref().take(ANSWER_BYTES_MAX).read_until(b'\n', &mut line)?;
-        Ok(serde_json::from_slice(&line)?)
+        Ok(serde_json::from_slice(&self.read_answer()?)?)
+    }
+
+    /// A machine that is busy or paused must not cost a good script its readings.
+    fn read_answer(&mut self) -> io::Result<Vec<u8>> {
+        let (mut line, mut waited, mut used_before) = (Vec::new(), Duration::ZERO, None);
+        loop {
+            let room = ANSWER_BYTES_MAX.saturating_sub(line.len() as u64);
+            let error = match self.socket.by_ref().take(room).read_until(b'\n', &mut line) {
+                Ok(_) => return Ok(line),
+                Err(error) if matches!(error.kind(), WouldBlock | TimedOut) => error,
+                Err(error) => return Err(error),
+            };
+            waited += CHECK_EVERY;
+            let since_first = |used| used - *used_before.get_or_insert(used) + CHECK_EVERY;
+            let used = processor_time(self.child.id()).map_or(waited, since_first);
+            if used >= KILL_AFTER {
+                return Err(QuotaExceeded.into());
+            } else if waited >= WAIT_MAX {
+                return Err(error);
+            }
+        }
     }
 
     /// Returns the slot of the job's scope, and whether it has the job's script.
@@ -90,6 +115,14 @@ impl Drop for Process {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Returns `utime` and `stime` of proc_pid_stat(5), which count in hundredths of a second.
+fn processor_time(pid: u32) -> Option<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
+    let ticks = times.map(|ticks| ticks.parse::<u64>().ok()).sum::<Option<u64>>()?;
+    Some(Duration::from_millis(ticks * 10))
 }
 
 pub(crate) fn is_same(one: &Arc<str>, other: &Arc<str>) -> bool {

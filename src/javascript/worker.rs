@@ -75,6 +75,9 @@ fn confine() -> io::Result<()> {
             rustix::process::getrlimit(resource).maximum.map_or(limit, |max| max.min(limit));
         setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) })?;
     }
+    // A kernel without seccomp leaves the limits above.
+    #[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+    crate::seccomp::apply().ok();
     Ok(())
 }
 

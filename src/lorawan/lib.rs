@@ -23,6 +23,7 @@ mod radio;
 mod region;
 mod rejoin;
 mod relay;
+mod rx_extras;
 mod session;
 
 #[cfg(test)]
@@ -80,4 +81,5 @@ pub use relay::{
     EndDeviceConf, FILTER_EUI_LEN_MAX, FilterAction, FilterRule, ForwardLimit, ForwardLimits,
     NewEndDevice, RelayActivation, RelayConf, ResetLimitCounter, SecondChannel, UplinkListEntry,
 };
+pub use rx_extras::{Location, RxExtras, bounded_metadata};
 pub use session::{OpenedData, SessionCiphers, SessionKeys};

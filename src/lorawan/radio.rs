@@ -6,7 +6,7 @@ use clock::{Duration, GpsTime, Instant, WallTime};
 
 use minicbor::{Decode, Encode};
 
-use crate::{DevAddr, DutyCycle, GatewayEui};
+use crate::{DevAddr, DutyCycle, GatewayEui, RxExtras};
 
 /// Maximum length of [`Uplink::context`] and [`Downlink::context`], in bytes.
 pub const CONTEXT_LEN_MAX: usize = 64;
@@ -142,6 +142,8 @@ pub struct Uplink {
     /// `context` field holds at most [`CONTEXT_LEN_MAX`] bytes, and is empty if the gateway
     /// protocol needs no extra data.
     pub context: Bytes,
+    /// What only some gateways tell.
+    pub extras: Option<Box<RxExtras>>,
 }
 
 /// The time at which a gateway sends a downlink.

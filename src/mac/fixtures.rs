@@ -103,6 +103,7 @@ pub(crate) fn uplink(f_cnt: u32, digest: u8) -> AcceptUplink {
         late: false,
         repeats: None,
         decoded: None,
+        awaits_codec: false,
     }
 }
 

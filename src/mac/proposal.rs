@@ -5,7 +5,8 @@
 use bytes::Bytes;
 use clock::WallTime;
 use lorawan::{
-    DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Modulation, TxStatus, Uplink,
+    DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Modulation, RxExtras, TxStatus,
+    Uplink,
 };
 use minicbor::{Decode, Encode};
 
@@ -65,6 +66,9 @@ pub struct Reception {
     /// nothing.
     #[n(12)]
     pub missing: Option<MissingMetadata>,
+    /// What only some gateways tell. Set only from feature level 11 on.
+    #[n(13)]
+    pub extras: Option<Box<RxExtras>>,
 }
 
 /// Records which metadata is missing from a gateway's report of an uplink. Some home-built gateways
@@ -183,8 +187,8 @@ pub struct AcceptUplink {
     /// [`crate::RECEPTIONS_MAX`] entries.
     #[n(17)]
     pub receptions: Vec<Reception>,
-    /// Wall-clock time at which the cluster first received the frame. The uplink event reports this
-    /// timestamp in its `time` field.
+    /// Wall-clock time at which the cluster first received the frame, or at which a gateway heard a
+    /// frame of its backlog. The uplink event reports this timestamp in its `time` field.
     #[n(18)]
     pub received_at: WallTime,
     /// Identifies the node whose gateway received the frame best. `received_by` is `None` if the
@@ -196,8 +200,8 @@ pub struct AcceptUplink {
     #[n(20)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub f_cnt_reset: bool,
-    /// Whether a node had to buffer this frame because the cluster could not commit it promptly. A
-    /// buffered frame can arrive after newer frames. The cluster still accepts a late frame if its
+    /// Whether the frame has waited in a node's buffer or in a gateway's backlog. Such a
+    /// frame can arrive after newer frames. The cluster still accepts a late frame if its
     /// counter fills a gap in the uplink counters received so far (see [`crate::Gap`]).
     #[n(21)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
@@ -208,10 +212,15 @@ pub struct AcceptUplink {
     /// The work of the device's payload codec; `None` without a codec or without a payload.
     #[n(23)]
     pub decoded: Option<Decoded>,
+    /// Whether the codec has not answered yet. The event then waits for it, and `decoded` counts
+    /// only below feature level 11.
+    #[n(24)]
+    #[cbor(with = "crate::cbor_flag", has_nil)]
+    pub awaits_codec: bool,
 }
 
-/// What a payload codec has made of an uplink. It is decided before the uplink is proposed, because
-/// a script need not give the same answer twice.
+/// What a payload codec has made of an uplink. It goes through the log, because a script need not
+/// give the same answer twice.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Decoded {
     /// A JSON object.

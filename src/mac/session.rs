@@ -192,6 +192,10 @@ pub struct Gap {
     /// Index of the Raft log entry that recorded this gap.
     #[n(2)]
     pub since: u64,
+    /// The cluster's monotonic time of that entry in seconds, if a gateway may bring the uplinks
+    /// later. Set only from feature level 11 on.
+    #[n(3)]
+    pub at_s: Option<u32>,
 }
 
 /// A channel that a device has in addition to the region's default channels.

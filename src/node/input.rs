@@ -25,6 +25,8 @@ pub enum Token {
     Airtime,
     /// Identifies the uplink that a script decodes.
     Decode(mac::FrameId),
+    /// Identifies the committed uplink that a script decodes.
+    HeldEvent(store::held_events::HeldKey),
 }
 
 /// An external event, for example a datagram from a gateway.

@@ -1,15 +1,18 @@
 //! What the I/O layer needs of a node to drive [`integration::delivery`] outside its loop.
 
+use std::collections::BTreeSet;
+
 use api::metrics::{catalog, number};
 use api::wire::Metric;
 use clock::{Now, WallTime};
 use lorawan::DevEui;
 use secrets::Vault;
-use store::{Id, LogCode, LogLevel, NodeId, State};
+use store::integrations::Integration;
+use store::{Feature, Id, LogCode, LogLevel, NodeId, State};
 
 use crate::machine::Node;
 
-/// The node that leads, at one moment.
+/// A node that leads or delivers, at one moment.
 #[derive(Clone, Debug)]
 pub struct DeliveryView {
     /// Its raft id.
@@ -18,18 +21,41 @@ pub struct DeliveryView {
     pub state: State,
     /// Opens the targets.
     pub vault: Vault,
+    /// Whether it leads.
+    pub leads: bool,
+    /// The nodes that can deliver; empty during an upgrade, when the leader delivers everything.
+    pub servers: BTreeSet<NodeId>,
+}
+
+impl DeliveryView {
+    /// Returns whether this node delivers an integration.
+    pub fn owns(&self, one: &Integration) -> bool {
+        if self.servers.is_empty() { self.leads } else { one.progress.owner == Some(self.node) }
+    }
 }
 
 impl Node {
-    /// Returns `None` unless this node is to serve integrations. A halted cluster has a twin that
-    /// delivers the same events.
+    /// Returns `None` unless this node has integrations to deliver or to give out. A halted cluster
+    /// has a twin that delivers the same events.
     pub fn delivery_view(&self) -> Option<DeliveryView> {
-        let serves = self.leader == Some(self.node) && !self.halted;
-        (serves && self.state.integrations().next().is_some()).then(|| DeliveryView {
-            node: self.node,
-            state: self.state.clone(),
-            vault: self.vault.clone(),
-        })
+        let leader = self.leader.filter(|_| !self.halted)?;
+        let leads = leader == self.node;
+        let is_spread = self.state.supports(Feature::SpreadDelivery);
+        let owns = |one: &Integration| is_spread && one.progress.owner == Some(self.node);
+        if !self.state.integrations().any(|one| leads || owns(one)) {
+            return None;
+        }
+        let serves = |node: &NodeId| match *node == self.node {
+            true => self.peers.is_serving(),
+            false => self.peers.serves(*node),
+        };
+        let members = self.state.live_members().map(|(node, _)| node).filter(|_| is_spread);
+        let mut servers: BTreeSet<_> = members.filter(serves).collect();
+        if is_spread && servers.is_empty() {
+            servers.insert(leader);
+        }
+        let (state, vault) = (self.state.clone(), self.vault.clone());
+        Some(DeliveryView { node: self.node, state, vault, leads, servers })
     }
 
     /// Returns the device if it belongs to the application.

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
 use api::wire::NodeInfo;
-use api::{Api, ApiView, Watch};
+use api::{Api, Watch};
 use broker::{Broker, BrokerView};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
@@ -31,21 +31,22 @@ use crate::alerts::LocalAlerts;
 use crate::config::{BootstrapConfig, Config};
 use crate::effect::{AppliedEvents, Effect};
 use crate::frames::connections::StationConfig;
+use crate::frames::gateway_reports::ProposedReports;
+use crate::frames::held_events::HeldDecoder;
 use crate::frames::no_quorum::QuorumLoss;
 use crate::history::History;
 use crate::input::{Input, Token};
 use crate::membership::autoclean::LeaderChecks;
 use crate::membership::drain::Drain;
 use crate::membership::liveness::Liveness;
-use crate::membership::partition::{Connectivity, Partition};
+use crate::membership::partition::Partition;
 use crate::membership::proposals::Housekeeping;
 use crate::membership::rules::MemberSettings;
 use crate::metrics::Metrics;
 use crate::metrics::drops::DropReason;
-use crate::metrics::gauges::GaugeValues;
 use crate::peers::Peers;
 use crate::records::Records;
-use crate::views::{LocalView, StateView};
+use crate::views::StateView;
 use crate::{live_view, mqtt_admin};
 
 /// Delay before the node retries one of its own housekeeping proposals, such as the announcement
@@ -83,10 +84,14 @@ pub struct Node {
     /// second cluster can arise if an operator restores a backup although the original cluster is
     /// still running.
     pub(crate) halted: bool,
+    /// Whether the node has left its cluster.
+    pub(crate) has_left: bool,
     pub(crate) gateways: Gateways,
+    pub(crate) proposed_reports: ProposedReports,
     pub(crate) stations: StationConfig,
     pub(crate) unregistered_frames: u64,
     pub(crate) mac: Mac,
+    pub(crate) held: HeldDecoder,
     pub(crate) multicast: crate::frames::multicast::Senders,
     pub(crate) fuota: crate::fuota::Fuota,
     pub(crate) broker: Broker,
@@ -155,10 +160,13 @@ impl Node {
             quorum: false,
             disk_full: false,
             halted: false,
+            has_left: false,
             gateways,
+            proposed_reports: ProposedReports::default(),
             stations,
             unregistered_frames: 0,
             mac,
+            held: HeldDecoder::default(),
             multicast: Default::default(),
             fuota: Default::default(),
             broker,
@@ -224,6 +232,7 @@ impl Node {
             self.history.poll_timeout(),
             self.multicast.poll_timeout(),
             self.fuota.poll_timeout(),
+            self.held.poll_timeout(),
         ];
         parts.into_iter().chain(timers).flatten().min()
     }
@@ -245,6 +254,7 @@ impl Node {
         self.handle_history_timeout(now);
         self.handle_multicast_timeout(now);
         self.handle_fuota_timeout(now);
+        self.handle_held_timeout(now);
         self.settle(now);
     }
 
@@ -351,6 +361,7 @@ impl Node {
         self.wake_class_b_c(now, entry, &changes);
         self.multicast.wake(now.instant, multicast_groups);
         self.fuota_applied(now, entry);
+        self.held.wake(now.instant, &self.state);
         self.review_connections(now, entry);
         let view = BrokerView { now, state: &self.state };
         self.broker.handle_events(view, &events);
@@ -393,6 +404,7 @@ impl Node {
         self.alerts_restored(now);
         self.wake_all_class_b_c(now);
         self.multicast.wake(now.instant, self.state.multicast_groups().map(|group| group.id));
+        self.held.wake(now.instant, &self.state);
         self.members_restored(now);
         self.members_changed(now);
         self.broker.handle_restored(BrokerView { now, state: &self.state }, before);
@@ -416,41 +428,6 @@ impl Node {
         self.metrics.network.count("datagram_not_sent");
     }
 
-    pub(crate) fn with_api(&mut self, now: Now, call: impl FnOnce(&mut Api, &ApiView<'_>)) {
-        let facts = LocalView {
-            now,
-            state: self.node_state(),
-            gateways: &self.gateways,
-            peers: &self.peers,
-            mac: &self.mac,
-            metrics: &self.metrics,
-            records: &self.records,
-            alerts: &self.alerts,
-            info: &self.info,
-            cluster: self.state.cluster().map(|one| (one.id.to_string(), one.name.clone())),
-            applied: self.state.applied_index(),
-            replicated: &self.state,
-            gauges: GaugeValues {
-                has_quorum: self.leader.is_some(),
-                leads: self.leader == Some(self.node),
-                frames_in_flight: self.mac.frames_in_progress(),
-                buffer: self.mac.buffer_stats(),
-                mqtt_clients: self.broker.client_count(),
-            },
-            is_ending: matches!(self.phase, Phase::Draining(drain) if drain.is_end()),
-            connectivity: Connectivity {
-                node: self.node,
-                state: &self.state,
-                peers: &self.peers,
-                partition: &self.partition,
-                leader: self.leader,
-                rules: self.rules,
-            },
-        };
-        let view = ApiView { now, state: &self.state, vault: &self.vault, node: &facts };
-        call(&mut self.api, &view);
-    }
-
     fn handle_datagram(&mut self, now: Now, listener: u8, from: SocketAddr, bytes: &Bytes) {
         if self.halted || self.rules.witness || self.refuses_datagram(now, from, bytes) {
             return;
@@ -464,7 +441,11 @@ impl Node {
         match token {
             Token::Mac(number) => self.mac.handle_f_cnt_persisted(now, number),
             Token::Buffer(number) => self.handle_buffered(now, number),
-            Token::Api(_) | Token::Broker(_) | Token::Airtime | Token::Decode(_) => {}
+            Token::Api(_)
+            | Token::Broker(_)
+            | Token::Airtime
+            | Token::Decode(_)
+            | Token::HeldEvent(_) => {}
         }
     }
 
@@ -477,7 +458,11 @@ impl Node {
             Token::Api(token) => {
                 self.api.handle_password_checked(now, token, is_correct);
             }
-            Token::Mac(_) | Token::Buffer(_) | Token::Airtime | Token::Decode(_) => {}
+            Token::Mac(_)
+            | Token::Buffer(_)
+            | Token::Airtime
+            | Token::Decode(_)
+            | Token::HeldEvent(_) => {}
         }
     }
 
@@ -495,6 +480,7 @@ impl Node {
             | Reply::Admitted(_)
             | Reply::Refused(_) => {
                 self.handle_multicast_reply(now, request, reply == Reply::Done);
+                self.held.handle_outcome(now.instant, request, true);
                 self.mac.handle_recorded(request);
                 let view = BrokerView { now, state: &self.state };
                 let taken = self.broker.handle_reply(view, request, &reply)
@@ -511,6 +497,7 @@ impl Node {
         let retry = why != ProposalError::TooLarge;
         self.mac.handle_proposal_failed(now, request, retry);
         self.handle_multicast_reply(now, request, false);
+        self.held.handle_outcome(now.instant, request, false);
         let view = BrokerView { now, state: &self.state };
         let taken = self.broker.handle_proposal_failed(view, request, why)
             || self.api.handle_proposal_failed(request, why);

@@ -23,7 +23,9 @@ impl Node {
         self.phase = Phase::Serving;
         self.broker.set_serving(!self.rules.witness);
         if !self.rules.witness {
-            self.gateways.set_acknowledging(Acknowledging::All);
+            // Its former gateways go on sending, and it cannot deliver their frames.
+            let whom = if self.has_left { Acknowledging::Registered } else { Acknowledging::All };
+            self.gateways.set_acknowledging(whom);
             self.gateways.connections.set_taking_stations(!self.halted);
         }
         self.announce();
@@ -33,12 +35,14 @@ impl Node {
     /// Sets whether this node has left its cluster. A node that has left no longer has the
     /// cluster's MQTT accounts.
     pub const fn set_left(&mut self, left: bool) {
+        self.has_left = left;
         self.broker.set_left(left);
     }
 
     /// Suspends or resumes this node's service to gateways.
     pub(crate) fn halt(&mut self, now: Now, halted: bool) {
         self.halted = halted;
+        self.broker.set_taking_frames(!halted);
         if halted {
             self.gateways.connections.close_stations(now.instant, true);
         } else if self.phase == Phase::Serving && !self.rules.witness {

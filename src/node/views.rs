@@ -5,13 +5,13 @@
 
 use api::metrics::catalog;
 use api::wire::{Metric, NodeInfo, NodeState, PartitionInfo, UnknownGateway};
-use api::{GatewayPath, NodeView};
+use api::{Api, ApiView, GatewayPath, NodeView};
 use clock::{Duration, Now, WallTime};
 use cluster::autoclean;
 use gateway::{Gateways, PATH_AGE_MAX};
 use integration::payload_codec;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, Key};
-use mac::transition::QueueItem;
+use mac::transition::{GapHorizon, QueueItem};
 use mac::{
     DeviceSession, Devices, GatewayView, JoinView, NodeId, Owner, Sealed, SessionEpoch,
     SessionKeys, SessionView,
@@ -21,6 +21,7 @@ use store::State;
 use store::model::Device;
 
 use crate::alerts::LocalAlerts;
+use crate::machine::{Node, Phase};
 use crate::membership::autoclean::clean_rules;
 use crate::membership::partition::Connectivity;
 use crate::metrics::Metrics;
@@ -85,6 +86,20 @@ impl Devices for StateView<'_> {
         let device = self.state.device(dev_eui)?;
         let session = device.sessions().find(|session| session.epoch == epoch)?;
         self.view(device, session)
+    }
+
+    fn ended_sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
+        let sessions = self.state.ended_sessions_by_addr(dev_addr);
+        sessions.filter_map(|(device, session)| self.view(device, session)).collect()
+    }
+
+    fn lacks_uplink(&self, dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32) -> bool {
+        let ended = self.state.device(dev_eui).and_then(|device| device.ended_sessions.as_ref());
+        ended.into_iter().flatten().any(|one| one.epoch == epoch && one.lacks(f_cnt))
+    }
+
+    fn gap_horizon(&self) -> GapHorizon {
+        self.state.gap_horizon().unwrap_or_default()
     }
 
     fn keys(&self, dev_eui: DevEui, session: &DeviceSession) -> Option<SessionKeys> {
@@ -185,6 +200,43 @@ impl Devices for StateView<'_> {
 
     fn replica(&self, dev_eui: DevEui) -> Option<NodeId> {
         self.peers.second(dev_eui)
+    }
+}
+
+impl Node {
+    pub(crate) fn with_api(&mut self, now: Now, call: impl FnOnce(&mut Api, &ApiView<'_>)) {
+        let facts = LocalView {
+            now,
+            state: self.node_state(),
+            gateways: &self.gateways,
+            peers: &self.peers,
+            mac: &self.mac,
+            metrics: &self.metrics,
+            records: &self.records,
+            alerts: &self.alerts,
+            info: &self.info,
+            cluster: self.state.cluster().map(|one| (one.id.to_string(), one.name.clone())),
+            applied: self.state.applied_index(),
+            replicated: &self.state,
+            gauges: GaugeValues {
+                has_quorum: self.leader.is_some(),
+                leads: self.leader == Some(self.node),
+                frames_in_flight: self.mac.frames_in_progress(),
+                buffer: self.mac.buffer_stats(),
+                mqtt_clients: self.broker.client_count(),
+            },
+            is_ending: matches!(self.phase, Phase::Draining(drain) if drain.is_end()),
+            connectivity: Connectivity {
+                node: self.node,
+                state: &self.state,
+                peers: &self.peers,
+                partition: &self.partition,
+                leader: self.leader,
+                rules: self.rules,
+            },
+        };
+        let view = ApiView { now, state: &self.state, vault: &self.vault, node: &facts };
+        call(&mut self.api, &view);
     }
 }
 
@@ -304,6 +356,8 @@ impl NodeView for LocalView<'_> {
         metrics.extend(crate::fuota::metrics::export(self.replicated));
         metrics.push(crate::integrations::lag_metric(self.replicated, self.now.wall));
         metrics.push(crate::integrations::set_aside_metric(self.replicated));
+        let held = api::metrics::number(self.replicated.held_event_count() as u64);
+        metrics.push(catalog::HELD_EVENTS.export([([], held)]));
         metrics.extend(self.metrics.export_times());
         metrics
     }

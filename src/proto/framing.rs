@@ -2,11 +2,15 @@
 //!
 //! Source: `doc/PROTOCOL-HTTP2.md` of grpc/grpc.
 
+use std::io::Read as _;
+
+use flate2::read::GzDecoder;
+
 /// Why a body cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The flag is set.
-    #[error("compressed messages are not supported")]
+    /// The flag is set, and the message is no gzip.
+    #[error("of compressed messages, only gzip is supported")]
     Compressed,
     /// The length is beyond this limit.
     #[error("a message has at most {0} bytes")]
@@ -23,12 +27,17 @@ pub fn frame(message: &[u8]) -> Vec<u8> {
 pub fn take_message(buffer: &mut Vec<u8>, bytes_max: usize) -> Result<Option<Vec<u8>>, FrameError> {
     let Some((&[flag, a, b, c, d], rest)) = buffer.split_first_chunk() else { return Ok(None) };
     let length = usize::try_from(u32::from_be_bytes([a, b, c, d])).unwrap_or(usize::MAX);
-    if flag != 0 {
-        return Err(FrameError::Compressed);
-    } else if length > bytes_max {
+    if length > bytes_max {
         return Err(FrameError::TooLarge(bytes_max));
     }
-    let message = rest.get(..length).map(<[u8]>::to_vec);
-    buffer.drain(..message.as_ref().map_or(0, |_| 5 + length));
-    Ok(message)
+    let Some(bytes) = rest.get(..length) else { return Ok(None) };
+    let message = if flag == 0 { bytes.to_vec() } else { unzipped(bytes, bytes_max)? };
+    buffer.drain(..5 + length);
+    Ok(Some(message))
+}
+
+fn unzipped(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, FrameError> {
+    let (mut limited, mut message) = (GzDecoder::new(bytes).take(bytes_max as u64 + 1), Vec::new());
+    limited.read_to_end(&mut message).map_err(|_| FrameError::Compressed)?;
+    if message.len() > bytes_max { Err(FrameError::TooLarge(bytes_max)) } else { Ok(message) }
 }

@@ -10,7 +10,7 @@ pub const STREAMS: [&str; 3] = [
 ];
 
 /// Parts of the names of methods that are not served, with the reason. The first that fits counts.
-const REASONS: [(&[&str], &str); 10] = [
+const REASONS: [(&[&str], &str); 9] = [
     (&["Relay"], "this server has no relays and no gateway mesh"),
     (&["Certificate"], "this server issues no certificates"),
     (
@@ -18,13 +18,12 @@ const REASONS: [(&[&str], &str); 10] = [
         "this server does not have this kind of integration: see /api/v1/integrations",
     ),
     (&["OpenId", "OAuth2"], "this server has no login by another provider"),
-    (&["DutyCycle"], "the use of each sub-band is part of GET /api/gateways/{id}"),
     (&["DevAddrPrefix"], "the tenants of this server have no DevAddr prefixes"),
     (&["Region"], "this server has channel plans instead: see /api/v1/channel-plans"),
     (&["DeleteVendor", "DeleteDevice"], "makers and models go with their last device profile"),
     (&["GetByProfileId"], "this server does not keep the profile ids of makers"),
     (
-        &["Search", "Settings", "Summary", "Version", "ListDevice", "ListAdrAlgorithms"],
+        &["Search", "Settings", "Summary", "Version"],
         "only ChirpStack's own web page needs this method",
     ),
 ];

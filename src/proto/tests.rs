@@ -112,3 +112,13 @@ fn a_message_is_taken_only_when_it_is_whole_and_small_enough() {
     assert_eq!(framing::take_message(&mut buffer, 4), Ok(None));
     assert_eq!(framing::take_message(&mut buffer, 3), Err(framing::FrameError::TooLarge(3)));
 }
+
+#[test]
+fn a_message_in_gzip_is_unpacked_up_to_the_limit() {
+    let mut zipped = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    std::io::Write::write_all(&mut zipped, &[7; 1_000]).unwrap();
+    let mut buffer = framing::frame(&zipped.finish().unwrap());
+    buffer[0] = 1;
+    assert_eq!(framing::take_message(&mut buffer, 999), Err(framing::FrameError::TooLarge(999)));
+    assert_eq!(framing::take_message(&mut buffer, 1_000), Ok(Some(vec![7; 1_000])));
+}

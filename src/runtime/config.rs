@@ -228,7 +228,9 @@ fn settings_of(place: &str, text: &str) -> Result<Vec<(String, String)>, ConfigE
 }
 
 fn is_secret(name: &str) -> bool {
-    name.ends_with(".cookie") || name.ends_with(".password") || name == "alerts.hook.url"
+    name.ends_with(".cookie")
+        || name.ends_with(".password")
+        || ["alerts.hook.url", "integrations.proxy"].contains(&name)
 }
 
 /// Returns the known setting name that is most similar to `name`.

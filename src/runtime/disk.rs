@@ -32,6 +32,10 @@ const GROUP_BATCHES: usize = 4_096;
 const GROUP_BYTES: usize = 4 * 1024 * 1024;
 /// How long a measurement of the free disk space is cached.
 const SPACE_VALID: Duration = Duration::from_millis(200);
+/// A node that has had nothing to sync for so long makes a checkpoint.
+const QUIET_AFTER: Duration = Duration::from_secs(10);
+/// The least time between two such checkpoints, to spare flash memory.
+const QUIET_CHECKPOINT_EVERY: Duration = Duration::from_secs(30);
 /// Name of the file that reserves disk space.
 const RESERVE_FILE: &str = "reserve";
 
@@ -200,7 +204,16 @@ impl Drop for Writer {
 
 impl Shared {
     fn run(&self) {
+        let mut checkpoint_at = Instant::now();
         while let Some(group) = self.next_group() {
+            if group.is_empty() {
+                if Instant::now() >= checkpoint_at {
+                    checkpoint_at = Instant::now() + QUIET_CHECKPOINT_EVERY;
+                    // The next commit meets the same error, and reports it.
+                    self.database.checkpoint_now().ok();
+                }
+                continue;
+            }
             let (batches, replies): (Vec<_>, Vec<_>) =
                 group.into_iter().map(|waiting| (waiting.batch, waiting.reply)).unzip();
             let results = self.commit(&batches);
@@ -214,14 +227,14 @@ impl Shared {
     }
 
     /// Waits until writes are queued, and removes as many batches from the queue as fit into one
-    /// transaction. Returns `None` when the queue is closed and empty.
+    /// transaction. Returns none if the node is quiet, and `None` when the queue is closed and
+    /// empty.
     fn next_group(&self) -> Option<Vec<PendingBatch>> {
-        let mut queue = lock(&self.queue);
-        while queue.waiting.is_empty() {
-            if queue.closed {
-                return None;
-            }
-            queue = self.filled.wait(queue).unwrap_or_else(PoisonError::into_inner);
+        let is_idle = |queue: &mut Queue| queue.waiting.is_empty() && !queue.closed;
+        let waited = self.filled.wait_timeout_while(lock(&self.queue), QUIET_AFTER, is_idle);
+        let (mut queue, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        if queue.waiting.is_empty() {
+            return (!queue.closed).then(Vec::new);
         }
         queue.is_busy = true;
         let mut group = Vec::new();

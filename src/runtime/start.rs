@@ -152,7 +152,7 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
         world.with_listeners(&settings.mqtt_options.listeners).with_gateways(&settings.gateways);
     let world = world.with_tls(settings.tls.clone()).with_alerts(settings.alerts.clone());
     let world =
-        world.with_private_targets(settings.private_targets).with_stations(&settings.stations);
+        world.with_connectors(settings.connectors.clone()).with_stations(&settings.stations);
     // A member's storage file counts, whatever the settings say.
     let open = || match in_memory && !folder.has_data() {
         true => FileDisk::in_memory(folder.path()),

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use host::membership::bootstrap::BootstrapError;
 use host::raft::ConsensusError;
 use host::service::StartError;
-use host::storage::StorageError;
+use host::storage::{CONSENT_FILE, StorageError};
 
 use crate::config::Config;
 use crate::port_owner::port_owner;
@@ -53,8 +53,8 @@ pub fn explained(error: &ServeError, config: &Config) -> String {
             StorageError::TooNew { .. } => format!("{file}: {error}"),
             StorageError::Wal { .. } => format!(
                 "data folder {data}: {error}. Put back the tern.wal that lay beside this \
-                 tern.redb at the crash, not an earlier copy. If it is lost, copy the folder \
-                 with `cp -a` and start on the copy, which does without those commits"
+                 tern.redb at the crash, not an earlier copy. If it is lost, create the file \
+                 {data}/{CONSENT_FILE}, and the node starts without those commits"
             ),
             StorageError::Full => format!("{file}: {error}. Free some space on that disk"),
             StorageError::Sync { .. }

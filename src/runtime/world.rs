@@ -53,7 +53,7 @@ pub struct RealWorld {
     station_tls: Option<Arc<StationTls>>,
     tls: Option<Tls>,
     alerts: Option<Arc<AlertOptions>>,
-    allows_private_targets: bool,
+    connectors: Arc<connectors::Connectors>,
     has_history_file: bool,
     scripts: Arc<javascript::Pool>,
 }
@@ -133,7 +133,7 @@ impl RealWorld {
             station_tls: None,
             tls: None,
             alerts: None,
-            allows_private_targets: false,
+            connectors: Arc::default(),
             has_history_file: true,
             scripts: Arc::default(),
         }
@@ -185,10 +185,10 @@ impl RealWorld {
         Self { has_history_file: false, ..self }
     }
 
-    /// Lets tenants' integrations reach private addresses.
+    /// Sets how integrations reach their targets.
     #[must_use]
-    pub fn with_private_targets(self, allows_private_targets: bool) -> Self {
-        Self { allows_private_targets, ..self }
+    pub fn with_connectors(self, connectors: connectors::Connectors) -> Self {
+        Self { connectors: Arc::new(connectors), ..self }
     }
 
     /// Lets the node raise and send alerts.
@@ -364,7 +364,7 @@ impl World for RealWorld {
     }
 
     fn integration_connector(&self) -> Option<Arc<dyn host::integrations::Connector>> {
-        Some(Arc::new(connectors::Connectors { allows_private: self.allows_private_targets }))
+        Some(Arc::<connectors::Connectors>::clone(&self.connectors))
     }
 
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {

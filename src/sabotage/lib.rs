@@ -271,6 +271,14 @@ bugs! {
     SendsAfterFailure: "sends-after-failure", ["S32"], "integration_failover";
     /// An integration moves past an event that its target refuses, and does not list it.
     SetAsideForgotten: "set-aside-forgotten", ["S32"], "integration_failover";
+    /// The owner of an integration keeps it, although only other nodes reach its target.
+    UnreachableOwnerStays: "unreachable-owner-stays", ["S37"], "readings_arrive";
+    /// An uplink whose codec is late becomes an event without its values.
+    ValuesNotAwaited: "values-not-awaited", ["S37"], "readings_arrive";
+    /// The uplinks of a gateway's backlog are refused if newer ones have come first.
+    BacklogRefused: "backlog-refused", ["S7"], "readings_arrive";
+    /// An integration sets events aside, and no alert says so.
+    SetAsideUntold: "set-aside-untold", ["S37"], "readings_arrive";
     /// A node that takes over an integration begins with the oldest event.
     DeliveryStartsOver: "delivery-starts-over", ["S32"], "integration_failover";
 

@@ -247,6 +247,7 @@ mod tests {
             created_at: clock::WallTime::UNIX_EPOCH,
             rules: Some(filters.iter().map(rule).collect()),
             updated_at: None,
+            is_strict: None,
         }
     }
 

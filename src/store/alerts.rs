@@ -65,6 +65,18 @@ pub enum AlertKind {
     /// Integrations of a tenant have set events aside. Needs [`crate::Feature::SetAside`].
     #[n(13)]
     IntegrationSetAside = 13,
+    /// Codecs of a tenant keep failing. Needs [`crate::Feature::LossAlerts`].
+    #[n(14)]
+    CodecFailing = 14,
+    /// A member has dropped frames for lack of room. Needs [`crate::Feature::LossAlerts`].
+    #[n(15)]
+    FramesDropped = 15,
+}
+
+impl AlertKind {
+    pub(crate) const fn is_about_loss(self) -> bool {
+        matches!(self, Self::CodecFailing | Self::FramesDropped)
+    }
 }
 
 /// What an alert is about.

@@ -553,4 +553,10 @@ pub enum Command {
     /// Ask a LoRaWAN 1.1 device for a rejoin-request, with its next downlinks.
     #[n(109)]
     ForceRejoin(#[n(0)] DevEui, #[n(1)] mac::ForceRejoin),
+    /// Give events that wait the answers of their codecs.
+    #[n(110)]
+    FinishDecodes(#[n(0)] Vec<crate::held_events::LateDecode>),
+    /// Take the position or the metadata that a gateway has reported.
+    #[n(111)]
+    ReportGateway(#[n(0)] GatewayEui, #[n(1)] Box<crate::model::GatewayReport>),
 }

@@ -216,7 +216,7 @@ pub struct UpEvent {
     /// Modulation of the uplink.
     #[n(9)]
     pub modulation: Modulation,
-    /// Whether the uplink was buffered on a node before the cluster could commit it. The server
+    /// Whether the uplink has waited in a gateway's backlog or in a node's buffer. The server
     /// sends no downlink when such a late uplink is finally committed.
     #[n(10)]
     pub late: bool,

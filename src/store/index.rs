@@ -9,7 +9,9 @@ use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::RequestId;
 
 use crate::client_session::ClientSession;
-use crate::model::{Application, Device, DeviceProfile, Gateway, REPLACED_MAX, Tenant, User};
+use crate::model::{
+    Application, Device, DeviceProfile, ENDED_MAX, Gateway, REPLACED_MAX, Tenant, User,
+};
 use crate::queue_bytes::QueueBytes;
 use crate::subscriptions::Subscriptions;
 use crate::{Id, State};
@@ -29,6 +31,8 @@ pub enum SessionSlot {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     pub(crate) addresses: OrdSet<(DevAddr, DevEui, SessionSlot)>,
+    /// The addresses of the ended sessions that still have their keys.
+    pub(crate) ended_addresses: OrdSet<(DevAddr, DevEui)>,
     pub(crate) devices_of: OrdSet<(Id, DevEui)>,
     /// The application of each device. The map key consists of the device's name and DevEUI.
     pub(crate) device_names: OrdMap<(Arc<str>, DevEui), Id>,
@@ -68,6 +72,7 @@ pub(crate) struct IndexedFields {
     profile: Id,
     /// In the order of [`SessionSlot`].
     addresses: [Option<DevAddr>; 2 + REPLACED_MAX],
+    ended: [Option<DevAddr>; ENDED_MAX],
 }
 
 impl IndexedFields {
@@ -75,10 +80,12 @@ impl IndexedFields {
         let replaced = device.replaced_sessions.iter().flatten().map(Some);
         let mut sessions =
             [device.session.as_ref(), device.pending_session.as_ref()].into_iter().chain(replaced);
+        let mut ended = device.kept_sessions();
         Self {
             application: device.application_id,
             profile: device.device_profile_id,
             addresses: core::array::from_fn(|_| Some(sessions.next()??.dev_addr)),
+            ended: core::array::from_fn(|_| Some(ended.next()?.dev_addr)),
         }
     }
 }
@@ -110,6 +117,9 @@ impl Index {
             for (address, slot) in Self::slots(before) {
                 self.addresses.remove(&(address, dev_eui, slot));
             }
+            for address in before.ended.into_iter().flatten() {
+                self.ended_addresses.remove(&(address, dev_eui));
+            }
         }
         if let Some(after) = after {
             self.devices_of.insert((after.application, dev_eui));
@@ -118,6 +128,8 @@ impl Index {
             for (address, slot) in Self::slots(after) {
                 self.addresses.insert((address, dev_eui, slot));
             }
+            let ended = after.ended.into_iter().flatten();
+            self.ended_addresses.extend(ended.map(|address| (address, dev_eui)));
         }
     }
 
@@ -199,6 +211,7 @@ impl Index {
         // No `..` here: whoever adds an index must also build it below.
         let mut index = Self {
             addresses: OrdSet::new(),
+            ended_addresses: OrdSet::new(),
             devices_of: OrdSet::new(),
             device_names: OrdMap::new(),
             application_of: OrdMap::new(),

@@ -8,8 +8,9 @@ use mac::Sealed;
 use minicbor::{Decode, Encode};
 
 use crate::apply::{ApplyResult, check_put};
+use crate::redecode::{CodecSubject, Redecode};
 use crate::set_aside::{Changes, SetAside};
-use crate::{Id, NodeId, Put, Refusal, Reply, State};
+use crate::{Feature, Id, NodeId, Put, Refusal, Reply, State};
 
 /// Maximum number of integrations in a cluster. Each reads the whole event log.
 pub const INTEGRATIONS_MAX: usize = 256;
@@ -48,6 +49,9 @@ pub struct Integration {
     /// What it has set aside. That command ignores this, too.
     #[n(8)]
     pub set_aside: Option<Box<SetAside>>,
+    /// Which stored uplinks it decodes anew. That command ignores this, too.
+    #[n(9)]
+    pub redecode: Option<Box<Redecode>>,
 }
 
 /// How far an integration has come.
@@ -86,6 +90,11 @@ pub struct Progress {
 }
 
 impl Progress {
+    /// Returns [`Self::replay`] while events of it wait.
+    pub fn unfinished_replay(&self) -> Option<(u64, WallTime)> {
+        self.replay.filter(|(end, _)| *end > self.next)
+    }
+
     /// Counts an event as skipped.
     pub fn skip(&mut self, sequence: u64, why: String) {
         self.skipped += 1;
@@ -120,6 +129,9 @@ pub enum DeliveryStep {
     /// Give up on this event of those that are set aside, or on all of them.
     #[n(6)]
     Discard(#[n(0)] Option<u64>),
+    /// Deliver these uplinks from this time on again, with what their codec makes of them now.
+    #[n(7)]
+    Redecode(#[n(0)] CodecSubject, #[n(1)] WallTime),
 }
 
 impl DeliveryStep {
@@ -172,7 +184,8 @@ impl State {
         }
         let updated_at = self.next_updated_at(old.map(|old| old.updated_at));
         let set_aside = old.and_then(|old| old.set_aside.clone());
-        let value = Integration { updated_at, progress, set_aside, ..value.clone() };
+        let redecode = old.and_then(|old| old.redecode.clone());
+        let value = Integration { updated_at, progress, set_aside, redecode, ..value.clone() };
         self.integrations.insert(value.id, Arc::new(value));
         Ok(Reply::Done)
     }
@@ -205,25 +218,23 @@ impl State {
             DeliveryStep::Resend(which) => set_aside_of(&mut one.set_aside)?.request(*which)?,
             DeliveryStep::Discard(which) => set_aside_of(&mut one.set_aside)?.discard(*which)?,
             DeliveryStep::Replay(since) => {
-                // An unfinished replay keeps what it has not delivered yet.
-                let earlier = progress.replay.filter(|(end, _)| *end > progress.next);
-                progress.replay = Some(match earlier {
-                    Some((end, before)) => (end, before.min(*since)),
-                    None => (progress.next, *since),
-                });
-                progress.next = progress.next.min(self.events.first_since(*since));
+                one.redecode.iter_mut().for_each(|redecode| redecode.is_only = false);
                 if let Some(list) = &mut one.set_aside {
                     list.unlisted_since.take_if(|oldest| *since <= *oldest);
                 }
-                // They were those of another event, which a skip must not mistake for this one.
-                (progress.error, progress.waiting_since) = (String::new(), None);
-                (progress.owner, progress.fence) = (None, progress.fence + 1);
+                self.go_back(progress, *since);
+            }
+            DeliveryStep::Redecode(subject, since) => {
+                let (earlier, until) = (one.redecode.as_deref(), self.next_event());
+                let redecode = Redecode::after(earlier, progress, (*subject, *since, until))?;
+                one.redecode = Some(Box::new(redecode));
+                self.go_back(progress, *since);
             }
             DeliveryStep::Skip(sequence) if *sequence == progress.next => {
                 let why = format!("skipped on request: {}", core::mem::take(&mut progress.error));
                 progress.skip(*sequence, why);
                 (progress.next, progress.waiting_since) = (sequence + 1, None);
-                (progress.owner, progress.fence) = (None, progress.fence + 1);
+                self.end_claim(progress);
             }
             DeliveryStep::Claim(..)
             | DeliveryStep::Record(_)
@@ -237,6 +248,25 @@ impl State {
         }
         self.integrations.insert(id, Arc::new(one));
         Ok(Reply::Done)
+    }
+
+    fn go_back(&self, progress: &mut Progress, since: WallTime) {
+        // An unfinished replay keeps what it has not delivered yet.
+        progress.replay = Some(match progress.unfinished_replay() {
+            Some((end, before)) => (end, before.min(since)),
+            None => (progress.next, since),
+        });
+        progress.next = progress.next.min(self.events.first_since(since));
+        // They were those of another event, which a skip must not mistake for this one.
+        (progress.error, progress.waiting_since) = (String::new(), None);
+        self.end_claim(progress);
+    }
+
+    /// Makes the owner begin anew at the stored position. It stays, for it may be the only node
+    /// that reaches the target.
+    fn end_claim(&self, progress: &mut Progress) {
+        progress.fence += 1;
+        progress.owner.take_if(|_| !self.supports(Feature::SpreadDelivery));
     }
 }
 

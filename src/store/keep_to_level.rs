@@ -2,7 +2,7 @@
 
 use mac::Reception;
 
-use crate::{Command, Feature};
+use crate::{Command, Event, Feature};
 
 impl Command {
     /// Clears the fields that members running an older version of Tern do not understand. A member
@@ -14,12 +14,16 @@ impl Command {
             if lacks(Feature::ExtendedMetadata) {
                 receptions.iter_mut().for_each(|reception| reception.missing = None);
             }
+            if lacks(Feature::GatewayReports) {
+                receptions.iter_mut().for_each(|reception| reception.extras = None);
+            }
         };
         match self {
             Self::AcceptUplink(uplink) => {
                 uplink.late &= !lacks(Feature::LateUplinks);
                 uplink.repeats.take_if(|_| lacks(Feature::ChannelPlans));
                 uplink.decoded.take_if(|_| lacks(Feature::Codecs));
+                uplink.awaits_codec &= !lacks(Feature::HeldEvents);
                 uplink.f_cnt_reset &= !lacks(Feature::FCntResetDetection);
                 strip(&mut uplink.receptions);
             }
@@ -36,7 +40,15 @@ impl Command {
                 for device in devices {
                     for session in device.session.iter_mut().chain(&mut device.pending_session) {
                         session.dialogue = None;
+                        session.gaps.iter_mut().flatten().for_each(|gap| gap.at_s = None);
                         session.pending.iter_mut().for_each(|request| request.f_cnt_down = None);
+                    }
+                }
+            }
+            Self::MergeEvents { events, .. } => {
+                for record in events {
+                    if let Event::Up(up) = &mut record.event {
+                        strip(&mut up.receptions);
                     }
                 }
             }

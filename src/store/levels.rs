@@ -160,6 +160,22 @@ features! {
         Ru864Timetables: "firmware updates that keep to 0.1 % below 865 MHz in RU864",
         /// [`crate::set_aside`], and [`crate::alerts::AlertKind::IntegrationSetAside`].
         SetAside: "listing the events that an integration has set aside, and sending them again",
+        /// [`mac::Gap::at_s`], [`crate::model::EndedSession::kept`], and their setting.
+        GatewayBacklogs: "uplinks that a gateway brings more than 30 s after newer ones",
+        /// [`crate::held_events`], and [`crate::model::Device::codec_failures`].
+        HeldEvents: "events that wait for a codec which is late",
+        /// [`lorawan::RxExtras`], the command `ReportGateway`, and more `context` in `log` events.
+        GatewayReports: "fine timestamps, metadata and positions that gateways report",
+        /// The alerts `CodecFailing` and `FramesDropped`.
+        LossAlerts: "alerts about codecs that fail and frames that are dropped",
+        /// Every member can be the owner of an integration.
+        SpreadDelivery: "integrations on all nodes",
+        /// [`crate::redecode`].
+        Redecode: "decoding stored uplinks anew for an integration",
+        /// [`crate::model::MqttAccount::is_strict`].
+        StrictMqttAccounts: "MQTT accounts that get only ChirpStack's fields",
+        /// A member that is leaving does not count as one that stays.
+        LastMemberStays: "refusing to remove the last two members at the same moment",
     }
 }
 

@@ -119,3 +119,9 @@ pub const QUEUED_BYTES_MAX: u64 = 64 << 20;
 pub const RETAINED_MAX: usize = 20_000;
 /// Maximum total size of the retained messages, in bytes.
 pub const RETAINED_BYTES_MAX: u64 = 64 << 20;
+
+/// For so many seconds a gateway may bring an uplink that newer ones have overtaken, unless an
+/// operator has chosen another time.
+pub const LATE_DEFAULT_S: u32 = 86_400;
+/// The longest such time that an operator can choose.
+pub const LATE_MAX_S: u32 = 7 * 86_400;

@@ -137,4 +137,7 @@ pub struct ClusterSettings {
     /// The limits of the broker that an operator has set. Needs [`crate::Feature::MqttLimits`].
     #[n(3)]
     pub mqtt_limits: Option<BTreeMap<crate::MqttLimit, u64>>,
+    /// See [`crate::State::late_max_s`]. Needs [`crate::Feature::GatewayBacklogs`].
+    #[n(4)]
+    pub late_max_s: Option<u32>,
 }

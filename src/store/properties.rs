@@ -5,6 +5,7 @@ use core::slice;
 use sabotage::Bug;
 
 use crate::alerts::AlertKind;
+use crate::integrations::DeliveryStep;
 use crate::work::Work;
 use crate::{Command, Feature, MemberStatus, State, Update};
 
@@ -63,6 +64,9 @@ impl Command {
             {
                 (Write, Some(F::SetAside), Single)
             }
+            Self::RecordAlerts(steps) if steps.iter().any(|step| step.kind().is_about_loss()) => {
+                (Write, Some(F::LossAlerts), Single)
+            }
             Self::RecordAlerts(_) | Self::RecordAlertDelivery(..) => {
                 (Write, Some(F::Alerts), Single)
             }
@@ -109,6 +113,9 @@ impl Command {
             }
             Self::Fuota(_) => (Write, Some(F::Fuota), Single),
             Self::ForceRejoin(..) => (Write, Some(F::LoRaWan1_1), Single),
+            Self::FinishDecodes(answers) => (Write, Some(F::HeldEvents), Items(answers.len())),
+            Self::ReportGateway(..) => (Write, Some(F::GatewayReports), Single),
+            Self::StepDelivery(_, DeliveryStep::Redecode(..)) => (Write, Some(F::Redecode), Single),
             Self::PutWithEqualName(_) => (Write, Some(F::EqualNames), Single),
             Self::StepDelivery(_, step) if step.is_about_set_aside() => {
                 (Maintenance, Some(F::SetAside), Single)

@@ -75,12 +75,16 @@ pub struct SetAside {
     /// The time of the oldest event for which the list had no room. A replay sends those again.
     #[n(2)]
     pub unlisted_since: Option<WallTime>,
+    /// Number of listed events that the event log has dropped, since all were last discarded.
+    #[n(3)]
+    #[cbor(default)]
+    pub expired: u64,
 }
 
 impl SetAside {
     /// Returns whether there is nothing for an operator to decide.
     pub fn is_empty(&self) -> bool {
-        self.events.is_empty() && self.unlisted_since.is_none()
+        self.events.is_empty() && self.unlisted_since.is_none() && self.expired == 0
     }
 
     pub(crate) fn apply(&mut self, Changes { first, changes }: &Changes) {
@@ -113,7 +117,7 @@ impl SetAside {
         self.check(which)?;
         match which {
             Some(sequence) => drop(self.events.remove(&sequence)),
-            None => (self.events, self.unlisted_since) = Default::default(),
+            None => *self = Self { changes: self.changes, ..Self::default() },
         }
         Ok(())
     }
@@ -127,6 +131,7 @@ impl SetAside {
 
     /// Removes the events that the event log has dropped.
     pub(crate) fn drop_before(&mut self, first_event: u64) {
-        self.events = self.events.split_off(&first_event);
+        let kept = self.events.split_off(&first_event);
+        self.expired += core::mem::replace(&mut self.events, kept).len() as u64;
     }
 }

@@ -15,6 +15,7 @@ use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
 use crate::client_session::{ClientSession, Retained, StoredMessage};
 use crate::event_log::EventLog;
 use crate::fuota::{Deployment, DeploymentDevice, Target};
+use crate::held_events::{HeldEvent, HeldKey};
 use crate::history_layout::HistoryLayout;
 use crate::history_registry::Registered;
 use crate::index::Index;
@@ -180,6 +181,7 @@ pub struct State {
     pub(crate) fuota_devices: OrdMap<(Id, DevEui), DeploymentDevice>,
     pub(crate) fuota_targets: OrdMap<DevEui, Target>,
     pub(crate) devices: OrdMap<DevEui, Arc<Device>>,
+    pub(crate) held_events: OrdMap<HeldKey, Arc<HeldEvent>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
     /// The serial numbers of devices and gateways, as far as they are not 0.
     pub(crate) serials: OrdMap<Registered, u32>,
@@ -216,6 +218,7 @@ tables! {
     fuota_deployments: 38, Values(|one: &Deployment| one.id), Counted("firmware update"), Adjust;
     fuota_devices: 39, Pairs, Nothing, Keep;
     fuota_targets: 40, Pairs, Nothing, Keep;
+    held_events: 41, SharedPairs, Counted("undecoded uplink"), Keep;
     tenants: 2, Values(|one: &Tenant| one.id),
         CountedUnless("tenant", Self::has_only_first_tenant), Keep;
     users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;

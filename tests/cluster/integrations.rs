@@ -64,8 +64,12 @@ fn no_event_is_missing_or_out_of_order_after_an_outage_and_the_loss_of_the_servi
     provision(&nodes[other], 20);
     let (hook, silent) =
         (Webhook::start(|_| 200), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-    add(&nodes[other], "hangs", &format!("http://{}", silent.local_addr().unwrap()), &[]);
     add(&nodes[other], "hook", &hook.url(), &[]);
+    let owner =
+        |name| status_when(&nodes[other], name, |it| it["servedBy"] != "")["servedBy"].take();
+    let first = owner("hook");
+    add(&nodes[other], "hangs", &format!("http://{}", silent.local_addr().unwrap()), &[]);
+    assert_ne!(owner("hangs"), first, "they are spread");
     (1..=3).for_each(|f_cnt| send(&nodes[other], 20, f_cnt));
     status_when(&nodes[other], "hook", |status| status["delivered"] == 60);
     hook.endpoint().rule = |_| 503;
@@ -94,7 +98,7 @@ pub(super) fn single() -> Tern {
     node
 }
 
-fn await_alert(node: &Tern, kind: &str, is_open: bool) {
+pub(super) fn await_alert(node: &Tern, kind: &str, is_open: bool) {
     eventually("the alert", SOON, || {
         let alerts = node.call("GET", "/api/v1/alerts?limit=9", "").1["result"].to_string();
         (alerts.contains(kind) == is_open).then_some(())

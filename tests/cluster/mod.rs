@@ -27,6 +27,7 @@ mod moved;
 mod network;
 mod past;
 mod quiet;
+mod readings;
 mod restart;
 mod retention;
 mod routes;

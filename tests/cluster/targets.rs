@@ -261,6 +261,12 @@ fn postgresql_takes_any_text_once_and_skips_only_the_row_that_it_refuses() {
     assert_eq!((sql(&postgres, counters).unwrap(), logs()), ("1345\n".into(), before));
     let row = sql(&postgres, "SELECT data, object FROM event_up WHERE f_cnt = 5").unwrap();
     assert_eq!(row, "\\x00000005 {\"a\u{fffd}\": \"');\\n\u{fffd}\"}\n");
+
+    super::readings::set_codec(&node, "return { data: { level: bytes[3] } };");
+    let redecode = ["codec", "redecode", "--profile", "load", "--integration", "db", "--since"];
+    node.ok(&[&redecode[..], &["2000-01-01T00:00:00Z"]].concat());
+    let levels = "SELECT string_agg(object->>'level', '' ORDER BY f_cnt) FROM event_up";
+    eventually("the new values", SOON, || sql(&postgres, levels).filter(|it| it == "1345\n"));
 }
 
 #[test]

@@ -46,9 +46,12 @@ fn joined(tern: &Tern) -> Site {
 fn send(tern: &Tern, site: &Site, f_port: u8, bytes: &'static [u8]) -> (Value, String) {
     site.fleet.send(DEVICE.parse().unwrap(), AppUplink::confirmed(f_port, bytes)).unwrap();
     site.done();
-    let (_, page) = tern.call("GET", "/api/v1/events?newestFirst=true&limit=2", "");
-    let [up, before] = [0, 1].map(|at| page["events"][at]["body"].clone());
-    assert_eq!(up["fPort"], f_port, "{page}");
+    let data = json!(base64::Engine::encode(&base64::prelude::BASE64_STANDARD, bytes));
+    let [up, before] = eventually("the codec has ended", Duration::from_secs(20), || {
+        let (_, page) = tern.call("GET", "/api/v1/events?newestFirst=true&limit=2", "");
+        let newest = [0, 1].map(|at| page["events"][at]["body"].clone());
+        (newest[0]["fPort"] == f_port && newest[0]["data"] == data).then_some(newest)
+    });
     let is_told = before["code"] == "UPLINK_CODEC"
         && before["context"]["deduplication_id"] == up["deduplicationId"];
     (up, before["description"].as_str().filter(|_| is_told).unwrap_or_default().to_owned())

@@ -284,6 +284,7 @@ pub fn push(gateway: GatewayEui, token: u16, tmst: u32, phy_payload: Vec<u8>) ->
         board: None,
         tmst: Some(tmst),
         crc: CrcStatus::Ok,
+        extras: None,
     };
     let head = Header { version: Version::V2, token, gateway };
     PushData { rxpks: vec![rxpk], ..PushData::default() }.encode(head)

@@ -226,6 +226,12 @@ test.firstTier(
       await radio.send(device);
       return (await overview.getByRole('row', { name: 'room.length' }).count()) > 0;
     });
+
+    await page.bringToFront();
+    await page.getByRole('button', { name: 'Decode anew' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Decode', exact: true }).click();
+    await page.getByText(/0 changed, [1-9]\d* unchanged/).waitFor();
+    await assertAccessible(page);
   },
 );
 

@@ -108,7 +108,8 @@ exemptions! {
     OldConnection "old-connection" "one message, until 5 s after a fault"
         "Its publisher has moved to a new connection, and the old node passes it on late.";
     OtherNode "other-node" "two downlinks" "They come from different nodes.";
-    Overtaken "overtaken" "one uplink" "The device has sent a newer uplink meanwhile.";
+    Overtaken "overtaken" "one uplink"
+        "The device has sent in a newer session meanwhile, or anything newer if `late_max` is 0.";
     Partition "partition" "all frames, until 5 s after the fault"
         "Nodes cannot reach each other.";
     PausedNode "paused-node" "the frames of the pause, and ping slots for 30 s after it"

@@ -96,6 +96,9 @@ rules! {
     GroupTurns "S35 turns" 80 "a group's frame on the air" [Tampered, Twin, HeldBack, HeldInStream];
     GroupReach "S35 members" 80 "a group's item that counts as sent" [Tampered];
     Firmware "S36" 100 "a decoded image, or a report about an update" [];
+    Values "S37 values" 100 "an uplink with a payload that a target takes" [];
+    Told "S37 alerts" 100 "a look at an integration that lists events as set aside" [];
+    Ways "S37 ways" 100 "a try at rest to reach a target" [];
     Starts "V1" 90 "the start of the nodes at rest" [DamagedNode];
     Routes "V2" 90 "a comparison of the route tables" [DamagedNode];
     Failures "V3" 100 "a look at a member's history" [];

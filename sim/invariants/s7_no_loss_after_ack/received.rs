@@ -38,7 +38,7 @@ pub(super) struct ReceivedUplinks {
     /// The index of the log entry that began each session.
     sessions: BTreeMap<(DevEui, DevAddr), u64>,
     applied: BTreeMap<String, u64>,
-    /// The latest uplink of each device. A node may refuse an uplink that another has overtaken.
+    /// The latest uplink of each device.
     latest: BTreeMap<DevEui, Reading>,
     /// The sessions whose devices have lost their frame counters. A node may refuse their uplinks.
     reset: BTreeSet<(DevEui, DevAddr)>,
@@ -49,6 +49,7 @@ pub(super) struct ReceivedUplinks {
     disks_slow_until: Duration,
     tampering: Tampering,
     small_buffer: bool,
+    takes_backlogs: bool,
     faults: Periods,
 }
 
@@ -65,7 +66,10 @@ impl ReceivedUplinks {
         }
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
-            Fact::Begins(setting) => self.small_buffer = setting.small_buffer,
+            Fact::Begins(setting) => {
+                (self.small_buffer, self.takes_backlogs) =
+                    (setting.small_buffer, setting.takes_backlogs);
+            }
             Fact::UplinkSent { reading, .. } => {
                 self.latest.insert(reading.device, reading.clone());
             }
@@ -122,9 +126,12 @@ impl ReceivedUplinks {
         let begun = self.sessions.get(&(reading.device, reading.dev_addr));
         let is_ending = self.failed_at.get(node).is_some_and(|then| at < *then + ENDS_WITHIN);
         let is_buffer_in_use = self.faults.touch(at.saturating_sub(BUFFER_EMPTY_AFTER), at);
+        let is_awaited = |latest: &Reading| {
+            latest == reading || self.takes_backlogs && latest.dev_addr == reading.dev_addr
+        };
         Exemption::first([
             (begun.is_none() || self.applied.get(node) < begun, Exemption::UnknownSession),
-            (self.latest.get(&reading.device) != Some(reading), Exemption::Overtaken),
+            (!self.latest.get(&reading.device).is_some_and(is_awaited), Exemption::Overtaken),
             (self.reset.contains(&(reading.device, reading.dev_addr)), Exemption::CountersLost),
             (is_ending, Exemption::InMemory),
             (is_buffer_in_use && self.small_buffer, Exemption::SmallBuffer),

@@ -213,6 +213,7 @@ impl Generator {
                 board: None,
                 tmst: Some(0),
                 crc: CrcStatus::Ok,
+                extras: None,
             },
         }
     }

@@ -29,6 +29,7 @@ fn rxpk(phy_payload: &'static [u8]) -> Rxpk {
         board: None,
         tmst: Some(1_000),
         crc: CrcStatus::Ok,
+        extras: None,
     }
 }
 

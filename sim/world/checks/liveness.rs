@@ -71,6 +71,8 @@ impl World {
             Exemption::NoAirtime.when(step.is_some() && self.lacks_airtime(&core, share).await);
         let why = step.map(|step| format!("a fresh device has not {step} within {tries} tries"));
         self.conclude(&core, Rule::Probes, why, exemption);
+        // The probe can take all of the limit, and the operator resends events only now.
+        let end = end.max(virtual_now() + Duration::from_secs(30));
         let mut waits = self.nobody_waits(&core).await;
         while waits.is_err() && virtual_now() < end {
             sleep_virtual(LOOKS).await;

@@ -25,9 +25,11 @@ use scenario::{GatewayProtocol, Gateways, Scenario};
 
 use super::air::AirFrame;
 use super::backhaul::{Backhaul, Moved};
+use super::backlog::Backlog;
 use super::client::SimClient;
 use super::device_setup::region;
 use crate::clocks::virtual_now;
+use crate::marks::Mark;
 use crate::net::UdpSocket;
 use crate::oracle::{DeviceFact, Fact, NetworkFact};
 use crate::rng::{Rng, Seed};
@@ -120,6 +122,7 @@ pub(crate) struct SimGateway {
     pub(super) protocol: GatewayProtocol,
     reception: Rng,
     late_copies: Rng,
+    backlog: Backlog,
 }
 
 impl SimGateway {
@@ -173,6 +176,7 @@ impl SimGateway {
             protocol: gateways.protocol(place),
             reception: seed.stream(&format!("ears {name}")),
             late_copies: seed.stream(&format!("backhaul {name}")),
+            backlog: Backlog::of(scenario, seed),
             name,
         }
     }
@@ -327,7 +331,8 @@ impl SimGateway {
             return;
         }
         let tmst = self.forwarder.counter(frame.ends_at());
-        let live = self.is_live(now);
+        let held_for = self.backlog.holds(carried);
+        let live = self.is_live(now) && held_for.is_none();
         record.heard((&self.name, text), self.address(), carried, tmst, live);
         if self.client.as_ref().is_some_and(|client| client.is_cut_off(&self.backhaul))
             && let FrameContent::Data { reading, .. } = carried.as_ref()
@@ -336,14 +341,19 @@ impl SimGateway {
         }
         if self.forwarder.gps_time(now).is_some()
             && self.trouble.leap_s == 0
+            && held_for.is_none()
             && let FrameContent::Data { reading, .. } = carried.as_ref()
         {
             let fact = DeviceFact::HeardWithGps(reading.into(), self.forwarder.gateway());
             record.observe(Fact::Device(reading.device, fact));
         }
-        self.forwarder.handle_frame(now, frame, signal);
-        if twice {
-            record.note(&self.name, &format!("forwards {text} again in {late_by:?}"));
+        match held_for {
+            Some(_) => record.hit(Mark::Backlog),
+            None => self.forwarder.handle_frame(now, frame, signal),
+        }
+        if let Some(late_by) = held_for.or(twice.then_some(late_by)) {
+            let when = if held_for.is_some() { "only" } else { "again" };
+            record.note(&self.name, &format!("forwards {text} {when} in {late_by:?}"));
             if let FrameContent::Data { reading, .. } = carried.as_ref() {
                 record.observe(Fact::ForwardsAgain(reading.into()));
             }

@@ -6,6 +6,7 @@
 
 mod air;
 pub(super) mod backhaul;
+mod backlog;
 mod client;
 mod connection;
 pub(super) mod device;

@@ -17,7 +17,10 @@ metrics! {
     MAC_REQUESTS: Counter<1> = "tern_mac_requests_total" ["command"]
         "MAC requests that this node has put into downlinks. Those of ADR are LinkADRReq.";
     DECODES: Counter<1> = "tern_decodes_total" ["result"]
-        "Uplinks that this node has given to a payload codec: decoded, failed or too_late.";
+        "Uplinks that this node has given to a payload codec: decoded, failed, or \
+         too_late if the leader decodes it after its commit.";
+    HELD_EVENTS: Gauge<0> = "tern_events_awaiting_codec" []
+        "Uplinks of the cluster that are committed, and whose events wait for a payload codec.";
     INTEGRATION_EVENTS: Counter<1> = "tern_integration_events_total" ["result"]
         "Tries of this node to deliver an event to an integration: delivered, failed, or refused \
          if it was set aside. Downlinks from other brokers: downlink_queued or downlink_refused.";

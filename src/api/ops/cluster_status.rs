@@ -71,10 +71,12 @@ impl Endpoint for GetClusterSettings {
 
     fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
         let rules = cx.view.node.clean_rules();
+        let late_max = clock::Duration::from_secs(cx.view.state.late_max_s().into());
         let mut settings = ClusterSettings {
             autoclean: Some(lenient::duration_text(rules.after)),
             min_members: u32::try_from(rules.min_members).ok(),
             shared_strategy: Some(cx.view.state.share_strategy().name().to_owned()),
+            late_max: Some(lenient::duration_text(late_max)),
             ..ClusterSettings::default()
         };
         for (limit, _, value) in settings.limits() {
@@ -129,6 +131,13 @@ impl Endpoint for SetClusterSettings {
             let found = ShareStrategy::ALL.into_iter().find(|one| one.name() == name);
             now.share_strategy = Some(found.ok_or(unknown)?);
         }
+        if let Some(text) = &settings.late_max {
+            let seconds = read_late_max(text).map_err(|why| ApiError::invalid("lateMax", why))?;
+            // A client may write back what it has read, also during an upgrade.
+            if seconds != cx.view.state.late_max_s() {
+                now.late_max_s = Some(seconds);
+            }
+        }
         for (limit, field, value) in settings.limits() {
             let Some(value) = *value else { continue };
             if !limit.range().contains(&value) {
@@ -139,11 +148,20 @@ impl Endpoint for SetClusterSettings {
             now.mqtt_limits.get_or_insert_default().insert(limit, value);
         }
         // An older version of Tern exits when it encounters a Raft log entry that it cannot decode.
-        let needed =
-            if now.mqtt_limits.is_some() { Feature::MqttLimits } else { Feature::ClusterSettings };
+        let needed = match (now.late_max_s, &now.mqtt_limits) {
+            (Some(_), _) => Feature::GatewayBacklogs,
+            (None, Some(_)) => Feature::MqttLimits,
+            (None, None) => Feature::ClusterSettings,
+        };
         if !cx.view.state.supports(needed) {
             return Err(unfinished_upgrade());
         }
         Action::one(Command::SetClusterSettings(now))
     }
+}
+
+fn read_late_max(text: &str) -> Result<u32, String> {
+    let seconds = if text.trim() == "0" { 0 } else { lenient::duration(text)?.as_secs() };
+    let seconds = u32::try_from(seconds).ok().filter(|it| *it <= store::limits::LATE_MAX_S);
+    seconds.ok_or_else(|| "at most 7d".to_owned())
 }

@@ -1,18 +1,21 @@
-//! Gives a device profile its payload codec, and tries a codec out.
+//! Gives a device profile its payload codec, tries a codec out, and decodes the history anew.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use clock::WallTime;
 use codec::{Object, Output, PAYLOAD_BYTES_MAX, Report, SCRIPT_BYTES_MAX, Scope, Task};
 use integration::payload_codec;
 use serde_json::Value;
-use store::model::PayloadCodec;
+use store::Command;
+use store::model::{PayloadCodec, Tags};
+use store::redecode::CodecSubject;
 
 use crate::action::Action;
 use crate::context::{RequestContext, check_text, denied};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::error::ApiError;
 use crate::http::{Binding, post, schema};
-use crate::wire::{CodecResult, CodecTrial};
+use crate::wire::{self, CodecResult, CodecTrial};
 
 /// Decode a payload or encode an object, to see what a codec does.
 #[derive(Clone, Debug)]
@@ -61,6 +64,94 @@ impl Endpoint for TryCodec {
     }
 }
 
+/// Decode a part of the history's uplinks anew, with the codecs that their devices have now.
+#[derive(Clone, Debug)]
+pub struct RedecodeHistory(pub wire::Redecode);
+
+impl Endpoint for RedecodeHistory {
+    type Response = wire::RedecodeReport;
+    const KIND: Kind = Kind::FreshRead;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        let summary = "Decode the uplinks in the history anew. Repeat it with `cursor`.";
+        vec![
+            post("/api/v1/codecs/redecode", summary, schema::<wire::Redecode>, |p| {
+                Ok(Self(p.whole()?))
+            })
+            .example(r#"{"deviceProfileId": "room-sensor", "since": "2026-11-20T12:00:00Z"}"#),
+        ]
+    }
+
+    fn handle(cx: &mut RequestContext<'_>, Self(order): Self) -> Handled<Self> {
+        let (subject, since) = (cx.codec_subject(&order.subject)?, cx.past_time(order.since)?);
+        cx.history(cx.redecode(subject, since, &order.cursor)?)
+    }
+}
+
+impl RequestContext<'_> {
+    /// Errors: the caller may not manage these devices, or they have no codec.
+    pub(super) fn codec_subject(
+        &self,
+        given: &wire::CodecSubject,
+    ) -> Result<CodecSubject, ApiError> {
+        let state = self.view.state;
+        let (subject, profile) = match (&*given.device_profile_id, &*given.dev_eui) {
+            ("", device) if !device.is_empty() => {
+                let device = self.device_to_change(device)?;
+                (
+                    CodecSubject::Device(device.dev_eui),
+                    state.device_profile(device.device_profile_id),
+                )
+            }
+            (profile, "") if !profile.is_empty() => {
+                let profile = self.profile(profile, None)?;
+                let may_use = |id| profile.tenant_id.is_none_or(|own| own == id);
+                if !state.tenants().any(|one| may_use(one.id) && self.rights(one.id).devices) {
+                    return Err(denied("a device administrator"));
+                }
+                (CodecSubject::Profile(profile.id), Some(profile))
+            }
+            _ => return Err(ApiError::invalid("deviceProfileId", "name a profile or a device")),
+        };
+        let none = || ApiError::Conflict("the device profile has no payload codec".into());
+        profile.and_then(|profile| profile.codec.as_ref()).map(|_| subject).ok_or_else(none)
+    }
+
+    pub(super) fn past_time(&self, since: Option<WallTime>) -> Result<WallTime, ApiError> {
+        let since = since.filter(|since| *since <= self.view.now.wall);
+        since.ok_or_else(|| ApiError::invalid("since", "a time in the past is needed"))
+    }
+}
+
+/// Compiles the script of a profile unless the `old` one is the same, and goes on with the reason
+/// why it does not compile.
+pub(super) fn after_compiling<T: 'static>(
+    (new, old): (Option<&PayloadCodec>, Option<&PayloadCodec>),
+    then: impl FnOnce(Option<String>) -> Result<(Vec<Command>, T), ApiError> + Send + 'static,
+) -> Result<Action<T>, ApiError> {
+    let (variables, at) = (Tags::new(), WallTime::UNIX_EPOCH);
+    let compile = |codec| payload_codec::begin(codec, Scope::Trial, Task::Compile, &variables, at);
+    let compiled = || payload_codec::Step::Done(Ok(Output::Object(Object::new())).into());
+    let step = new.filter(|_| new != old).map_or_else(compiled, compile);
+    Action::after_codec(step, |report| match (report.is_busy, report.into_result().err()) {
+        (true, Some(why)) => Err(ApiError::ResourceExhausted(why)),
+        (_, why) => then(why.map(|why| format!("the script does not compile: {why}"))),
+    })
+}
+
+/// Proposes the command that stores a profile, if its script compiles.
+pub(super) fn store_if_compiles<T: Send + 'static>(
+    codecs: (Option<&PayloadCodec>, Option<&PayloadCodec>),
+    command: Command,
+    outcome: T,
+) -> Result<Action<T>, ApiError> {
+    after_compiling(codecs, |why| match why {
+        Some(why) => Err(ApiError::invalid("payloadCodecScript", why)),
+        None => Ok((vec![command], outcome)),
+    })
+}
+
 fn task_of(trial: CodecTrial) -> Result<Task, ApiError> {
     let f_port = Some(trial.f_port).filter(|port| *port != 0);
     if let Some(object) = object_of_wire(trial.object)? {
@@ -74,7 +165,7 @@ fn task_of(trial: CodecTrial) -> Result<Task, ApiError> {
     })
 }
 
-fn result_of(Report { result, line, warnings, console }: Report) -> CodecResult {
+fn result_of(Report { result, line, warnings, console, .. }: Report) -> CodecResult {
     let rest = CodecResult { line, warnings, console, ..CodecResult::default() };
     match result {
         Ok(Output::Object(object)) => CodecResult { object: Some(object.into()), ..rest },

@@ -8,7 +8,7 @@ use mac::{ChannelSet, MacProfile, MacVersion};
 use store::model::{DeviceModel, DeviceProfile, PayloadCodec, UnusedSettings};
 use store::{Command, Feature, Id, Put, Update};
 
-use super::codecs::{codec_of_wire, codec_to_wire};
+use super::codecs::{codec_of_wire, codec_to_wire, store_if_compiles};
 use super::device_models::{id_text, model_of, vendor_of};
 use super::profile_packages::{packages_of_wire, packages_to_wire};
 use super::profile_radio::revision_text;
@@ -69,8 +69,9 @@ impl Endpoint for CreateDeviceProfile {
         cx.need_profile_right(tenant_id)?;
         let id = cx.new_id();
         let value = cx.profile_of_wire(id, tenant_id, profile, None)?;
+        let codec = value.codec.clone();
         let command = Command::PutDeviceProfile(Put { must_exist: Some(false), value });
-        Action::done(vec![command], created(id))
+        store_if_compiles((codec.as_ref(), None), command, created(id))
     }
 }
 
@@ -196,8 +197,10 @@ impl Endpoint for UpdateDeviceProfile {
         let old = cx.profile_to_change(&profile.id)?;
         reconcile_channels(&mut profile, &profile_to_wire(old));
         let value = cx.profile_of_wire(old.id, old.tenant_id, profile, Some(old))?;
+        let codec = value.codec.clone();
         let update = Update::DeviceProfile(Box::new(Put { must_exist: Some(true), value }));
-        Action::one(cx.update_command(update, version)?)
+        let command = cx.update_command(update, version)?;
+        store_if_compiles((codec.as_ref(), old.codec.as_ref()), command, Empty {})
     }
 }
 

@@ -183,6 +183,7 @@ impl RequestContext<'_> {
             replaced_sessions: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
+            codec_failures: None,
         })
     }
 }

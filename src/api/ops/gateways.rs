@@ -71,6 +71,7 @@ pub(super) fn new_gateway(gateway_id: &str, tenant_id: store::Id) -> Result<Gate
         channel_plan: None,
         enforce_duty_cycle: None,
         credentials: None,
+        is_location_locked: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
     })
@@ -176,6 +177,7 @@ impl Endpoint for GetGateway {
                     one.channel_plan.as_ref().map_or_else(String::new, |of| of.plan.name.clone()),
                 ),
                 enforce_duty_cycle: Some(one.enforce_duty_cycle.unwrap_or(true)),
+                is_location_locked: Some(one.is_location_locked.is_some()),
             },
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
@@ -283,7 +285,14 @@ impl RequestContext<'_> {
         if enforce_duty_cycle.is_some() && !self.view.state.supports(Feature::ChannelPlans) {
             return Err(unfinished_upgrade());
         }
-        gateway_of_wire(one, Gateway { channel_plan, enforce_duty_cycle, ..old })
+        let is_location_locked = one.is_location_locked.or(old.is_location_locked).filter(|is| *is);
+        if is_location_locked.is_some() && !self.view.state.supports(Feature::GatewayReports) {
+            return Err(unfinished_upgrade());
+        }
+        gateway_of_wire(
+            one,
+            Gateway { channel_plan, enforce_duty_cycle, is_location_locked, ..old },
+        )
     }
 
     pub(super) fn gateway_to_change(&self, id: &str) -> Result<&Gateway, ApiError> {

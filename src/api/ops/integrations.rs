@@ -180,11 +180,15 @@ impl Endpoint for ReplayIntegration {
     }
 
     fn handle(cx: &mut RequestContext<'_>, Self(id, replay): Self) -> Handled<Self> {
-        let id = cx.integration_to_change(&id)?.id;
-        let since = replay.since.filter(|since| *since <= cx.view.now.wall);
-        let since =
-            since.ok_or_else(|| ApiError::invalid("since", "a time in the past is needed"))?;
-        Action::one(Command::StepDelivery(id, DeliveryStep::Replay(since)))
+        let (id, since) = (cx.integration_to_change(&id)?.id, cx.past_time(replay.since)?);
+        let step = match &replay.redecode {
+            None => DeliveryStep::Replay(since),
+            Some(_) if !cx.view.state.supports(Feature::Redecode) => {
+                return Err(unfinished_upgrade());
+            }
+            Some(subject) => DeliveryStep::Redecode(cx.codec_subject(subject)?, since),
+        };
+        Action::one(Command::StepDelivery(id, step))
     }
 }
 
@@ -226,7 +230,7 @@ impl Endpoint for TestIntegration {
     const ACCESS: Access = Access::PerObject;
 
     fn routes() -> Vec<Binding<Self>> {
-        let summary = "Send a `log` event to the target, from the node that is called.";
+        let summary = "Send a `log` event to the target, from the node that delivers.";
         vec![
             post("/api/v1/integrations/{id}/test", summary, schema::<Empty>, |p| {
                 Ok(Self(p.path("id")))
@@ -236,11 +240,25 @@ impl Endpoint for TestIntegration {
     }
 
     fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        let (one, state) = (cx.integration_to_change(&id)?, cx.view.state);
+        let one = cx.integration_to_change(&id)?;
+        let event = (cx.new_id(), cx.view.now.wall);
+        let test = IntegrationTest::new(cx.view.state, one, cx.target(one)?, event);
+        Ok(Action::Defer(Task::Host(ClusterRequest::TestIntegration(Box::new(test)))))
+    }
+}
+
+impl IntegrationTest {
+    /// Makes a test whose event has this id and time.
+    pub fn new(
+        state: &State,
+        one: &Integration,
+        target: Target,
+        (id, time): (Id, WallTime),
+    ) -> Self {
         let event = EventRecord {
             sequence: state.next_event(),
-            id: cx.new_id(),
-            time: cx.view.now.wall,
+            id,
+            time,
             device: Arc::new(device_for_test(state, one.application_id)),
             event: Event::Log {
                 level: LogLevel::Info,
@@ -250,13 +268,7 @@ impl Endpoint for TestIntegration {
             },
             history: None,
         };
-        let test = IntegrationTest {
-            integration: one.clone(),
-            target: cx.target(one)?,
-            event,
-            state: state.clone(),
-        };
-        Ok(Action::Defer(Task::Host(ClusterRequest::TestIntegration(Box::new(test)))))
+        Self { integration: one.clone(), target, event, state: state.clone() }
     }
 }
 
@@ -347,6 +359,7 @@ impl<'a> RequestContext<'a> {
             updated_at: WallTime::UNIX_EPOCH,
             progress: Progress::default(),
             set_aside: None,
+            redecode: None,
         })
     }
 
@@ -396,6 +409,7 @@ impl<'a> RequestContext<'a> {
             skipped,
             set_aside: list.map_or(0, |list| list.events.len().try_into().unwrap_or(u32::MAX)),
             unlisted_since: list.and_then(|list| list.unlisted_since),
+            expired: list.map_or(0, |list| list.expired),
             lost,
             latest_skipped: named
                 .map(|(sequence, reason)| wire::SkippedEvent { sequence, reason })

@@ -9,6 +9,7 @@ mod applications;
 mod backup;
 mod channel_plans;
 mod chirpstack_integrations;
+mod choices;
 mod cluster_status;
 mod codecs;
 mod db;
@@ -20,6 +21,7 @@ mod device_models;
 mod device_profiles;
 mod device_status;
 mod devices;
+mod duty_cycle_metrics;
 mod eliasdb;
 mod events;
 mod export;
@@ -91,9 +93,10 @@ operations! {
     device_profiles: CreateDeviceProfile, ListDeviceProfiles, GetDeviceProfile, UpdateDeviceProfile,
         DeleteDeviceProfile;
     device_models: ListVendors, GetVendor, ListDeviceModels, GetDeviceModel;
+    choices: ListAdrAlgorithms, ListProfilesInUse, ListDeviceTags;
     channel_plans: CreateChannelPlan, ListChannelPlans, GetChannelPlan, UpdateChannelPlan,
         DeleteChannelPlan;
-    codecs: TryCodec;
+    codecs: TryCodec, RedecodeHistory;
     devices: CreateDevice;
     device_list: ListDevices;
     devices: GetDevice, UpdateDevice, DeleteDevice;
@@ -129,6 +132,7 @@ operations! {
     history: GetTrafficGraph, GetDeviceGraph, GetGatewayGraph, GetNodeGraph, ListPastFrames;
     notes: GetNote, SetNote, DeleteNote;
     link_metrics: GetLinkMetrics, GetDeviceMetrics, GetGatewayMetrics;
+    duty_cycle_metrics: GetDutyCycleMetrics;
     mqtt_users: CreateMqttUser, ListMqttUsers, GetMqttUser, UpdateMqttUser, DeleteMqttUser;
     mqtt_clients: ListMqttClients, KickMqttClient, ListMqttSessions, EndMqttSession, ListRoutes,
         CheckRoutes;
@@ -175,6 +179,10 @@ outcomes! {
         HttpIntegration(wire::HttpIntegrationDetails),
         ThingsBoardIntegration(wire::ThingsBoardIntegrationDetails),
         IntegrationTest(wire::IntegrationTestResult),
+        Redecoded(wire::RedecodeReport),
+        AdrAlgorithms(List<wire::IdAndName>),
+        ProfilesInUse(wire::ProfilesInUse),
+        DeviceTags(wire::DeviceTags),
         Vendors(List<wire::Vendor>),
         Vendor(wire::VendorDetails),
         DeviceModels(List<wire::DeviceModel>),
@@ -250,6 +258,7 @@ outcomes! {
         Frame(wire::Frame),
         LinkMetrics(wire::DeviceLinkMetrics),
         DeviceMetrics(wire::DeviceMetrics),
+        DutyCycleMetrics(wire::DutyCycleMetrics),
         GatewayMetrics(wire::GatewayMetrics),
         Node(wire::NodeInfo),
         Cluster(wire::ClusterInfo),

@@ -68,6 +68,7 @@ impl Endpoint for CreateMqttUser {
             rules,
             created_at: cx.view.now.wall,
             updated_at: None,
+            is_strict: cx.strictness(user.is_strict)?,
         };
         let mut made =
             MqttUserCreated { name, password: String::new(), topic, port: cx.settings.mqtt_port };
@@ -171,7 +172,9 @@ impl Endpoint for UpdateMqttUser {
         let is_guarded = writes_back && cx.view.state.supports(Feature::ConditionalUpdates);
         let version = version.or(is_guarded.then_some(old.changed_at()));
         let password = imported.unwrap_or(old.password);
-        let account = MqttAccount { scope, rules, password, can_publish: user.can_publish, ..old };
+        let (can_publish, is_strict) =
+            (user.can_publish, cx.strictness(user.is_strict.or(old.is_strict))?);
+        let account = MqttAccount { scope, rules, password, can_publish, is_strict, ..old };
         let update = |value| Update::MqttAccount(Put { must_exist: Some(true), value });
         let version = cx.check_version(&update(account.clone()), version)?;
         if user.password.is_empty() {
@@ -283,6 +286,13 @@ impl RequestContext<'_> {
         Ok(Some(PasswordHash::Phc(text.to_owned())))
     }
 
+    /// Returns the stored form of `isStrict`.
+    fn strictness(&self, is_strict: Option<bool>) -> Result<Option<bool>, ApiError> {
+        let stored = is_strict.filter(|is| *is);
+        let is_known = stored.is_none() || self.view.state.supports(Feature::StrictMqttAccounts);
+        if is_known { Ok(stored) } else { Err(crate::context::unfinished_upgrade()) }
+    }
+
     /// Parses the access rules of an MQTT account. Only global administrators can set rules,
     /// because a rule can grant access to other tenants' topics.
     fn read_rules(&self, texts: &[String]) -> Result<Option<Vec<MqttRule>>, ApiError> {
@@ -305,6 +315,7 @@ fn mqtt_to_wire(state: &State, account: &MqttAccount) -> MqttUser {
     let mut user = MqttUser {
         name: account.name.clone(),
         can_publish: account.can_publish,
+        is_strict: Some(account.is_strict.is_some()),
         rules: Some(account.rules.iter().flatten().map(rule_text).collect()),
         created_at: Some(account.created_at),
         updated_at: state.supports(Feature::ConditionalUpdates).then_some(account.changed_at()),

@@ -70,13 +70,16 @@ impl Endpoint for ImportObject {
             )),
         }?;
         let action = action_of(old, updated_at);
-        if dry_run || matches!(action, ImportAction::Unchanged | ImportAction::Kept) {
-            return Ok(Action::Respond(ObjectVerdict { action }));
-        }
-        Action::done(
-            vec![update.into_command(None).allowing_equal_name()],
-            ObjectVerdict { action },
-        )
+        let is_taken = !matches!(action, ImportAction::Unchanged | ImportAction::Kept);
+        let codec =
+            if let Update::DeviceProfile(put) = &update { put.value.codec.clone() } else { None };
+        let command =
+            (is_taken && !dry_run).then(|| update.into_command(None).allowing_equal_name());
+        // The profile's devices must move, even if its script is broken there.
+        super::codecs::after_compiling((codec.as_ref().filter(|_| is_taken), None), move |why| {
+            let verdict = ObjectVerdict { action, warning: why.unwrap_or_default() };
+            Ok((command.into_iter().collect(), verdict))
+        })
     }
 }
 
@@ -129,7 +132,10 @@ impl RequestContext<'_> {
             false => Some(new),
         };
         let command = value.filter(|_| !dry_run).map(|value| put_group(value, old.is_some()));
-        Action::done(command.into_iter().collect(), ObjectVerdict { action })
+        Action::done(
+            command.into_iter().collect(),
+            ObjectVerdict { action, warning: String::new() },
+        )
     }
 
     fn compare_tenant(&self, one: wire::Tenant) -> Compared {

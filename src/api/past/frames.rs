@@ -17,7 +17,7 @@ use crate::wire::{Frame, FrameKind, FrameResult, PastFrames};
 /// Number of frames for a caller who names no limit, or 0.
 const FRAMES_DEFAULT: u64 = 100;
 /// Maximum number of reads for one page. Each can wait two seconds for a member that hangs.
-const READS_MAX: usize = 12;
+pub(super) const READS_MAX: usize = 12;
 /// What the ID of a past frame begins with. That of a live one begins with a digit.
 pub(crate) const ID_PREFIX: &str = "h-";
 
@@ -174,7 +174,7 @@ pub(super) fn key_text(Key { time, subject: Subject(high, low), detail }: Key) -
     format!("{ID_PREFIX}{time:x}-{high:x}-{low:x}-{detail:x}")
 }
 
-fn parse_key(text: &str) -> Option<Key> {
+pub(super) fn parse_key(text: &str) -> Option<Key> {
     let mut parts = text.strip_prefix(ID_PREFIX)?.split('-');
     let mut next = || u64::from_str_radix(parts.next()?, 16).ok();
     let time = u32::try_from(next()?).ok()?;

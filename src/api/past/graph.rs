@@ -28,6 +28,13 @@ pub struct TimeRange {
 }
 
 impl TimeRange {
+    /// Returns the range with so much more at its start.
+    pub(crate) fn begun_earlier(self, now: WallTime, by: Duration) -> Result<Self, ApiError> {
+        let (start, end) = self.resolve(now)?;
+        let start = start.unwrap_or_else(|| before(end, by));
+        Ok(Self { start: Some(before(start, by)), end: Some(end), last: None })
+    }
+
     /// Returns the start, if the caller has named one, and the end.
     pub(super) fn resolve(self, now: WallTime) -> Result<(Option<WallTime>, WallTime), ApiError> {
         let end = self.end.unwrap_or(now);
@@ -58,7 +65,7 @@ struct Reading {
     /// How long its periods are kept, if the range begins earlier.
     kept_for: Option<Duration>,
     state: State,
-    respond: fn(wire::Graph) -> Outcome,
+    respond: Box<dyn FnOnce(wire::Graph) -> Outcome + Send>,
 }
 
 impl RequestContext<'_> {
@@ -71,6 +78,16 @@ impl RequestContext<'_> {
         query: GraphQuery,
         respond: fn(wire::Graph) -> Outcome,
     ) -> Result<HistoryStep, ApiError> {
+        self.graph_of((owner, series::lines(owner)), query, respond)
+    }
+
+    /// Like [`Self::graph`], with other lines than the owner's usual ones.
+    pub(crate) fn graph_of(
+        &self,
+        (owner, lines): (Owner, &'static [Line]),
+        query: GraphQuery,
+        respond: impl FnOnce(wire::Graph) -> Outcome + Send + 'static,
+    ) -> Result<HistoryStep, ApiError> {
         let now = self.view.now.wall;
         let (start, end) = query.range.resolve(now)?;
         let start = start.unwrap_or_else(|| before(end, RANGE_DEFAULT));
@@ -79,7 +96,7 @@ impl RequestContext<'_> {
         let graph = history::Graph::new(now, owner, resolution.into(), (start, end));
         let graph = graph.map_err(|error| ApiError::invalid("start", error.to_string()))?;
         let kept_for = kept_for(owner, resolution).filter(|kept| age > *kept);
-        let (lines, state) = (series::lines(owner), self.view.state.clone());
+        let (state, respond) = (self.view.state.clone(), Box::new(respond));
         Ok(Reading { graph, lines, resolution, kept_for, state, respond }.step())
     }
 }

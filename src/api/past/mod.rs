@@ -7,16 +7,18 @@
 //! * `coverage`: which members were missing, in fields and in words.
 //! * `graph`, `series`: sums as lines of a graph.
 //! * `frames`, `frame`, `remedy`: the search for frames, and each in the form of a live one.
+//! * `redecode`: new numbers for the uplinks of a codec that was mended.
 
 mod coverage;
 mod frame;
 pub(crate) mod frames;
 pub(crate) mod graph;
+mod redecode;
 mod remedy;
 pub(crate) mod series;
 
 use bytes::Bytes;
-use eventual::{Answer, Key, Query, Receipt, TableId};
+use eventual::{Answer, Key, Query, Receipt, Row, TableId};
 use store::Feature;
 
 pub(crate) use self::coverage::Gaps;
@@ -34,6 +36,10 @@ pub enum HistoryStep {
     Read(Query, Then<Answer>),
     /// Write this value, or delete the row.
     Write((TableId, Key), Option<Bytes>, Then<Receipt>),
+    /// Store these rows under their stamps.
+    Put(TableId, Vec<Row>, Then<()>),
+    /// Run this script. The answer comes with the time.
+    Script(Box<codec::Job>, Then<(codec::Report, clock::Instant)>),
     /// Respond.
     Done(Result<Outcome, ApiError>),
 }
@@ -43,6 +49,8 @@ impl core::fmt::Debug for HistoryStep {
         match self {
             Self::Read(query, _) => f.debug_tuple("Read").field(query).finish(),
             Self::Write(at, ..) => f.debug_tuple("Write").field(at).finish(),
+            Self::Put(_, rows, _) => f.debug_tuple("Put").field(&rows.len()).finish(),
+            Self::Script(job, _) => f.debug_tuple("Script").field(&job.scope).finish(),
             Self::Done(result) => f.debug_tuple("Done").field(result).finish(),
         }
     }

@@ -31,9 +31,11 @@ const LOG_CODES: [&str; 12] = [
 
 /// How the series of one name follow from the stored sums.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Line {
+pub(crate) enum Line {
     /// A number of things.
     Count(&'static str, u32),
+    /// The frame counters that were skipped, and have not come later.
+    Lost,
     /// A sum with its unit, and by what the stored number is divided.
     Sum(&'static str, u32, &'static str, f64),
     /// A mean with its unit, and by what the stored number is divided.
@@ -66,7 +68,7 @@ const TRAFFIC: &[Line] = &[
 ];
 const DEVICE: &[Line] = &[
     UPLINKS,
-    Line::Count("lost", field::LOST),
+    Line::Lost,
     JOINS,
     DOWNLINKS,
     FAILED_DOWNLINKS,
@@ -97,6 +99,9 @@ const GATEWAY: &[Line] = &[
     Line::ByKey("downlinksByDr", field::DOWNLINKS_BY_DR, |dr| dr.to_string()),
     Line::ByKey("downlinksByFrequency", field::DOWNLINKS_BY_100_HZ, hertz),
 ];
+/// In microseconds.
+pub(crate) const SENT_AIRTIME_BY_FREQUENCY: &[Line] =
+    &[Line::ByKey("sentAirtimeByFrequency", field::SENT_AIRTIME_US_BY_100_HZ, hertz)];
 const NODE: &[Line] = &[
     Line::Mean("load", field::LOAD_PERMILLE, "%", 10.0),
     Line::Mean("memory", field::MEMORY_KIB, "MiB", 1_024.0),
@@ -124,8 +129,11 @@ impl Line {
             vec![GraphSeries { name: name.into(), key: String::new(), unit: unit.into(), values }]
         };
         match self {
-            // A late frame takes back a loss, maybe in a later period.
-            Self::Count(name, at) => one(name, "", &|counts| Some(counts.get(at).max(0) as f64)),
+            Self::Count(name, at) => one(name, "", &|counts| Some(counts.get(at) as f64)),
+            Self::Lost => {
+                let (name, values) = ("lost".to_owned(), lost(points));
+                vec![GraphSeries { name, key: String::new(), unit: String::new(), values }]
+            }
             Self::Sum(name, at, unit, per) => {
                 one(name, unit, &|counts| Some(counts.get(at) as f64 / per))
             }
@@ -136,6 +144,18 @@ impl Line {
             Self::Measurements => measurements(points),
         }
     }
+}
+
+/// A loss counts with the frame behind the gap, and a late frame takes it back at its own time.
+/// That time is earlier, unless only the time of its arrival is known.
+fn lost(points: &[(WallTime, Counts)]) -> Vec<Option<f64>> {
+    let mut values: Vec<_> = points.iter().map(|(_, counts)| counts.get(field::LOST)).collect();
+    let mut taken_back = 0;
+    for at in (0..values.len()).chain((0..values.len()).rev()) {
+        let sum = values[at] + taken_back;
+        (values[at], taken_back) = (sum.max(0), sum.min(0));
+    }
+    values.into_iter().map(|value| Some(value as f64)).collect()
 }
 
 fn by_key(
@@ -219,6 +239,16 @@ mod tests {
         let line = |at: usize| (series[at].key.as_str(), series[at].values[0]);
         assert_eq!(series.len(), KEYS_MAX + 1);
         assert_eq!([line(0), line(KEYS_MAX)], [("7200", Some(2.0)), (OTHER, Some(72.0))]);
+    }
+
+    #[test]
+    fn a_late_frame_takes_its_loss_back_from_another_period() {
+        let shown = |stored: [i64; 3]| {
+            let point = |count| (WallTime::UNIX_EPOCH, Counts::from_iter([(field::LOST, count)]));
+            lost(&stored.map(point)).into_iter().flatten().collect::<Vec<_>>()
+        };
+        assert_eq!(shown([-5, 6, 2]), [0.0, 1.0, 2.0]);
+        assert_eq!(shown([2, 3, -4]), [1.0, 0.0, 0.0]);
     }
 
     #[test]

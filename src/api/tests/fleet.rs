@@ -86,6 +86,7 @@ impl Fixture {
             late: false,
             repeats: None,
             decoded: None,
+            awaits_codec: false,
         })));
     }
 

@@ -224,6 +224,9 @@ pub struct MqttUser {
     pub all: bool,
     /// Whether the account can also publish messages.
     pub can_publish: bool,
+    /// Whether events have only the fields that ChirpStack's have, for parsers that refuse others.
+    /// If a request omits this field, the account keeps its value.
+    pub is_strict: Option<bool>,
     /// Topic access rules, such as `allow publish plant/%u/#`. Topic access rules take precedence
     /// over the fields `applicationId`, `tenantId`, `all` and `canPublish`. The first matching rule
     /// wins. If a request omits this field, the account keeps its current rules.

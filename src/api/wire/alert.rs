@@ -39,6 +39,10 @@ pub enum AlertKind {
     GatewayAirtime,
     /// Integrations of a tenant have set aside events that their targets did not take.
     IntegrationSetAside,
+    /// Payload codecs of a tenant keep failing.
+    CodecFailing,
+    /// A member has dropped frames in the last ten minutes for lack of room.
+    FramesDropped,
 }
 
 /// How urgent an alert is.

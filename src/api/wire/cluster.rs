@@ -125,6 +125,9 @@ pub struct ClusterSettings {
     /// `round_robin`, `hash_topic`, `hash_clientid` or `sticky`. Omit this field to keep the
     /// current value.
     pub shared_strategy: Option<String>,
+    /// For how long a gateway may bring an uplink that newer ones have overtaken, like `1d`; up to
+    /// `7d`. With `0` it is 30 s. Omit this field to keep the current value.
+    pub late_max: Option<String>,
     /// The most topics with a retained message.
     pub max_retained_messages: Option<u64>,
     /// The most bytes of all retained messages.

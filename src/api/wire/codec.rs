@@ -1,10 +1,12 @@
-//! The API's data types for trying a payload codec. ChirpStack's API has none of them.
+//! The API's data types for payload codecs. ChirpStack's API has none of them.
 
+use clock::WallTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::history::Coverage;
 use super::names;
-use super::schema::Object;
+use super::schema::{Object, Time, needs};
 
 /// A payload to decode, or an object to encode. Nothing is stored or sent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -50,4 +52,48 @@ pub struct CodecResult {
     pub warnings: Vec<String>,
     /// What the script has written to `console`, up to 50 lines.
     pub console: Vec<String>,
+}
+
+/// Whose uplinks are decoded anew. One of the fields is needed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct CodecSubject {
+    /// A device profile, for all devices that have it now.
+    pub device_profile_id: String,
+    /// One device.
+    pub dev_eui: String,
+}
+
+/// Asks for the uplinks in the history to be decoded anew, newest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(transform = needs("since"))]
+pub struct Redecode {
+    /// Whose uplinks.
+    #[serde(flatten)]
+    pub subject: CodecSubject,
+    /// The time of the oldest one.
+    #[schemars(with = "Option<Time>")]
+    pub since: Option<WallTime>,
+    /// The `cursor` of the last answer; empty at first.
+    pub cursor: String,
+}
+
+/// What one call has decoded anew.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RedecodeReport {
+    /// Number of uplinks that have other numbers now.
+    pub changed: u32,
+    /// Number of uplinks whose numbers were right.
+    pub unchanged: u32,
+    /// Number of uplinks on which the codec has failed. They keep their numbers.
+    pub failed: u32,
+    /// Why it has failed on the first of them.
+    pub error: String,
+    /// Call again with this; empty if all is done.
+    pub cursor: String,
+    /// Whether all of the history was in reach.
+    #[serde(flatten)]
+    pub coverage: Coverage,
 }

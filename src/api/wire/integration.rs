@@ -103,6 +103,8 @@ pub struct IntegrationDetails {
     /// If more were set aside than the list takes: the time since which a replay sends those.
     #[schemars(with = "Option<Time>")]
     pub unlisted_since: Option<WallTime>,
+    /// Number of set-aside events that the event log has dropped. To discard all clears it.
+    pub expired: u64,
     /// Number of events, of any application, that the event log dropped before they were read.
     pub lost: u64,
     /// The latest 20 skipped events, oldest first.
@@ -152,6 +154,8 @@ pub struct Replay {
     /// The time of the first event. The event log must still have it.
     #[schemars(with = "Option<Time>")]
     pub since: Option<WallTime>,
+    /// If given, only these uplinks are delivered again, with what their codec makes of them now.
+    pub redecode: Option<super::CodecSubject>,
 }
 
 /// Asks an integration to give up on the event that it is stuck at.
@@ -169,6 +173,8 @@ pub struct Skip {
 pub struct IntegrationTestResult {
     /// Why the target has not taken the event; empty if it has.
     pub error: String,
+    /// The node that has sent it.
+    pub node: String,
 }
 
 /// The integrations named `http`, `http-2` and so on, in the form of ChirpStack.

@@ -95,3 +95,16 @@ pub struct GatewayMetrics {
     #[serde(flatten)]
     pub coverage: Coverage,
 }
+
+/// A gateway's air time in the hour up to each minute, with a line for each limited sub-band.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DutyCycleMetrics {
+    /// In percent of what is allowed.
+    pub max_load_percentage: AggregatedMetric,
+    /// In percent of the hour.
+    pub window_percentage: AggregatedMetric,
+    /// How far the metrics can be trusted. ChirpStack's API lacks these fields.
+    #[serde(flatten)]
+    pub coverage: Coverage,
+}

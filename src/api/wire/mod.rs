@@ -10,6 +10,7 @@ mod alert;
 mod application;
 mod broker;
 mod channel_plan;
+mod choices;
 mod cluster;
 mod codec;
 mod db;
@@ -70,11 +71,12 @@ pub use broker::{
     MqttClient, MqttClients, MqttRoute, MqttRoutes, MqttSession, RouteCheck, RouteDifference,
 };
 pub use channel_plan::{AdrDecision, AdrSettings, ChannelPlan, ChannelPlanDetails, Rx1Channel};
+pub use choices::{DeviceTag, DeviceTags, IdAndName, ProfilesInUse};
 pub use cluster::{
     Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, MemberInfo, MembershipResponse,
     PartitionInfo, PartitionView,
 };
-pub use codec::{CodecResult, CodecTrial};
+pub use codec::{CodecResult, CodecSubject, CodecTrial, Redecode, RedecodeReport};
 pub use db::{
     CopyChange, CopyRequest, CopyType, DbCopy, DbInfo, DbMember, DbTable, HistoryReport,
     HistoryTable, HistoryTransfer, Housekeeping, ReplicationRequest,
@@ -116,7 +118,8 @@ pub use import_file::{
     FileColumn, FileImportOptions, FileImportProgress, FileImportReport, FileImportStep, FileRow,
 };
 pub use link_metrics::{
-    AggregatedMetric, DeviceLinkMetrics, DeviceMetrics, GatewayMetrics, MetricDataset,
+    AggregatedMetric, DeviceLinkMetrics, DeviceMetrics, DutyCycleMetrics, GatewayMetrics,
+    MetricDataset,
 };
 pub use member::{MemberEvent, MemberEventKind, MemberEventPage};
 pub use member_report::{

@@ -35,4 +35,6 @@ pub struct ObjectImport {
 pub struct ObjectVerdict {
     /// `CREATED`, `CHANGED`, `UNCHANGED` or `KEPT`.
     pub action: ImportAction,
+    /// What will not work although the object is taken, like a script that does not compile.
+    pub warning: String,
 }

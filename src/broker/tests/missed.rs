@@ -85,6 +85,7 @@ fn registry() -> Vec<Command> {
         replaced_sessions: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
+        codec_failures: None,
     };
     let activation = AbpActivation {
         dev_addr: DevAddr::default(),
@@ -138,6 +139,7 @@ fn uplink(f_cnt: u32) -> Command {
         late: false,
         repeats: None,
         decoded: None,
+        awaits_codec: false,
     }))
 }
 

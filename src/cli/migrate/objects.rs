@@ -83,7 +83,14 @@ impl Migration<'_> {
             Ok(verdict) if verdict["action"] == "KEPT" => {
                 self.report.keep(kind, name, CHANGED_HERE)
             }
-            Ok(verdict) => self.report.count(kind, text(&verdict["action"])),
+            Ok(verdict) => {
+                self.report.count(kind, text(&verdict["action"]));
+                if let warning = text(&verdict["warning"])
+                    && !warning.is_empty()
+                {
+                    self.report.remark(kind, name, warning);
+                }
+            }
             Err(why) => {
                 self.report.refuse(kind, name, &why);
                 return Ok(false);

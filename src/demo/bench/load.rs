@@ -186,6 +186,7 @@ impl<'a> Load<'a> {
             board: None,
             tmst: u32::try_from(since_1970.as_micros() % (1 << 32)).ok(),
             crc: CrcStatus::Ok,
+            extras: None,
         })
     }
 }

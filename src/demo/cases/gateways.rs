@@ -67,6 +67,7 @@ impl Gateways {
                 board: None,
                 tmst,
                 crc: CrcStatus::Ok,
+                extras: None,
             };
             let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
             up.send(&push.encode(head(2, *id))).await.map_err(text)?;

@@ -310,11 +310,9 @@ impl Forwarder {
         }
     }
 
-    /// Makes the forwarder send a received uplink to the server a second time, at the given
-    /// instant. Call [`Self::handle_frame`] for the same frame before calling this function. The
-    /// repeated frame has the same `tmst` as the original one, but is sent in a separate PUSH_DATA.
-    /// The duplicate simulates a real network, in which a datagram can be buffered and delivered
-    /// twice.
+    /// Makes the forwarder send a received uplink at the given instant, in a PUSH_DATA of its own
+    /// and with the `tmst` of its reception. After [`Self::handle_frame`] that is a datagram which
+    /// the network delivers twice. Without it, it is a frame from a backlog.
     pub fn forward_again(&mut self, frame: &OnAir, signal: Signal, at: Instant) {
         if self.is_on()
             && self.again.len() < DUPLICATES_MAX
@@ -461,6 +459,7 @@ impl Forwarder {
             board: None,
             tmst: Some(self.counter(frame.ends_at())),
             crc: CrcStatus::Ok,
+            extras: None,
         })
     }
 

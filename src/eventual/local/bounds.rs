@@ -8,6 +8,8 @@ use crate::table::TableId;
 /// Ages grow at most this many times as fast as the monotonic clock. A wall clock that jumps years
 /// ahead thus costs hours of the oldest rows, and not all of them.
 const AGEING_SPEED_MAX: u64 = 4;
+/// The start of 2020. A machine without a clock of its own begins earlier, until NTP sets it.
+const PLAUSIBLE_FROM_MS: u64 = 1_577_836_800_000;
 
 impl TableState {
     pub(crate) fn bytes_max(&self) -> u64 {
@@ -32,13 +34,17 @@ impl Local {
     pub(crate) fn advance_ages(&mut self, wall: WallTime, elapsed: Duration) {
         let step = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
         let step = step.saturating_mul(AGEING_SPEED_MAX);
-        let reach = self.record.age_clock_ms.map_or(u64::MAX, |at| at.saturating_add(step));
-        self.record.age_clock_ms = Some(millis(wall).min(reach));
+        // It does not follow the wall clock back, for it would take long to catch up again.
+        self.record.age_clock_ms = Some(match self.record.age_clock_ms {
+            Some(at) if at >= PLAUSIBLE_FROM_MS => millis(wall).clamp(at, at.saturating_add(step)),
+            Some(_) | None => millis(wall),
+        });
     }
 
     /// Sets the floor of each table. Returns the tables whose floor has sunk.
     pub(crate) fn update_floors(&mut self, wall: WallTime) -> Vec<TableId> {
-        let (aged_to, mut sunk) = (seconds(self.record.age_clock_ms.unwrap_or(0)), Vec::new());
+        let aged_to = seconds(self.record.age_clock_ms.unwrap_or(0).min(millis(wall)));
+        let mut sunk = Vec::new();
         for (id, table) in &mut self.tables {
             let before = (table.record.cut_before, table.record.bytes_max);
             if table.bytes_max() > table.record.bytes_max {

@@ -44,6 +44,18 @@ fn a_clock_that_jumps_years_ahead_costs_few_rows_and_they_come_back() {
 }
 
 #[test]
+fn rows_age_again_as_soon_as_a_clock_that_was_years_behind_is_right() {
+    let mut cluster = Cluster::new(1, 1, 1, &[SHORT]);
+    fill(&mut cluster, 1, 15);
+    cluster.run(10);
+    cluster.node(1).skew_secs = -100_000_000;
+    cluster.run(20);
+    cluster.node(1).skew_secs = 0;
+    cluster.run(200);
+    assert_eq!(rows(&cluster, 1), 0);
+}
+
+#[test]
 fn a_holder_whose_clock_was_wrong_from_its_start_makes_nobody_drop_rows() {
     let mut cluster = Cluster::new(1, 2, 1, &[FRAMES]);
     cluster.node(2).skew_secs = 100_000_000;

@@ -354,6 +354,10 @@ impl Connections {
                 station.has_gps = true;
                 self.write(stream, Line::encode(&upstream::time_sync(txtime, now.wall)));
             }
+            Upstream::Position(location) => {
+                let stat = crate::semtech::Stat::at(*location);
+                self.outputs.push_back(Output::Stat { gateway, stat });
+            }
             Upstream::Version(_) | Upstream::Other => {}
         }
         Ok(())

@@ -1,5 +1,7 @@
 //! The fields of ChirpStack's package `gw` that are used here, with their names and numbers.
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
@@ -20,10 +22,14 @@ impl Time {
         Self { seconds: (micros / 1_000_000).cast_signed(), nanos }
     }
 
-    /// `None` unless it is above zero and within 300 years.
     pub(super) fn micros(self) -> Option<u64> {
+        self.nanos().map(|nanos| nanos / 1_000).filter(|it| *it > 0)
+    }
+
+    /// `None` unless it is above zero and within 300 years.
+    pub(super) fn nanos(self) -> Option<u64> {
         let seconds = u64::try_from(self.seconds).ok().filter(|it| *it < 10_000_000_000)?;
-        Some(seconds * 1_000_000 + u64::try_from(self.nanos).ok()? / 1_000).filter(|it| *it > 0)
+        Some(seconds * 1_000_000_000 + u64::try_from(self.nanos).ok()?).filter(|it| *it > 0)
     }
 }
 
@@ -95,6 +101,9 @@ pub(super) struct UplinkRxInfo {
     #[prost(message, optional, tag = "4")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) time_since_gps_epoch: Option<Time>,
+    #[prost(message, optional, tag = "5")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fine_time_since_gps_epoch: Option<Time>,
     #[prost(int32, tag = "6")]
     pub(super) rssi: i32,
     #[prost(float, tag = "7")]
@@ -107,9 +116,15 @@ pub(super) struct UplinkRxInfo {
     pub(super) board: u32,
     #[prost(uint32, tag = "11")]
     pub(super) antenna: u32,
+    #[prost(message, optional, tag = "12")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) location: Option<Location>,
     #[prost(bytes = "vec", tag = "13")]
     #[serde(with = "json::base64")]
     pub(super) context: Vec<u8>,
+    #[prost(btree_map = "string, string", tag = "15")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) metadata: BTreeMap<String, String>,
     #[prost(int32, tag = "16")]
     #[serde(with = "json::crc_status")]
     pub(super) crc_status: i32,
@@ -157,6 +172,9 @@ pub(super) struct GatewayStats {
     pub(super) tx_packets_received: u32,
     #[prost(uint32, tag = "8")]
     pub(super) tx_packets_emitted: u32,
+    #[prost(btree_map = "string, string", tag = "10")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) metadata: BTreeMap<String, String>,
     #[prost(string, tag = "17")]
     pub(super) gateway_id: String,
 }

@@ -12,7 +12,9 @@ mod radio;
 use std::net::SocketAddr;
 
 use clock::{GpsTime, Instant, WallTime};
-use lorawan::{CONTEXT_LEN_MAX, Downlink, DownlinkTiming, GatewayEui, TxStatus, Uplink};
+use lorawan::{
+    CONTEXT_LEN_MAX, Downlink, DownlinkTiming, GatewayEui, Location, RxExtras, TxStatus, Uplink,
+};
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -29,7 +31,7 @@ use crate::{Failure, GatewaySettings};
 /// Longest message, in bytes. Statistics with all their tables have a few thousand.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 /// The first byte of the context of an uplink. The board and the gateway's own context follow.
-const CONTEXT_TAG: u8 = 0xFD;
+pub(crate) const CONTEXT_TAG: u8 = 0xFD;
 const CONTEXT_HEAD_LEN: usize = 5;
 /// Behind the bridge, the context of a station is `rctx` and `xtime`.
 const STATION_CONTEXT_LEN: usize = 16;
@@ -152,6 +154,12 @@ fn uplink(now: Instant, gateway: GatewayEui, frame: UplinkFrame) -> Result<Uplin
     };
     let snr_ddb = rounded(f64::from(rx.snr) * 10.0, -2_000.0, 2_000.0);
     let small = |number: u32| u8::try_from(number).unwrap_or_default();
+    let extras = RxExtras {
+        fine_gps_nanos: rx.fine_time_since_gps_epoch.and_then(Time::nanos),
+        location: rx.location.as_ref().and_then(location),
+        metadata: rx.metadata,
+        board: rx.board,
+    };
     Ok(Uplink {
         phy_payload: frame.phy_payload.into(),
         gateway,
@@ -168,15 +176,16 @@ fn uplink(now: Instant, gateway: GatewayEui, frame: UplinkFrame) -> Result<Uplin
         tmst,
         crc: radio::crc(rx.crc_status)?,
         context: [&[CONTEXT_TAG][..], &rx.board.to_be_bytes(), own].concat().into(),
+        extras: extras.boxed(),
     })
 }
 
+fn location(given: &messages::Location) -> Option<Location> {
+    Location::reported(given.latitude, given.longitude, given.altitude)
+}
+
 fn stat(stats: &GatewayStats) -> Stat {
-    let place = stats
-        .location
-        .as_ref()
-        .filter(|it| it.latitude.abs() <= 90.0 && it.longitude.abs() <= 180.0);
-    let place = place.filter(|it| (it.latitude, it.longitude) != (0.0, 0.0));
+    let place = stats.location.as_ref().and_then(location);
     Stat {
         time: wall_time(stats.time),
         latitude_deg: place.map(|it| it.latitude),
@@ -186,6 +195,7 @@ fn stat(stats: &GatewayStats) -> Stat {
         rx_ok: Some(stats.rx_packets_received_ok),
         downlinks_received: Some(stats.tx_packets_received),
         tx_sent: Some(stats.tx_packets_emitted),
+        metadata: stats.metadata.clone(),
         ..Stat::default()
     }
 }

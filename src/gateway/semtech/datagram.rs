@@ -145,6 +145,7 @@ pub(crate) enum UpstreamKind {
 
 /// A datagram from a gateway.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "a datagram is handled at once, and never stored")]
 pub enum Upstream {
     /// PUSH_DATA: received frames, statistics, or both.
     PushData(Header, PushData),

@@ -79,6 +79,12 @@ impl<'a> Fields<'a> {
         u32::try_from(value & i128::from(u32::MAX)).ok()
     }
 
+    /// Returns the pairs of an object whose values are texts, like the `meta` that ChirpStack's
+    /// programs read.
+    pub(crate) fn pairs(&self, name: &str) -> BTreeMap<String, String> {
+        self.json(name).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
+    }
+
     /// Returns the elements of a field that is an array. If the field holds a single JSON object,
     /// it is treated as an array with one element.
     ///

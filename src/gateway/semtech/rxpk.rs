@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 
 use bytes::Bytes;
 use clock::{GpsTime, Instant, WallTime};
-use lorawan::{CrcStatus, GatewayEui, Modulation, Uplink};
+use lorawan::{CrcStatus, GatewayEui, Modulation, RxExtras, Uplink};
 use serde_json::value::RawValue;
 
 use super::context;
@@ -24,6 +24,7 @@ use super::radio::{
     received_modulation, received_payload, rounded,
 };
 use super::stat::parse_time;
+use crate::values::fine_time;
 
 /// Upper limit for a GPS timestamp from a gateway, in milliseconds since the GPS epoch. This GPS
 /// timestamp corresponds to a date in the year 2106.
@@ -122,6 +123,8 @@ pub struct Rxpk {
     pub tmst: Option<u32>,
     /// Result of the PHY checksum; [`CrcStatus::None`] if missing.
     pub crc: CrcStatus,
+    /// The fine timestamp (`ftime`), `meta` and the board.
+    pub extras: Option<Box<RxExtras>>,
 }
 
 /// Signal strength and SNR at the antenna with the best signal.
@@ -130,6 +133,8 @@ struct Signal {
     snr_ddb: Option<i16>,
     channel: Option<u8>,
     antenna: Option<u8>,
+    /// Nanoseconds since the last full second of GPS time.
+    fine_nanos: Option<u64>,
 }
 
 impl Rxpk {
@@ -149,6 +154,13 @@ impl Rxpk {
             .ok_or_else(|| RxpkError::Modulation(quoted(&datr)))?;
         let signal = best_signal(&fields, modulation);
         let gps_millis = fields.whole::<u64>("tmms").filter(|millis| *millis <= TMMS_MAX);
+        let fine_nanos = signal.fine_nanos.or(fields.whole("ftime"));
+        let extras = RxExtras {
+            fine_gps_nanos: gps_millis.and_then(|millis| fine_time(millis * 1_000, fine_nanos?)),
+            location: None,
+            metadata: fields.pairs("meta"),
+            board: fields.whole("brd").unwrap_or(0),
+        };
         Ok(Self {
             phy_payload: received_payload(&data)?,
             gateway_time: fields.text("time").as_deref().and_then(plausible_time),
@@ -163,6 +175,7 @@ impl Rxpk {
             board: fields.whole("brd"),
             tmst: fields.counter("tmst"),
             crc,
+            extras: extras.boxed(),
         })
     }
 
@@ -193,6 +206,7 @@ impl Rxpk {
             tmst: self.tmst,
             crc: self.crc,
             context,
+            extras: self.extras,
         }
     }
 
@@ -253,6 +267,7 @@ fn best_signal(fields: &Fields<'_>, modulation: Modulation) -> Signal {
     let of_antenna = |antenna: Fields<'_>| Signal {
         channel: antenna.whole("chan"),
         antenna: antenna.whole("ant"),
+        fine_nanos: antenna.whole("ftime"),
         ..Signal::new(antenna.real("rssic"), antenna.real("lsnr"), has_snr)
     };
     let own = Signal::new(fields.real("rssi"), fields.real("lsnr"), has_snr);
@@ -279,6 +294,7 @@ impl Signal {
             snr_ddb: if has_snr { snr_ddb } else { Some(0) },
             channel: None,
             antenna: None,
+            fine_nanos: None,
         }
     }
 }

@@ -348,7 +348,7 @@ impl Server {
 
     fn acknowledge(&mut self, to: SocketAddr, kind: AckKind, header: Header) {
         let is_due = match self.acknowledging {
-            Acknowledging::All => true,
+            Acknowledging::All | Acknowledging::Registered => true,
             Acknowledging::Frames => kind == AckKind::Push,
             Acknowledging::Nothing => false,
         };
@@ -369,7 +369,9 @@ impl Server {
         let gateway = header.gateway;
         // The listener acknowledges a datagram before it decodes the body. An acknowledgement means
         // that a datagram has arrived, not that it is valid.
-        self.acknowledge(from, AckKind::Push, header);
+        if registered || self.acknowledging != Acknowledging::Registered {
+            self.acknowledge(from, AckKind::Push, header);
+        }
         let push = PushData::parse(body);
         if let Some(entry) = self.seen_mut(gateway) {
             entry.pushes += 1;

@@ -2,6 +2,7 @@
 //!
 //! Source: PROTOCOL.TXT §4 (packet_forwarder 4.0.1).
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use clock::WallTime;
@@ -36,9 +37,21 @@ pub struct Stat {
     pub downlinks_received: Option<u32>,
     /// Number of frames sent over the air.
     pub tx_sent: Option<u32>,
+    /// Key-value pairs with which the gateway describes itself.
+    pub metadata: BTreeMap<String, String>,
 }
 
 impl Stat {
+    /// Returns a report that has only a position.
+    pub(crate) fn at(location: lorawan::Location) -> Self {
+        Self {
+            latitude_deg: Some(location.latitude),
+            longitude_deg: Some(location.longitude),
+            altitude_m: rounded(location.altitude, -1e5, 1e5).and_then(|it| it.try_into().ok()),
+            ..Self::default()
+        }
+    }
+
     /// Decodes a `stat` object.
     ///
     /// * Errors: [`DatagramError::Shape`] if `json` is not an object. A field that cannot be
@@ -60,6 +73,7 @@ impl Stat {
                 .and_then(|permille| u16::try_from(permille).ok()),
             downlinks_received: fields.whole("dwnb"),
             tx_sent: fields.whole("txnb"),
+            metadata: fields.pairs("meta"),
         })
     }
 

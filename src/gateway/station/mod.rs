@@ -23,7 +23,7 @@ pub use self::router_config::check_plan;
 /// Longest message of a station, in bytes. A real one sends less than 1 KiB.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 10;
 /// The first byte of the context of a station's uplink. `rctx` and `xtime` follow.
-const CONTEXT_TAG: u8 = 0xFE;
+pub(crate) const CONTEXT_TAG: u8 = 0xFE;
 
 /// How stations reach a node.
 #[derive(Clone, Debug, PartialEq, Eq)]

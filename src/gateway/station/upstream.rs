@@ -1,7 +1,7 @@
 //! Reads what a station sends. It takes a frame apart, so the frame is put together again.
 
 use clock::{GpsTime, Instant, WallTime};
-use lorawan::{CrcStatus, DevEui, GatewayEui, Region, Uplink};
+use lorawan::{CrcStatus, DevEui, GatewayEui, Location, Region, RxExtras, Uplink};
 use serde::Deserialize;
 use serde_json::{Number, Value, json};
 
@@ -9,6 +9,7 @@ use super::CONTEXT_TAG;
 use crate::Failure;
 use crate::semtech::PHY_PAYLOAD_LEN_MAX;
 use crate::semtech::radio::rounded;
+use crate::values::fine_time;
 
 /// A message of a station.
 #[derive(Debug)]
@@ -22,6 +23,8 @@ pub(crate) enum Upstream {
         xtime: i64,
     },
     TimeSync(Number),
+    /// Its GPS receiver has a fix, or has moved (`src-linux/gps.c`).
+    Position(Location),
     Other,
 }
 
@@ -33,6 +36,10 @@ struct UpInfo {
     gpstime: i64,
     rssi: Option<f64>,
     snr: Option<f64>,
+    /// The time of reception by the station's own clock, in seconds since 1970.
+    rxtime: Option<f64>,
+    /// The fine timestamp in nanoseconds; -1 if there is none.
+    fts: Option<i64>,
 }
 
 /// `jreq`, `updf` or `propdf`.
@@ -78,6 +85,11 @@ impl Upstream {
             }
             "dntxed" => Self::Sent { diid: number("diid"), xtime: number("xtime") },
             "timesync" => value["txtime"].as_number().cloned().map_or(Self::Other, Self::TimeSync),
+            "event" if value["evcat"] == "gps" => {
+                let [north, east, up] =
+                    ["lat", "lon", "alt"].map(|it| value["evmsg"][it].as_f64().unwrap_or(f64::NAN));
+                Location::reported(north, east, up).map_or(Self::Other, Self::Position)
+            }
             _ => Self::Other,
         })
     }
@@ -134,7 +146,7 @@ impl Frame {
         gateway: GatewayEui,
         region: &Region,
     ) -> Result<Uplink, Failure> {
-        let (phy_payload, UpInfo { rctx, xtime, gpstime, rssi, snr }) =
+        let (phy_payload, UpInfo { rctx, xtime, gpstime, rssi, snr, rxtime, fts }) =
             (self.phy_payload()?, &self.info);
         if phy_payload.is_empty() || phy_payload.len() > PHY_PAYLOAD_LEN_MAX {
             return Err(Failure::unreadable(format!("a frame has {} bytes", phy_payload.len())));
@@ -142,11 +154,16 @@ impl Frame {
         let modulation = self.dr.and_then(|dr| region.modulation(dr));
         let whole = |value: f64| i16::try_from(rounded(value, -2_000.0, 2_000.0)?).ok();
         let gps_time = u64::try_from(*gpstime).ok().filter(|it| *it > 0).map(GpsTime::from_micros);
+        let own_time = rxtime.and_then(|seconds| rounded(seconds * 1e6, 1.0, 4.3e15));
+        let fine_gps_nanos =
+            gps_time.and_then(|gps| fine_time(gps.as_micros(), u64::try_from((*fts)?).ok()?));
         Ok(Uplink {
             phy_payload: phy_payload.into(),
             gateway,
             received_at: now,
-            gateway_time: gps_time.map(GpsTime::to_wall),
+            gateway_time: gps_time
+                .map(GpsTime::to_wall)
+                .or(own_time.map(WallTime::from_unix_micros)),
             gps_time,
             frequency_hz: self.freq,
             modulation: modulation
@@ -161,6 +178,7 @@ impl Frame {
             context: [&[CONTEXT_TAG][..], &rctx.to_be_bytes(), &xtime.to_be_bytes()]
                 .concat()
                 .into(),
+            extras: RxExtras { fine_gps_nanos, ..RxExtras::default() }.boxed(),
         })
     }
 }

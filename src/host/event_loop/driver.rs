@@ -309,7 +309,8 @@ impl<W: World> EventLoop<W> {
     fn handle_history_call(&mut self, call: CallId, step: api::HistoryStep) {
         let Some(Caller { response, caller }) = self.calls.remove(&call) else { return };
         let has_left = move || caller.strong_count() == 0;
-        let answer = crate::history::calls::answer(self.history.handle().clone(), step, has_left);
+        let (world, history) = (self.world.clone(), self.history.handle().clone());
+        let answer = crate::history::calls::answer(world, history, step, has_left);
         detach::<W::Runtime>(async move { respond::<W::Runtime, _>(response, answer.await) });
     }
 

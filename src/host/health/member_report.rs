@@ -59,6 +59,11 @@ impl<W: World> MemberContext<W> {
                 return report.map_or(Response::No(Rejection::NotReady), |report| json(&report));
             }
             MemberCall::Log { after } => return json(&peers.world().recent_log(after)),
+            MemberCall::TestIntegration { id, updated_at, event } => {
+                let test = (id, updated_at, event);
+                let result = crate::integrations::test_as_owner(peers.world(), self, test).await;
+                return result.map_or(Response::No(Rejection::NotReady), |result| json(&result));
+            }
             MemberCall::Drain => ops::Drain.into(),
             MemberCall::EndDrain => ops::EndDrain.into(),
         };

@@ -3,13 +3,15 @@
 use api::{ApiError, HistoryStep, Outcome, Unavailable};
 use eventual::{ReadError, WriteError};
 
+use crate::env::world::World;
 use crate::history::handle::HistoryHandle;
 use crate::history::reply::HistoryError;
 
 /// Returns the response of a call.
 ///
 /// * `has_left`: whether the caller has stopped waiting. No further step is then taken.
-pub(crate) async fn answer(
+pub(crate) async fn answer<W: World>(
+    world: W,
     history: HistoryHandle,
     mut step: HistoryStep,
     has_left: impl Fn() -> bool,
@@ -19,6 +21,14 @@ pub(crate) async fn answer(
             HistoryStep::Read(query, then) => then(history.read(query).await.map_err(refusal)?),
             HistoryStep::Write((table, key), value, then) => {
                 then(history.write(table, key, value).await.map_err(refusal)?)
+            }
+            HistoryStep::Put(table, rows, then) => {
+                history.put(table, rows).await.map_err(refusal)?;
+                then(())
+            }
+            HistoryStep::Script(job, then) => {
+                let report = crate::scripts::run(&world, &job).await;
+                then((report, world.now().instant))
             }
             HistoryStep::Done(result) => return result,
         };

@@ -1,33 +1,33 @@
-//! Drives the delivery of each integration while this node leads. Each has a task of its own, so
+//! Drives the delivery of the integrations that this node owns. Each has a task of its own, so
 //! that a slow target holds up neither another one nor the node's loop.
 
 mod downlinks;
+mod redecode;
 mod task;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use api::alerts::one_line;
-use api::wire::IntegrationTestResult;
 use clock::{Duration, WallTime};
 use futures_util::future::BoxFuture;
-use integration::delivery::{Cause, Outcome};
+use integration::delivery::{Cause, Outcome, Owners};
 use integration::target::Target;
 use node::integrations::DeliveryView;
-use store::integrations::Integration;
-use store::{EventRecord, Id, State};
+use store::integrations::{DeliveryStep, Integration};
+use store::{Command, EventRecord, Id, State};
 
 pub use self::downlinks::{Downlink, DownlinkSink};
 use self::task::Task;
-use crate::alerts::search::with_node;
+use crate::alerts::search::{commit, with_node};
 use crate::env::runtime::{AsyncRuntime, detach};
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
 
-/// How often the leader looks for new events.
+/// How often an owner looks for new events.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 /// The call that asks for a test has a limit of its own.
-const TEST_TIMEOUT_MAX: Duration = Duration::from_secs(10);
+pub(crate) const TEST_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// How often a node without work looks for some.
 const IDLE_POLL_EVERY: Duration = Duration::from_secs(1);
 
@@ -64,6 +64,8 @@ pub struct Batch<'a> {
     pub state: &'a State,
     /// The time.
     pub now: WallTime,
+    /// Whether some events were decoded anew, so that the target may have other values of them.
+    pub is_redecoded: bool,
 }
 
 async fn send_in_time<W: World>(
@@ -79,22 +81,38 @@ async fn send_in_time<W: World>(
     outcomes.into_iter().map(|outcome| outcome.shortened(one_line)).collect()
 }
 
-/// Sends one event that is not in the log, over a connection of its own.
-pub(crate) async fn test<W: World>(
-    world: &W,
-    test: &api::IntegrationTest,
-) -> IntegrationTestResult {
-    let Some(connector) = world.integration_connector() else {
-        return IntegrationTestResult { error: "this node serves no integrations".to_owned() };
-    };
+/// Sends one event that is not in the log, over a connection of its own. Errors: the reason.
+pub(crate) async fn test<W: World>(world: &W, test: &api::IntegrationTest) -> Result<(), String> {
+    let connector = world.integration_connector().ok_or("this node serves no integrations")?;
     let client = connector.client(&test.integration, &test.target, None);
     let events = core::slice::from_ref(&test.event);
-    let batch = Batch { events, state: &test.state, now: world.now().wall };
+    let batch = Batch { events, state: &test.state, now: world.now().wall, is_redecoded: false };
     let timeout = test.target.timeout().min(TEST_TIMEOUT_MAX);
     match send_in_time::<W>(&*client, batch, timeout).await.pop() {
-        Some(Outcome::Failed(_, error)) => IntegrationTestResult { error },
-        Some(Outcome::Delivered) | None => IntegrationTestResult::default(),
+        Some(Outcome::Failed(_, why)) => Err(why),
+        Some(Outcome::Delivered) | None => Ok(()),
     }
+}
+
+/// Tests an integration for another member. Returns `None` unless this node has the same settings.
+pub(crate) async fn test_as_owner<W: World>(
+    world: &W,
+    context: &MemberContext<W>,
+    (id, updated_at, event): (Id, WallTime, Id),
+) -> Option<Result<(), String>> {
+    let view = with_node(context, |node, _| node.delivery_view()).await??;
+    let one = view.state.integration(id).filter(|one| one.updated_at == updated_at)?;
+    let target = Target::open(&view.vault, one)?;
+    let prepared = api::IntegrationTest::new(&view.state, one, target, (event, world.now().wall));
+    Some(test(world, &prepared).await)
+}
+
+/// Does not wait. The state shows what has become of the proposal.
+fn propose<W: World>(world: &W, context: Arc<MemberContext<W>>, id: Id, step: DeliveryStep) {
+    let world = world.clone();
+    detach::<W::Runtime>(async move {
+        commit(&world, &context, Command::StepDelivery(id, step)).await;
+    });
 }
 
 /// The latest view, which all tasks share. They end when it is `None` or gone.
@@ -107,11 +125,22 @@ pub(crate) async fn run<W: World>(
     connector: Arc<dyn Connector>,
 ) {
     let (latest, mut running) = (Arc::new(Latest::default()), BTreeMap::<Id, Weak<Id>>::new());
+    let mut owners = Owners::default();
     while let Some(view) = with_node(&context, |node, _| node.delivery_view()).await {
         let view = view.map(Arc::new);
         latest.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&view);
         running.retain(|_, task| task.strong_count() > 0);
-        for one in view.iter().flat_map(|view| view.state.integrations()) {
+        match view.as_ref().filter(|view| view.leads) {
+            Some(view) => {
+                let (now, all) = (world.now().instant, view.state.integrations());
+                for (id, claim) in owners.appoint(now, (view.node, &view.servers), all) {
+                    propose(&world, Arc::clone(&context), id, claim);
+                }
+            }
+            None => owners = Owners::default(),
+        }
+        for one in view.iter().flat_map(|view| view.state.integrations().filter(|it| view.owns(it)))
+        {
             running.entry(one.id).or_insert_with(|| {
                 let (context, latest) = (Arc::downgrade(&context), Arc::downgrade(&latest));
                 let task = Task { world: world.clone(), context, latest, id: Arc::new(one.id) };

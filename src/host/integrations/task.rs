@@ -11,13 +11,15 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use integration::delivery::{Cause, Delivery, Outcome, Request, Step};
 use integration::target::Target;
 use node::integrations::DeliveryView;
-use store::integrations::{DeliveryStep, Integration};
-use store::{Command, EventRecord, Id};
+use store::integrations::Integration;
+use store::{EventRecord, Id};
 
-use super::{Batch, Connector, Latest, POLL_EVERY, TargetClient, downlinks, send_in_time};
-use crate::alerts::search::{commit, with_node};
+use super::{
+    Batch, Connector, Latest, POLL_EVERY, TargetClient, downlinks, propose, redecode, send_in_time,
+};
+use crate::alerts::search::with_node;
 use crate::env::disk::Disk as _;
-use crate::env::runtime::{AsyncRuntime, detach};
+use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
 use crate::storage::read_records;
@@ -61,13 +63,13 @@ impl<W: World> Task<W> {
         self.world.now().instant
     }
 
-    /// Ends when the integration is deleted, or this node no longer leads.
+    /// Ends when the integration is deleted, or this node no longer owns it.
     pub(super) async fn serve(&self, connector: &dyn Connector) -> Option<()> {
         let (mut delivery, mut counts) = (Delivery::new(self.view()?.node), Counts::default());
         let (mut connection, mut settings_of) = (None::<Connection>, WallTime::UNIX_EPOCH);
         loop {
             let view = self.view()?;
-            let one = view.state.integration(*self.id)?;
+            let one = view.state.integration(*self.id).filter(|one| view.owns(one))?;
             if connection.is_none() || settings_of != one.updated_at {
                 let target = Target::open(&view.vault, one)?;
                 // The old connection ends before one with the same MQTT client id begins.
@@ -82,11 +84,12 @@ impl<W: World> Task<W> {
             let open = connection.as_mut()?;
             let error = open.client.connection_error();
             delivery.handle_connection_error(error.map(|why| one_line(&why)));
-            match delivery.poll(self.now(), &view.state, (one, &open.target)) {
-                Step::Propose(step) => self.propose(step)?,
+            match delivery.poll(self.now(), (&view.state, &view.servers), (one, &open.target)) {
+                Step::Propose(step) => propose(&self.world, self.context.upgrade()?, one.id, step),
                 Step::Read(from, limit) => {
-                    let records = self.read(from, limit).await?;
-                    delivery.handle_read(self.now(), one, records);
+                    let mut records = self.read(from, limit).await?;
+                    redecode::replace_objects(&self.world, &view.state, one, &mut records).await;
+                    delivery.handle_read(self.now(), (&view.state, one), records);
                 }
                 Step::Send(request) => self.begin(open, &view, request),
                 Step::Wait => {
@@ -108,16 +111,6 @@ impl<W: World> Task<W> {
         Connection { target, client, requests: FuturesUnordered::new() }
     }
 
-    /// The requests go on meanwhile. The state shows what has become of the proposal.
-    fn propose(&self, step: DeliveryStep) -> Option<()> {
-        let (world, context) = (self.world.clone(), self.context.upgrade()?);
-        let command = Command::StepDelivery(*self.id, step);
-        detach::<W::Runtime>(async move {
-            commit(&world, &context, command).await;
-        });
-        Some(())
-    }
-
     async fn read(&self, from: u64, limit: usize) -> Option<Vec<EventRecord>> {
         let disk = self.context.upgrade()?.disk.clone();
         let read = move || read_records(disk.database().events(from, limit));
@@ -128,8 +121,12 @@ impl<W: World> Task<W> {
     fn begin(&self, connection: &mut Connection, view: &Arc<DeliveryView>, request: Request) {
         let (client, view) = (Arc::clone(&connection.client), Arc::clone(view));
         let (now, timeout) = (self.world.now().wall, connection.target.timeout());
+        let redecode = view.state.integration(*self.id).and_then(|one| one.redecode.as_deref());
+        let is_redecoded = redecode.is_some_and(|redecode| {
+            request.events.iter().any(|record| redecode.device_of(&view.state, record).is_some())
+        });
         let send = async move {
-            let batch = Batch { events: &request.events, state: &view.state, now };
+            let batch = Batch { events: &request.events, state: &view.state, now, is_redecoded };
             (request.id, send_in_time::<W>(&*client, batch, timeout).await)
         };
         connection.requests.push(send.boxed());

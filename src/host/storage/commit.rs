@@ -106,6 +106,22 @@ impl Database {
         }
     }
 
+    /// Makes a checkpoint if the storage file lacks commits. Call it when the node is quiet,
+    /// because the write-ahead log of a small one takes weeks to fill.
+    pub fn checkpoint_now(&self) -> Result<(), StorageError> {
+        let writer = &mut *lock(&self.writer);
+        if writer.wal.as_ref().is_none_or(|wal| wal.is_empty() && writer.lazy.is_empty()) {
+            return Ok(());
+        }
+        let written = self.ensure_open(writer).and_then(|()| {
+            let after = Position { serial: writer.position.serial + 1, ..writer.position };
+            self.checkpoint(writer, &[], after)
+        });
+        written.map_err(|error| self.latch(error))?;
+        (writer.lazy, writer.lazy_bytes) = Default::default();
+        Ok(())
+    }
+
     /// Lets commits go to a write-ahead log. Older versions cannot open the storage from then on,
     /// unless it has been closed.
     pub fn allow_wal(&self) {
@@ -130,6 +146,7 @@ impl Database {
             && wal.has_room(commit.len())
         {
             wal.append(after.serial, &commit)?;
+            self.medium.note_last_commit(&wal.id.note(after.serial));
             let mut memtable = lock(&self.memtable);
             batches.iter().for_each(|batch| memtable.apply(batch));
             writer.position = after;
@@ -231,6 +248,7 @@ impl Database {
             moved.map_err(|error| StorageError::io("moving another write-ahead log", error))
         };
         let named = self.read(|view| view.wal())?;
+        let has_consent = self.medium.take_consent_to_loss();
         let writer = &mut *lock(&self.writer);
         let Some(id) = named else {
             let is_obsolete =
@@ -239,15 +257,25 @@ impl Database {
         };
         let is_copy =
             self.stamp()?.zip(id.file).is_some_and(|(now, then)| now.is_other_than(&then));
-        let commits = match wal::replay(&*self.medium, id, writer.position.serial) {
-            // A node takes any copy for an old one, and guards its counters and votes accordingly.
-            Err(error @ StorageError::Wal { .. }) if is_copy => {
-                tracing::warn!(%error, "this copy of a data folder lacks its last commits");
-                set_aside()?;
-                Vec::new()
-            }
-            read => read?,
+        let (commits, mut loss) = match wal::replay(&*self.medium, id, writer.position.serial) {
+            Ok(commits) => (commits, None),
+            Err(error @ StorageError::Wal { .. }) => (Vec::new(), Some(error)),
+            Err(error) => return Err(error),
         };
+        let is_unusable = loss.is_some();
+        let noted = self.medium.last_commit().and_then(|note| id.noted_serial(&note));
+        if noted > Some(writer.position.serial + commits.len() as u64) {
+            loss.get_or_insert(StorageError::Wal { fault: "is an earlier copy" });
+        }
+        match loss {
+            // A node takes any copy for an old one, and guards its counters and votes accordingly.
+            Some(error) if is_copy && has_consent => {
+                tracing::warn!(%error, "this data folder starts without its last commits");
+                is_unusable.then(set_aside).transpose()?;
+            }
+            Some(error) => return Err(error),
+            None => {}
+        }
         for commit in commits.into_iter().filter(|_| !sabotage::planted(Bug::WalNotReplayed)) {
             let mut memtable = lock(&self.memtable);
             memtable.apply(&commit);

@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use redb::StorageBackend;
 use redb::backends::FileBackend;
@@ -18,6 +18,10 @@ const TEMPORARY: &str = "tern.redb.new";
 const SUSPECT: &str = "tern.redb.suspect";
 /// Name of the write-ahead log.
 pub const WAL_FILE: &str = "tern.wal";
+/// Name of the file that notes the last commit in the write-ahead log.
+const SERIAL_FILE: &str = "tern.serial";
+/// Name of the file with which an operator lets a folder start that lacks its last commits.
+pub const CONSENT_FILE: &str = "accept-lost-commits";
 /// Name of the history's file.
 pub const HISTORY_FILE: &str = "history.redb";
 /// Name of the history's file while it is being created.
@@ -32,6 +36,8 @@ pub struct Folder {
     // Keep the lock file open, because closing the file would release the lock. The operating
     // system releases the lock when the process ends, even after a crash.
     lock: FolderLock,
+    /// `None` within if it cannot be opened.
+    serial_file: OnceLock<Option<File>>,
 }
 
 /// The lock of a data folder. The lock is released when the last clone of this value is dropped,
@@ -78,7 +84,13 @@ impl Folder {
         if let Err(error) = named {
             tracing::debug!(%error, "lock file not written");
         }
-        Ok(Self { path: path.to_path_buf(), lock: FolderLock(Arc::new(lock)) })
+        // Only a node that knows itself for a copy guards the counters and votes that it has lost.
+        if path.join(CONSENT_FILE).exists() && path.join(FILE).exists() {
+            fs::copy(path.join(FILE), path.join(TEMPORARY)).map_err(failed)?;
+            rename_durably(path, TEMPORARY, FILE).map_err(failed)?;
+        }
+        let lock = FolderLock(Arc::new(lock));
+        Ok(Self { path: path.to_path_buf(), lock, serial_file: OnceLock::new() })
     }
 
     /// Returns a handle to the lock that this process already holds on the data folder.
@@ -147,6 +159,7 @@ impl Medium for Folder {
     }
 
     fn remove_wal(&self) -> io::Result<()> {
+        remove_file(&self.path.join(SERIAL_FILE))?;
         remove_file(&self.path.join(WAL_FILE))
     }
 
@@ -156,6 +169,24 @@ impl Medium for Folder {
             tracing::warn!("this tern.redb cannot use tern.wal: that is kept as {name}");
         }
         Ok(())
+    }
+
+    fn note_last_commit(&self, note: &[u8]) {
+        let create = || File::create(self.path.join(SERIAL_FILE)).ok();
+        if let Some(file) = self.serial_file.get_or_init(create) {
+            // A note that is missing or old costs only this check.
+            std::os::unix::fs::FileExt::write_all_at(file, note, 0).ok();
+        }
+    }
+
+    fn last_commit(&self) -> Option<Vec<u8>> {
+        let mut note = Vec::new();
+        File::open(self.path.join(SERIAL_FILE)).ok()?.take(512).read_to_end(&mut note).ok()?;
+        Some(note)
+    }
+
+    fn take_consent_to_loss(&self) -> bool {
+        fs::remove_file(self.path.join(CONSENT_FILE)).is_ok()
     }
 
     fn stamp(&self) -> io::Result<Option<FileStamp>> {

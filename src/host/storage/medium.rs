@@ -60,6 +60,20 @@ pub trait Medium: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Notes, outside the write-ahead log, the last commit that is durable in it. An older copy of
+    /// that log is whole in itself, and only this tells that it lacks commits. It needs no fsync.
+    fn note_last_commit(&self, _note: &[u8]) {}
+
+    /// Returns the last note of [`Medium::note_last_commit`] that has reached the disk.
+    fn last_commit(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Returns whether a copy may start without its last commits, and forgets that consent.
+    fn take_consent_to_loss(&self) -> bool {
+        true
+    }
+
     /// Returns whether there is no file, so that nothing outlives the process.
     fn is_in_memory(&self) -> bool {
         false

@@ -54,7 +54,7 @@ pub use batch::{Batch, Meta, Op};
 use commit::Writer;
 use engine::Engine;
 pub use error::StorageError;
-pub use file::{Folder, FolderLock, HISTORY_FILE, HistoryFolder, WAL_FILE};
+pub use file::{CONSENT_FILE, Folder, FolderLock, HISTORY_FILE, HistoryFolder, WAL_FILE};
 pub use medium::{HistoryMedium, Medium};
 pub use memory::Memory;
 use memtable::Memtable;

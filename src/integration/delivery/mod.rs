@@ -1,16 +1,20 @@
 //! Delivers the events of one integration at least once, and those of each device in their order.
 //!
-//! The leader claims the integration in the log, reads on from its position, and records the
+//! The owner claims the integration in the log, reads on from its position, and records the
 //! position again when events are done. A record under an old fencing token is refused. A new owner
 //! so repeats at most what was delivered behind the recorded position. An event that the target
-//! does not take while it takes others is set aside, in the same record that moves past it.
+//! does not take while it takes others is set aside, in the same record that moves past it. An
+//! owner that does not reach the target hands the integration on to the next node.
 
 mod device_queue;
 mod outcome;
+mod owners;
 mod scheduler;
 mod set_aside;
 #[cfg(test)]
 mod tests;
+
+use std::collections::BTreeSet;
 
 use clock::{Duration, Instant, WallTime};
 use sabotage::Bug;
@@ -18,6 +22,7 @@ use store::integrations::{DeliveryStep, Integration, Progress};
 use store::{EventRecord, Feature, NodeId, State};
 
 pub use self::outcome::{Cause, Outcome};
+pub use self::owners::Owners;
 pub use self::scheduler::Request;
 use self::scheduler::{Done, Scheduler};
 use self::set_aside::SetAsideLog;
@@ -34,6 +39,9 @@ const PROPOSE_EVERY: Duration = Duration::from_secs(1);
 const PROPOSE_SOON: Duration = Duration::from_millis(100);
 /// The same while the log has only events for others.
 const IDLE_RECORD_EVERY: Duration = Duration::from_secs(60);
+/// For how long an owner tries a target that it does not reach: half as long as the oldest event
+/// has waited, within these bounds. So an outage does not keep an integration circling fast.
+const PATIENCE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(60));
 
 /// What the I/O layer does next.
 #[derive(Debug, PartialEq)]
@@ -48,7 +56,7 @@ pub enum Step {
     Send(Request),
 }
 
-/// The delivery of one integration on the node that leads.
+/// The delivery of one integration on its owner.
 #[derive(Debug)]
 pub struct Delivery {
     node: NodeId,
@@ -69,6 +77,8 @@ pub struct Delivery {
     proposed_at: Option<Instant>,
     /// What is wrong with a connection that is kept for downlinks; empty if nothing is.
     connection_error: String,
+    /// The error of the last owner, until this one has an outcome of its own.
+    inherited_error: Option<String>,
 }
 
 impl Delivery {
@@ -87,14 +97,17 @@ impl Delivery {
             target: Target::default(),
             proposed_at: None,
             connection_error: String::new(),
+            inherited_error: None,
         }
     }
 
     /// Returns what to do, given the integration as `state` has it, and its opened target.
+    ///
+    /// * `servers`: the nodes that could take the integration over.
     pub fn poll(
         &mut self,
         now: Instant,
-        state: &State,
+        (state, servers): (&State, &BTreeSet<NodeId>),
         (integration, target): (&Integration, &Target),
     ) -> Step {
         let stored = &integration.progress;
@@ -115,6 +128,14 @@ impl Delivery {
             self.proposed_at = Some(now);
             return Step::Propose(record);
         }
+        if idle >= PROPOSE_EVERY
+            && !integration.is_paused
+            && self.has_given_up(now, state)
+            && let Some(next) = owners::successor(servers, self.node)
+        {
+            self.proposed_at = Some(now);
+            return Step::Propose(DeliveryStep::Claim(next, stored.fence + 1));
+        }
         if self.scheduler.wants_events() {
             self.rereading = self.set_aside.next_to_resend();
             if let Some(sequence) = self.rereading {
@@ -130,8 +151,16 @@ impl Delivery {
         self.scheduler.next_request(now).map_or(Step::Wait, Step::Send)
     }
 
+    fn has_given_up(&self, now: Instant, state: &State) -> bool {
+        let waited = self.scheduler.oldest().map(|(_, time)| state.time().since(time));
+        let patience = (waited.unwrap_or_default() / 2).clamp(PATIENCE.0, PATIENCE.1);
+        self.scheduler.unreached_since().is_some_and(|at| now.since(at) >= patience)
+            && !sabotage::planted(Bug::UnreachableOwnerStays)
+    }
+
     /// Begins with a new claim, or goes on with new settings.
     fn adopt(&mut self, now: Instant, state: &State, (one, target): (&Integration, &Target)) {
+        self.inherited_error = self.progress.is_none().then(|| one.progress.error.clone());
         if self.progress.is_none() {
             self.set_aside = SetAsideLog::of(one);
         }
@@ -160,7 +189,9 @@ impl Delivery {
         let oldest = oldest.filter(|_| !sabotage::planted(Bug::PositionBeforeDelivery));
         let next = oldest.map_or(self.read_to, |(sequence, _)| sequence);
         progress.next = self.set_aside.limit_position(next).max(progress.next);
-        progress.error = self.scheduler.error().unwrap_or(&self.connection_error).to_owned();
+        self.inherited_error.take_if(|why| why.is_empty() || next >= state.next_event());
+        let error = self.scheduler.error().or(self.inherited_error.as_deref());
+        progress.error = error.unwrap_or(&self.connection_error).to_owned();
         // Events that are under way for the first time do not wait.
         let waits = !progress.error.is_empty()
             || self.scheduler.has_backlog()
@@ -177,7 +208,12 @@ impl Delivery {
     }
 
     /// Takes the answer to [`Step::Read`]. It waits at a gap, which another member will fill.
-    pub fn handle_read(&mut self, now: Instant, one: &Integration, records: Vec<EventRecord>) {
+    pub fn handle_read(
+        &mut self,
+        now: Instant,
+        (state, one): (&State, &Integration),
+        records: Vec<EventRecord>,
+    ) {
         if let Some(sequence) = self.rereading.take() {
             // The number may be another event's, after a restore.
             let is_meant = |record: &EventRecord| {
@@ -195,10 +231,13 @@ impl Delivery {
             }
             self.read_to += 1;
             let replay = self.progress.as_ref().and_then(|progress| progress.replay);
-            let is_early =
-                replay.is_some_and(|(end, at)| record.sequence < end && record.time < at);
+            let only = one.redecode.as_ref().filter(|redecode| redecode.is_only);
+            let is_left_out = replay.is_some_and(|(end, at)| {
+                let is_other = || only.is_some_and(|it| it.device_of(state, &record).is_none());
+                record.sequence < end && (record.time < at || is_other())
+            });
             let is_own = record.device.application_id == one.application_id;
-            if is_own && !is_early && self.target.takes(&record) {
+            if is_own && !is_left_out && self.target.takes(&record) {
                 self.enqueue(record, false);
             }
         }
@@ -223,6 +262,7 @@ impl Delivery {
     pub fn handle_sent(&mut self, now: Instant, request: u64, outcomes: Vec<Outcome>) -> usize {
         let Some(progress) = &mut self.progress else { return 0 };
         let mut set_aside = 0;
+        self.inherited_error = None;
         for done in self.scheduler.handle_outcomes(now, request, outcomes) {
             match done {
                 Done::Delivered(event) => {

@@ -105,6 +105,10 @@ pub(super) struct Scheduler {
     /// The end of the pause that the target has asked for.
     paused_until: Instant,
     last_error: String,
+    /// The highest sequence number that was delivered.
+    newest_delivered: u64,
+    /// Since when the target has not answered, although it was sent something new.
+    unreached_since: Option<Instant>,
 }
 
 impl Scheduler {
@@ -129,6 +133,8 @@ impl Scheduler {
             down: None,
             paused_until: Instant::ZERO,
             last_error: String::new(),
+            newest_delivered: 0,
+            unreached_since: None,
         }
     }
 
@@ -150,6 +156,10 @@ impl Scheduler {
     /// Returns why events fail, while any does.
     pub(super) fn error(&self) -> Option<&str> {
         (self.down.is_some() || !self.failing.is_empty()).then_some(&self.last_error)
+    }
+
+    pub(super) const fn unreached_since(&self) -> Option<Instant> {
+        self.unreached_since
     }
 
     /// Returns whether further events could be sent soon.
@@ -249,6 +259,7 @@ impl Scheduler {
         let (mut done, mut stopped, mut failure) = (Vec::new(), BTreeSet::new(), None);
         let (tried, is_alone) = (outcomes.len().min(devices.len()), devices.len() == 1);
         for (&dev_eui, outcome) in devices.iter().zip(outcomes) {
+            self.note_reach(now, dev_eui, &outcome);
             match outcome {
                 _ if stopped.contains(&dev_eui) => {}
                 Outcome::Delivered => self.deliver(now, dev_eui, &mut done),
@@ -281,6 +292,25 @@ impl Scheduler {
         }
         BTreeSet::from_iter(devices).into_iter().for_each(|dev_eui| self.place(now, dev_eui));
         done
+    }
+
+    /// An event that newer ones have passed says nothing about the way to the target.
+    fn note_reach(&mut self, now: Instant, dev_eui: DevEui, outcome: &Outcome) {
+        let first = self.queues.get(&dev_eui).and_then(|queue| queue.events.front());
+        let Some(first) = first else { return };
+        let sequence = first.record.sequence;
+        match outcome {
+            Outcome::Failed(Cause::Unavailable, _) => {
+                if sequence >= self.newest_delivered || first.is_resent {
+                    self.unreached_since.get_or_insert(now);
+                }
+            }
+            Outcome::Failed(..) => self.unreached_since = None,
+            Outcome::Delivered => {
+                self.newest_delivered = self.newest_delivered.max(sequence);
+                self.unreached_since = None;
+            }
+        }
     }
 
     fn deliver(&mut self, now: Instant, dev_eui: DevEui, done: &mut Vec<Done>) {
@@ -369,7 +399,7 @@ impl Scheduler {
             self.place(now, dev_eui);
         }
         (self.down, self.paused_until, self.delivered_at) = (None, now, None);
-        self.batch_max = self.limits.batch;
+        (self.batch_max, self.unreached_since) = (self.limits.batch, None);
         (self.failing, self.failed_since_delivery, self.suspects) = Default::default();
     }
 }

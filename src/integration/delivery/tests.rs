@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use clock::{Duration, Instant, WallTime};
 use lorawan::DevEui;
-use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel};
+use store::integrations::{DeliveryStep, Integration, Progress};
+use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, NodeId};
 
 use super::scheduler::{Done, Scheduler};
-use super::{Cause, Outcome};
+use super::{Cause, Outcome, Owners};
 use crate::target::Kind;
 
 /// Each request takes so long.
@@ -194,4 +195,49 @@ fn a_request_that_hangs_holds_up_only_its_device() {
     );
     bench.run(1, |_| 200);
     assert_eq!(bench.delivered[&1], [1, 2]);
+}
+
+#[test]
+fn only_a_failure_of_something_new_says_that_the_target_is_not_reached() {
+    let mut bench = Bench::new(Kind::Http);
+    bench.push([1, 2]);
+    bench.run(20, |record| if device_of(record) == 1 { 503 } else { 200 });
+    assert_eq!(bench.scheduler.unreached_since(), None);
+    bench.push([2]);
+    bench.run(1, |_| 503);
+    assert!(bench.scheduler.unreached_since().is_some());
+    bench.run(2, |_| 500);
+    assert_eq!(bench.scheduler.unreached_since(), None, "it answers");
+}
+
+#[test]
+fn integrations_are_spread_and_evened_out_once_after_the_nodes_have_changed() {
+    let integration = |number| Integration {
+        id: Id([number; 16]),
+        application_id: Id::default(),
+        name: String::new(),
+        target: mac::Sealed { key_id: 0, nonce: [0; 24], bytes: Default::default() },
+        is_trusted: false,
+        is_paused: false,
+        updated_at: WallTime::UNIX_EPOCH,
+        progress: Progress::default(),
+        set_aside: None,
+        redecode: None,
+    };
+    let (mut all, mut owners) = ([0, 1, 2, 3, 4, 5].map(integration), Owners::default());
+    let mut counts_at = |seconds, servers: &[u64]| {
+        let servers = servers.iter().copied().map(NodeId).collect();
+        let now = Instant::from_secs(seconds);
+        for (id, step) in owners.appoint(now, (NodeId(1), &servers), all.iter()) {
+            let DeliveryStep::Claim(node, _) = step else { panic!("{step:?}") };
+            all[usize::from(id.0[0])].progress.owner = Some(node);
+        }
+        [1, 2, 3]
+            .map(|node| all.iter().filter(|it| it.progress.owner == Some(NodeId(node))).count())
+    };
+    assert_eq!(counts_at(1, &[1, 2, 3]), [2, 2, 2]);
+    assert_eq!(counts_at(2, &[1, 2]), [2, 2, 2], "it may be back at once");
+    assert_eq!(counts_at(4, &[1, 2]), [3, 3, 0]);
+    assert_eq!(counts_at(5, &[1, 2, 3]), [3, 3, 0]);
+    assert_eq!(counts_at(40, &[1, 2, 3]), [2, 2, 2]);
 }

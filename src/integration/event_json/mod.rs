@@ -51,6 +51,11 @@ pub fn body(record: &EventRecord) -> serde_json::Value {
         .expect("text keys and finite numbers always have a JSON")
 }
 
+/// Returns whether an event has a field that ChirpStack's events lack.
+pub fn has_own_fields(record: &EventRecord) -> bool {
+    matches!(&record.event, Event::Up(up) if up.late)
+}
+
 /// Leaves out what ChirpStack's events lack, for programs that refuse an unknown field.
 pub fn remove_own_fields(record: &mut EventRecord) {
     if let Event::Up(up) = &mut record.event {
@@ -126,8 +131,8 @@ struct EventJson {
     f_port: Option<u8>,
     #[serde(skip_serializing_if = "unset")]
     confirmed: Option<bool>,
-    /// Whether the uplink arrived late because a node had to buffer it until the cluster could
-    /// commit it. ChirpStack's events do not have this field.
+    /// Whether the uplink has waited in a gateway's backlog or in a node's buffer.
+    /// ChirpStack's events do not have this field.
     #[serde(skip_serializing_if = "unset")]
     late: bool,
     #[serde(skip_serializing_if = "unset")]
@@ -193,6 +198,8 @@ struct RxInfo {
     #[serde(skip_serializing_if = "unset")]
     time_since_gps_epoch: Option<String>,
     #[serde(skip_serializing_if = "unset")]
+    fine_time_since_gps_epoch: Option<String>,
+    #[serde(skip_serializing_if = "unset")]
     rssi: Option<i16>,
     #[serde(skip_serializing_if = "unset")]
     snr: Option<f64>,
@@ -201,10 +208,14 @@ struct RxInfo {
     #[serde(skip_serializing_if = "unset")]
     rf_chain: u8,
     #[serde(skip_serializing_if = "unset")]
+    board: u32,
+    #[serde(skip_serializing_if = "unset")]
     antenna: u8,
     #[serde(skip_serializing_if = "Option::is_none")]
     location: Option<LocationJson>,
     context: String,
+    #[serde(skip_serializing_if = "unset")]
+    metadata: Tags,
     #[serde(skip_serializing_if = "unset")]
     crc_status: &'static str,
 }
@@ -375,7 +386,12 @@ impl DeviceInfoJson {
 
 impl RxInfo {
     fn of((reception, location): (&Reception, Option<Location>)) -> Self {
+        let extras = reception.extras.as_deref().cloned().unwrap_or_default();
+        let fine_time = |nanos| format!("{}.{:09}s", nanos / 1_000_000_000, nanos % 1_000_000_000);
         Self {
+            fine_time_since_gps_epoch: extras.fine_gps_nanos.map(fine_time),
+            board: extras.board,
+            metadata: extras.metadata,
             gateway_id: reception.gateway.to_string(),
             uplink_id: reception.uplink_id,
             gw_time: reception.gw_time,

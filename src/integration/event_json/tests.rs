@@ -76,6 +76,7 @@ fn an_uplink_has_every_field() {
             tmst: 1_000_000,
             crc_ok: true,
             missing: None,
+            extras: None,
         }],
         frequency_hz: 868_100_000,
         modulation: LORA,
@@ -127,6 +128,7 @@ fn zero_and_false_are_values() {
         tmst: 0,
         crc_ok: false,
         missing: None,
+        extras: None,
     };
     let heard = |locations| {
         record(Event::Up(Box::new(UpEvent {

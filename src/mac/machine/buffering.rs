@@ -407,23 +407,21 @@ impl Mac {
         self.schedule_scan(now.instant);
     }
 
-    /// Buffers an uplink and schedules a retry with the `late` flag, which lets the cluster accept
-    /// the uplink out of order. Call this function if the cluster has already accepted a newer
-    /// uplink from the same device.
-    ///
-    /// * Returns false if the buffer has no room for the uplink.
-    pub(super) fn propose_late(&mut self, now: Now, accept: &AcceptUplink) -> bool {
+    /// Buffers an uplink, and has it proposed with the `late` flag, which lets the cluster accept
+    /// it out of order. If the buffer has no room, the uplink is reported as dropped.
+    pub(super) fn keep_late(&mut self, now: Now, accept: &AcceptUplink) {
         let id = FrameId::of(accept);
         if let Some(entry) = self.buffer.get_mut(&id) {
             entry.late = true;
-            self.schedule_scan(now.instant);
-            return true;
+            return self.schedule_scan(now.instant);
         }
         let new =
             BufferedUplink::new(accept.received_at, encode(accept), self.config.owner, now.instant);
         let entry = BufferedUplink { late: true, ..new };
         self.schedule_scan(now.instant);
-        self.write_buffered(now, id, entry, None)
+        if !self.write_buffered(now, id, entry, None) {
+            self.report_buffered(now, accept, FrameOutcome::Dropped { f_cnt: accept.f_cnt });
+        }
     }
 
     /// If the cluster has a quorum, proposes the buffered uplinks that are ready for another

@@ -1,5 +1,5 @@
 //! Has an uplink's payload decoded while its deduplication window is open. The window does not wait
-//! for the codec: an uplink without an answer is proposed with the reason in its place.
+//! for the codec. An uplink without an answer is proposed all the same, and only its event waits.
 
 use clock::{Duration, Now};
 
@@ -16,10 +16,10 @@ const TAKEN_OVER_WAIT: Duration = Duration::from_millis(50);
 const NOT_IN_TIME: &str = "the codec has not answered before the uplink was due";
 const NOT_ASKED: &str = "not decoded, because the uplink had no deduplication window";
 
-/// Returns what stands in an uplink until its codec has answered.
-pub(super) fn undecoded(devices: &impl Devices, accept: &AcceptUplink) -> Option<Decoded> {
-    let has_codec = accept.f_port.is_some() && devices.has_codec(accept.dev_eui);
-    has_codec.then(|| Decoded::Failed(NOT_ASKED.to_owned()))
+/// Marks an uplink whose codec has yet to answer.
+pub(super) fn await_codec(devices: &impl Devices, accept: &mut AcceptUplink) {
+    accept.awaits_codec = accept.f_port.is_some() && devices.has_codec(accept.dev_eui);
+    accept.decoded = accept.awaits_codec.then(|| Decoded::Failed(NOT_ASKED.to_owned()));
 }
 
 impl Mac {
@@ -56,7 +56,7 @@ impl Mac {
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return false };
         let is_open = matches!(flow.stage, Stage::Collecting);
         if let (true, Body::Data(body)) = (is_open, &mut flow.body) {
-            body.accept.decoded = Some(decoded);
+            (body.accept.decoded, body.accept.awaits_codec) = (Some(decoded), false);
             flow.deadline = (flow.opened_at + self.config.dedup).max(now.instant);
         }
         self.flows.put(id, flow);

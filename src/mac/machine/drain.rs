@@ -2,10 +2,11 @@
 //! buffers its uplinks if it cannot wait for that.
 
 use clock::{Duration, Instant, Now};
+use lorawan::{Direction, Frame, Uplink};
 
 use super::Mac;
-use super::effect::FrameOutcome;
 use super::flow::{Body, Flow, Stage};
+use super::views::Devices;
 use crate::{AcceptUplink, RECEPTIONS_MAX};
 
 /// How long a node that is shutting down waits for a peer's downlink, so that it can pass the
@@ -29,10 +30,15 @@ impl Mac {
             (is_open && !body.repeat).then(|| AcceptUplink { receptions, ..body.accept.clone() })
         };
         for accept in self.flows.iter().filter_map(uncommitted).collect::<Vec<_>>() {
-            if !self.propose_late(now, &accept) {
-                self.report_buffered(now, &accept, FrameOutcome::Dropped { f_cnt: accept.f_cnt });
-            }
+            self.keep_late(now, &accept);
         }
+    }
+
+    /// Buffers a data uplink that arrives when the node no longer answers devices. Returns false if
+    /// it is no such frame of a known session.
+    pub fn keep_uplink(&mut self, now: Now, devices: &impl Devices, rx: &Uplink) -> bool {
+        let Ok(Frame::Data(frame)) = Frame::parse(&rx.phy_payload) else { return false };
+        frame.direction == Direction::Up && self.verify_late(now, devices, &frame, rx, now.wall)
     }
 
     /// Returns true if the node has unfinished work. Unfinished work means an uncommitted uplink,

@@ -185,6 +185,10 @@ pub struct LogEvent {
     pub code: LogCode,
     /// Human-readable description of the event.
     pub description: String,
+    /// The accepted uplink that the event is about.
+    pub frame: Option<FrameId>,
+    /// Details under the names that ChirpStack gives them.
+    pub context: Vec<(&'static str, String)>,
 }
 
 /// Severity of a `log` event.

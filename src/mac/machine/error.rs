@@ -452,6 +452,19 @@ impl UplinkError {
         }
     }
 
+    /// Returns the `context` of the `log` event about this error.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "few errors have details")]
+    pub(super) fn log_context(&self) -> Vec<(&'static str, String)> {
+        match self {
+            Self::FCntTooLow { f_cnt, .. }
+            | Self::FCntConflict { f_cnt, .. }
+            | Self::FCntGap { f_cnt, .. } => vec![("f_cnt_up", f_cnt.to_string())],
+            Self::DevNonceUsed { dev_nonce, .. } => vec![("dev_nonce", dev_nonce.0.to_string())],
+            Self::JoinEui { seen, .. } => vec![("join_eui", seen.to_string())],
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns the `code` field for the `log` event about this error. Returns `None` if
     /// applications are not notified of the error.
     #[must_use]

@@ -141,6 +141,7 @@ impl Mac {
         let key = FlowKey::Data { dev_eui, epoch: accept.session_epoch, f_cnt, digest };
         self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
         if !accept.late {
+            self.clocks.note(now, &accept.receptions);
             accept.receptions.iter().for_each(|one| self.note_gps_time(now.instant, one));
         }
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
@@ -225,6 +226,7 @@ impl Flow {
             tmst: reception.known_tmst(),
             crc: if reception.crc_ok { CrcStatus::Ok } else { CrcStatus::None },
             context: copy.context.clone(),
+            extras: reception.extras.clone(),
         }
     }
 }

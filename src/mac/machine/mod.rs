@@ -28,9 +28,11 @@ mod drain;
 mod duty_cycle;
 mod effect;
 mod error;
+mod event_times;
 mod f_cnt_allocator;
 mod flow;
 mod forward;
+mod gateway_clocks;
 mod immediate;
 mod join;
 mod late_copies;
@@ -174,6 +176,9 @@ pub struct Mac {
     downlinks: DownlinkCache,
     refusals: RefusalCache,
     recent: RecentFrames,
+    clocks: gateway_clocks::GatewayClocks,
+    arrival_times: event_times::EventTimes,
+    gateway_times: event_times::EventTimes,
     repeats: Repeats,
     mic_budget: MicBudget,
     records: PendingTxAcks,
@@ -214,6 +219,9 @@ impl Mac {
             downlinks: DownlinkCache::default(),
             refusals: RefusalCache::default(),
             recent: RecentFrames::default(),
+            clocks: gateway_clocks::GatewayClocks::default(),
+            arrival_times: event_times::EventTimes::default(),
+            gateway_times: event_times::EventTimes::default(),
             repeats: Repeats::default(),
             mic_budget: MicBudget::default(),
             records: PendingTxAcks::default(),
@@ -418,8 +426,12 @@ impl Mac {
         code: LogCode,
         description: String,
     ) {
-        if self.log_limit.allows(now.instant, dev_eui, code) {
-            let event = LogEvent { dev_eui, level, code, description };
+        let (frame, context) = (None, Vec::new());
+        self.log_event(now, LogEvent { dev_eui, level, code, description, frame, context });
+    }
+
+    fn log_event(&mut self, now: Now, event: LogEvent) {
+        if self.log_limit.allows(now.instant, event.dev_eui, event.code) {
             self.effects.push_back(Effect::Log(event));
         }
     }
@@ -428,7 +440,9 @@ impl Mac {
     /// applications.
     fn log_refusal(&mut self, now: Now, error: &UplinkError) {
         if let (Some(dev_eui), Some(code)) = (error.dev_eui(), error.log_code()) {
-            self.log(now, dev_eui, LogLevel::Error, code, error.to_string());
+            let (level, description) = (LogLevel::Error, error.to_string());
+            let (frame, context) = (None, error.log_context());
+            self.log_event(now, LogEvent { dev_eui, level, code, description, frame, context });
         }
     }
 }

@@ -1,56 +1,123 @@
-//! Accepts an uplink that a slow gateway brings after newer uplinks of its device.
+//! Accepts the uplinks that a gateway brings late: from a slow line, or from its backlog.
 //!
-//! Such a frame looks like a replay, or like the restart of an ABP device. But its counter was
-//! skipped a moment ago, so no event has it. It is proposed as late, and gets no answer.
+//! A frame that newer ones have overtaken looks like a replay, or like the restart of an ABP
+//! device. But its counter was skipped, so no event has it. A frame that nothing has overtaken is
+//! late only if the gateway's clock proves it. Both are proposed as late, and get no answer.
 
-use clock::{Duration, Now};
-use lorawan::{DataFrame, Uplink};
+use clock::{Duration, Now, WallTime};
+use lorawan::{DataFrame, DevEui, Uplink};
 
 use super::Mac;
 use super::error::UplinkError;
 use super::flow::FlowKey;
-use super::verify::{FCntPolicy, VerifiedUplink, authenticate};
+use super::verify::{FCntPolicy, VerifiedUplink, authenticate, authenticate_among};
 use super::views::Devices;
+use crate::transition::gap_of;
 
-/// How far behind the device's newest uplink a frame can be, in frames and in time.
+/// How far behind the device's newest uplink a frame can be, in frames and in time, if nothing else
+/// tells it from a recording of an earlier session, or from a restart.
 const FRAMES_BEHIND_MAX: u32 = 16;
 const TIME_BEHIND_MAX: Duration = Duration::from_secs(30);
 
 impl Mac {
-    /// Proposes the frame as late if newer frames have overtaken it. Returns whether it did.
+    /// Proposes the frame as late if it is. Returns whether it did.
     ///
     /// * `verified`: the result of verifying the frame as a new one.
-    pub(super) fn take_overtaken(
+    /// * Errors: the frame is an old copy of the device's last one.
+    pub(super) fn take_late(
         &mut self,
         now: Now,
         devices: &impl Devices,
         (frame, rx): (&DataFrame<'_>, &Uplink),
         verified: &Result<VerifiedUplink, UplinkError>,
-    ) -> bool {
-        let is_behind = match verified {
+    ) -> Result<bool, UplinkError> {
+        let proven = self.clocks.proven_late(now.instant, rx);
+        let late = match (verified, proven) {
+            (Ok(one), Some(heard)) if one.repeat => {
+                return Err(late_copy(now, rx, one.dev_eui, heard));
+            }
+            (Ok(one), Some(_)) if !one.resets => Some(one.clone()),
+            (Ok(one), Some(heard)) => {
+                // The first frame after a restart would have been heard after the newest one.
+                let view = devices.session(one.dev_eui, one.epoch);
+                let is_older = view.and_then(|view| view.session.uplink.at) > Some(heard);
+                Some(one.clone()).filter(|one| is_older && is_awaited(devices, one))
+            }
             // A device that has restarted would repeat a confirmed frame that gets no answer.
-            Ok(verified) => verified.resets && !frame.confirmed,
-            Err(error) => matches!(error, UplinkError::FCntTooLow { .. }),
+            (Ok(one), None) => Some(one.clone()).filter(|one| {
+                one.resets && !frame.confirmed && self.is_from_slow_gateway(now, devices, rx, one)
+            }),
+            (Err(UplinkError::FCntTooLow { .. }), _) => {
+                let own = &self.config.dev_addr_prefixes;
+                let one = authenticate(devices, own, frame, rx, FCntPolicy::Any).ok();
+                one.filter(|one| is_awaited(devices, one) || is_just_behind(now, devices, one))
+            }
+            (Err(UplinkError::UnknownDevAddr { .. } | UplinkError::Mic { .. }), _) => {
+                let ended = devices.ended_sessions(frame.dev_addr);
+                let one = authenticate_among(devices, &ended, (frame, rx), FCntPolicy::Any).ok();
+                one.filter(|one| devices.lacks_uplink(one.dev_eui, one.epoch, one.f_cnt))
+            }
+            (Err(_), _) => None,
         };
-        let own = &self.config.dev_addr_prefixes;
-        let verified = is_behind.then(|| authenticate(devices, own, frame, rx, FCntPolicy::Any));
-        let Some(Ok(verified)) = verified else { return false };
-        let VerifiedUplink { dev_eui, epoch, f_cnt, digest, .. } = verified;
-        let was_skipped = devices.session(dev_eui, epoch).is_some_and(|view| {
-            let newest = view.session.uplink;
-            // A gateway that has brought the newest frame is not behind: the device has restarted.
-            (!verified.resets || self.recent.lacks_gateway(dev_eui, view.session, rx.gateway))
-                && newest.last.is_some_and(|last| last.saturating_sub(f_cnt) <= FRAMES_BEHIND_MAX)
-                && newest.at.is_some_and(|at| now.wall.since(at) <= TIME_BEHIND_MAX)
-                && view.session.gaps.iter().flatten().any(|gap| (gap.from..gap.to).contains(&f_cnt))
-        });
-        if !was_skipped {
-            return false;
-        }
-        let mut accept = self.data_body(now, devices, frame, rx, verified).accept;
+        let Some(late) = late else { return Ok(false) };
+        let VerifiedUplink { dev_eui, epoch, f_cnt, digest, .. } = late;
+        let mut accept = self.data_body(now, devices, frame, rx, late).accept;
         accept.receptions = vec![self.rx_info(now, rx, None).reception];
+        let oldest = Duration::from_secs(devices.gap_horizon().late_max_s.into()) * 2;
+        let is_possible = |heard: &WallTime| *heard < now.wall && now.wall.since(*heard) < oldest;
+        let heard = proven.or_else(|| self.clocks.claimed(rx)).filter(is_possible);
+        let heard = heard.map(|heard| self.gateway_times.next(heard, dev_eui));
+        accept.received_at = heard.unwrap_or(accept.received_at);
         let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
         self.recent.note_logged(now, &key, now.wall, &accept.receptions);
-        self.propose_late(now, &accept)
+        self.keep_late(now, &accept);
+        Ok(true)
     }
+
+    /// Refuses a join-request whose receive windows are over. It carries no reading, and an answer
+    /// would make a session that the device never hears of.
+    pub(super) fn refuse_late_join(
+        &self,
+        now: Now,
+        rx: &Uplink,
+        dev_eui: DevEui,
+    ) -> Result<(), UplinkError> {
+        let heard = self.clocks.proven_late(now.instant, rx);
+        heard.map_or(Ok(()), |heard| Err(late_copy(now, rx, dev_eui, heard)))
+    }
+
+    /// A gateway that has brought the newest frame is not behind: the device has restarted.
+    fn is_from_slow_gateway(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        rx: &Uplink,
+        one: &VerifiedUplink,
+    ) -> bool {
+        let view = devices.session(one.dev_eui, one.epoch);
+        view.is_some_and(|view| self.recent.lacks_gateway(one.dev_eui, view.session, rx.gateway))
+            && is_just_behind(now, devices, one)
+    }
+}
+
+fn late_copy(now: Now, rx: &Uplink, dev_eui: DevEui, heard: WallTime) -> UplinkError {
+    let late_ms = u64::try_from(now.wall.since(heard).as_millis()).unwrap_or(u64::MAX);
+    UplinkError::LateCopy { dev_eui, gateway: rx.gateway, late_ms }
+}
+
+/// Returns whether the frame's counter was skipped, and the time for backlogs is not over.
+fn is_awaited(devices: &impl Devices, one: &VerifiedUplink) -> bool {
+    let view = devices.session(one.dev_eui, one.epoch);
+    let gap = view.and_then(|view| gap_of(view.session.gaps.as_deref(), one.f_cnt));
+    gap.is_some_and(|gap| devices.gap_horizon().awaits_backlog(gap.at_s))
+}
+
+/// Returns whether the frame's counter was skipped a moment ago.
+fn is_just_behind(now: Now, devices: &impl Devices, one: &VerifiedUplink) -> bool {
+    devices.session(one.dev_eui, one.epoch).is_some_and(|view| {
+        let newest = view.session.uplink;
+        newest.last.is_some_and(|last| last.saturating_sub(one.f_cnt) <= FRAMES_BEHIND_MAX)
+            && newest.at.is_some_and(|at| now.wall.since(at) <= TIME_BEHIND_MAX)
+            && gap_of(view.session.gaps.as_deref(), one.f_cnt).is_some()
+    })
 }

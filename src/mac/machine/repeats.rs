@@ -3,7 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use clock::Now;
 use lorawan::DevEui;
+
+use super::flow::{Body, Flow};
+use super::{FrameId, LogCode, LogEvent, LogLevel, Mac};
 
 /// Beyond this many devices, a count is forgotten, and ADR takes its repeats as lost.
 const DEVICES_MAX: usize = 131_072;
@@ -37,5 +41,22 @@ impl Repeats {
             *entry = (f_cnt, 0);
         }
         &mut entry.1
+    }
+}
+
+impl Mac {
+    /// Tells the application that an uplink has come again.
+    pub(super) fn log_repeat(&mut self, now: Now, flow: &Flow) {
+        let Body::Data(body) = &flow.body else { return };
+        let frame = FrameId::of(&body.accept);
+        let event = LogEvent {
+            dev_eui: frame.dev_eui,
+            level: LogLevel::Info,
+            code: LogCode::UplinkFCntRetransmission,
+            description: format!("uplink {} received again", frame.f_cnt),
+            frame: Some(frame),
+            context: vec![("f_cnt_up", frame.f_cnt.to_string())],
+        };
+        self.log_event(now, event);
     }
 }

@@ -161,14 +161,13 @@ impl Mac {
             }
         }
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
-        let text = format!("uplink {f_cnt} received again");
         if context.view.profile.adr().is_some() && context.session().nb_trans > 1 {
             self.repeats.count(dev_eui, f_cnt);
         }
         let outcome = FrameOutcome::Repeated { f_cnt, responded };
         flow.trace.decide(now, &outcome);
         self.report_frame(now, dev_eui, best, outcome);
-        self.log(now, dev_eui, LogLevel::Info, LogCode::UplinkFCntRetransmission, text);
+        self.log_repeat(now, flow);
         if !responded {
             return self.done(now, flow);
         }

@@ -147,7 +147,7 @@ impl Mac {
 
     /// Tries again to authenticate a saved uplink, and proposes the uplink to the Raft log if it
     /// now matches a session. Returns false if the uplink matches no session.
-    fn verify_late(
+    pub(super) fn verify_late(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -162,7 +162,7 @@ impl Mac {
         let then = Now { wall: received_at, ..now };
         let mut accept = self.data_body(then, devices, frame, rx, verified).accept;
         accept.receptions = vec![self.rx_info(then, rx, None).reception];
-        self.propose_late(now, &accept);
+        self.keep_late(now, &accept);
         true
     }
 }

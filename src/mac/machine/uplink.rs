@@ -11,7 +11,7 @@ use lorawan::{CrcStatus, Direction, Frame, Signed, Uplink};
 use rand_chacha::rand_core::Rng as _;
 
 use super::buffering::BUFFER_AFTER;
-use super::decoding::undecoded;
+use super::decoding::await_codec;
 use super::downlink::gateway_count;
 use super::effect::{Effect, FrameOutcome, Milestone};
 use super::error::UplinkError;
@@ -22,7 +22,7 @@ use super::uplink_buffer::FrameId;
 use super::verify::{FCntPolicy, VerifiedUplink, authenticate, check_gateway, verify_join};
 use super::views::Devices;
 use super::{Mac, PROPOSAL_TIMEOUT};
-use crate::transition::is_past_repeats;
+use crate::transition::{gap_of, is_past_repeats};
 use crate::{
     AcceptUplink, MissingMetadata, NodeId, RECEPTIONS_MAX, Reception, RequestId, UplinkReply,
 };
@@ -121,7 +121,7 @@ impl Mac {
         let (key, region, frequency_hz, body) = match &frame {
             Frame::Data(data) if data.direction == Direction::Up => {
                 let verified = self.verify_data(now.instant, devices, data, rx);
-                if self.take_overtaken(now, devices, (data, rx), &verified) {
+                if self.take_late(now, devices, (data, rx), &verified)? {
                     return Ok(());
                 }
                 let uplink = verified?;
@@ -153,6 +153,9 @@ impl Mac {
                 return Err(UplinkError::Unserved { mtype: frame.mtype() });
             }
         };
+        if let FlowKey::Join { dev_eui, .. } = key {
+            self.refuse_late_join(now, rx, dev_eui)?;
+        }
         if let Some(flow) = self.flows.of_key(&key) {
             let owner = flow.add_copy(copy);
             self.forward_copy(owner, rx);
@@ -191,7 +194,13 @@ impl Mac {
         self.mic_budget.check(now, rx.gateway, dev_addr)?;
         let own = &self.config.dev_addr_prefixes;
         let verified = authenticate(devices, own, frame, rx, FCntPolicy::New);
-        if verified.is_err() {
+        // A gateway's backlog must not use up its budget.
+        let is_awaited = |error: &UplinkError| {
+            matches!(*error, UplinkError::FCntTooLow { dev_eui, f_cnt, .. }
+                if devices.current_session(dev_eui)
+                    .is_some_and(|view| gap_of(view.session.gaps.as_deref(), f_cnt).is_some()))
+        };
+        if verified.as_ref().is_err_and(|error| !is_awaited(error)) {
             self.mic_budget.spend(rx.gateway, dev_addr, devices.sessions(dev_addr).len());
         }
         self.recent.check_data(now, frame, rx, verified)
@@ -230,6 +239,7 @@ impl Mac {
             tmst: rx.tmst.unwrap_or(0),
             crc_ok: rx.crc == CrcStatus::Ok,
             missing: MissingMetadata::of(rx),
+            extras: rx.extras.clone(),
         };
         RxInfo {
             reception,
@@ -247,7 +257,7 @@ impl Mac {
     /// Builds the proposal that asks the cluster to accept the frame. Some fields of the proposal
     /// are filled in later, at the end of the deduplication window.
     pub(super) fn data_body(
-        &self,
+        &mut self,
         now: Now,
         devices: &impl Devices,
         frame: &lorawan::DataFrame<'_>,
@@ -273,14 +283,15 @@ impl Mac {
             frequency_hz: verified.frequency_hz,
             modulation: rx.modulation,
             receptions: Vec::new(),
-            received_at: now.wall,
+            received_at: self.arrival_times.next(now.wall, verified.dev_eui),
             received_by: None,
             f_cnt_reset: false,
             late: false,
             repeats: None,
             decoded: None,
+            awaits_codec: false,
         };
-        accept.decoded = undecoded(devices, &accept);
+        await_codec(devices, &mut accept);
         let VerifiedUplink { repeat, resets, .. } = verified;
         DataBody { accept, repeat, resets, accepted_at: None, range: None, withheld: None }
     }
@@ -344,6 +355,7 @@ impl Mac {
                     body.accept.session_epoch = session_epoch;
                     body.accepted_at = Some(now.instant);
                     body.range = range;
+                    self.clocks.note(now, &body.accept.receptions);
                     if let Some(range) = range {
                         let next_f_cnt = body.accept.next_f_cnt;
                         self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, session_epoch, range);
@@ -394,11 +406,11 @@ impl Mac {
                 }
                 // A newer frame was committed first. The node retries this frame with the `late`
                 // flag, which lets the cluster accept an older frame after a newer one.
-                UplinkReply::FCntTooLow { last } => {
+                UplinkReply::FCntTooLow { .. } => {
                     let accept = body.accept.clone();
-                    let is_buffered = self.propose_late(now, &accept);
+                    self.keep_late(now, &accept);
                     self.done(now, &mut flow);
-                    (!is_buffered).then_some(UplinkError::FCntTooLow { dev_eui, f_cnt, last })
+                    None
                 }
                 UplinkReply::FCntGapTooLarge { last } => {
                     Some(UplinkError::FCntGap { dev_eui, f_cnt, last })

@@ -18,7 +18,7 @@ use crate::transition::{FCntVerdict, classify};
 use crate::{Digest, SessionEpoch};
 
 /// A data frame whose MIC is correct.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct VerifiedUplink {
     pub(super) dev_eui: DevEui,
     pub(super) epoch: SessionEpoch,
@@ -68,8 +68,18 @@ pub(super) fn authenticate(
         let ours = own.iter().any(|prefix| prefix.contains(dev_addr));
         return Err(UplinkError::UnknownDevAddr { dev_addr, ours });
     }
+    authenticate_among(devices, &sessions, (frame, rx), counters)
+}
+
+/// Like [`authenticate`], with these sessions.
+pub(super) fn authenticate_among(
+    devices: &impl Devices,
+    sessions: &[SessionView<'_>],
+    (frame, rx): (&DataFrame<'_>, &Uplink),
+    counters: FCntPolicy,
+) -> Result<VerifiedUplink, UplinkError> {
     let mut closed = None;
-    for view in &sessions {
+    for view in sessions {
         match verify_with(devices, view, frame, rx) {
             Ok(Some(opened)) => {
                 check_gateway(devices, rx.gateway, view.dev_eui)?;
@@ -81,7 +91,7 @@ pub(super) fn authenticate(
     }
     let one = sessions.first().filter(|view| sessions.iter().all(|s| s.dev_eui == view.dev_eui));
     let dev_eui = one.map(|view| view.dev_eui);
-    Err(closed.unwrap_or(UplinkError::Mic { dev_addr, dev_eui }))
+    Err(closed.unwrap_or(UplinkError::Mic { dev_addr: frame.dev_addr, dev_eui }))
 }
 
 /// The content of a frame whose MIC is valid.

@@ -6,7 +6,7 @@ use clock::{Duration, Instant};
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Key};
 
 use super::forward::Owner;
-use crate::transition::QueueItem;
+use crate::transition::{GapHorizon, QueueItem};
 use crate::{DeviceSession, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
 
 /// A device session, together with the device settings that affect how frames are handled.
@@ -102,6 +102,22 @@ pub trait Devices {
     /// Finds one of a device's sessions by its sequence number (`epoch`). Returns `None` if the
     /// session no longer exists.
     fn session(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<SessionView<'_>>;
+
+    /// Finds the sessions with this device address that a join has ended, and whose uplinks a
+    /// gateway may still bring.
+    fn ended_sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
+        let _ = dev_addr;
+        Vec::new()
+    }
+
+    /// Returns whether the log has never had this uplink of an ended session.
+    fn lacks_uplink(&self, dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32) -> bool {
+        let _ = (dev_eui, epoch, f_cnt);
+        false
+    }
+
+    /// Returns for how long skipped uplinks are awaited.
+    fn gap_horizon(&self) -> GapHorizon;
 
     /// Decrypts the keys of a session; `None` if this node lacks the encryption key that protects
     /// them.

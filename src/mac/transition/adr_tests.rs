@@ -57,6 +57,7 @@ impl Link {
             tmst: 0,
             crc_ok: true,
             missing: None,
+            extras: None,
         };
         let Self { dr, repeats, is_late: late, .. } = *self;
         let receptions = vec![reception];

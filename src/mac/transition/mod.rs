@@ -50,7 +50,7 @@ pub use class_b_c::{
 pub(crate) use class_b_c::{OVERHEAD_LEN, class_b_c_airtime, windows_last};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
-pub use gaps::{fill_gap, note_gap};
+pub use gaps::{GAP_DEPTH, GapHorizon, fill_gap, gap_of, note_gap};
 pub use lost_answer::{holds_items_back, with_requested_windows};
 pub use mac_answers::{DeviceStatus, MacOutcome, apply_mac_answers};
 pub(crate) use pause::is_sticky;

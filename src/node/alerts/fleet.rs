@@ -13,8 +13,8 @@ use clock::{Duration, WallTime};
 use imbl::OrdMap;
 use lorawan::{DevEui, GatewayEui};
 use mac::AirtimeUse;
+use sabotage::Bug;
 use store::alerts::{ALERTS_MAX, AlertKey, AlertKind, AlertSubject, Alerts};
-use store::integrations::Integration;
 use store::model::Device;
 use store::{Feature, Id, State};
 
@@ -24,6 +24,8 @@ use super::{Findings, View, airtime};
 
 /// Maximum number of alerts of one kind in one tenant that are about one device or gateway.
 pub(super) const SINGLES_MAX: usize = 100;
+/// A codec keeps failing if its devices together have so many recent failures.
+const CODEC_FAILURES_MIN: u32 = 3;
 /// About the longest time between a gateway's last message and the `since` of its alert.
 const NOTICED_WITHIN: Duration = Duration::from_secs(300);
 
@@ -62,6 +64,8 @@ struct Search<'a> {
     returns: BTreeMap<AlertKey, WallTime>,
     /// From when to when gateways had alerts.
     outages: BTreeMap<WallTime, WallTime>,
+    /// By tenant and profile, the recent failures of the codec.
+    codec_failures: BTreeMap<(Id, Id), u32>,
     /// The gateways that no node has heard since its start, but whose devices are silent.
     missed: BTreeSet<GatewayEui>,
 }
@@ -85,6 +89,7 @@ impl Fleet {
             kept: 0,
             returns: BTreeMap::new(),
             outages: BTreeMap::new(),
+            codec_failures: BTreeMap::new(),
             missed: BTreeSet::new(),
         };
         search.note_outages();
@@ -95,6 +100,7 @@ impl Fleet {
         search.joins(members);
         search.integrations();
         search.set_aside();
+        search.codecs();
         search.finish();
     }
 }
@@ -119,6 +125,7 @@ impl Search<'_> {
         for device in state.devices().filter(|device| !device.is_disabled) {
             let is_silent = activity.state(device) == DeviceState::Silent;
             let is_low = battery_of(device) == BatteryState::Low;
+            self.count_codec_failures(device);
             if !is_silent && !is_low {
                 continue;
             }
@@ -139,6 +146,29 @@ impl Search<'_> {
             } else if !self.lacks_gateway(device, seen_at, limit) {
                 self.add(key, &device.name, || format!("Its last frame came at {seen_at}."));
             }
+        }
+    }
+
+    fn count_codec_failures(&mut self, device: &Device) -> Option<()> {
+        let failures = Some(self.state.codec_failures(device)).filter(|count| *count > 0)?;
+        let tenant = self.state.tenant_of(device.application_id)?;
+        let sum = self.codec_failures.entry((tenant, device.device_profile_id)).or_default();
+        *sum = sum.saturating_add(failures);
+        Some(())
+    }
+
+    fn codecs(&mut self) {
+        for ((tenant, profile), failures) in core::mem::take(&mut self.codec_failures) {
+            let profile = self.state.device_profile(profile);
+            let Some(profile) = profile.filter(|_| failures >= CODEC_FAILURES_MIN) else {
+                continue;
+            };
+            let detail = format!(
+                "Uplinks of the profile {} lack their values. Their `log` events say why. Mend the \
+                 codec, and run `tern codec redecode`.",
+                profile.name
+            );
+            self.add_to_group(AlertKind::CodecFailing, Some(tenant), detail);
         }
     }
 
@@ -258,7 +288,8 @@ impl Search<'_> {
                 &one.progress.error
             };
             let detail = format!("{}: {why}. See `tern integration list`.", one.name);
-            self.add_integration(AlertKind::IntegrationBehind, one, detail);
+            let tenant = state.tenant_of(one.application_id);
+            self.add_to_group(AlertKind::IntegrationBehind, tenant, detail);
         }
     }
 
@@ -267,15 +298,26 @@ impl Search<'_> {
             let Some(list) = one.set_aside.as_ref().filter(|list| !list.is_empty()) else {
                 continue;
             };
-            let why = list.events.values().next().map_or("too many to list", |it| &it.reason);
-            let detail = format!("{}: {why}. See `tern integration set-aside`.", one.name);
-            self.add_integration(AlertKind::IntegrationSetAside, one, detail);
+            let unlisted = if list.expired > 0 {
+                "the event log has dropped them"
+            } else {
+                "too many to list"
+            };
+            let why = list.events.values().next().map_or(unlisted, |it| &it.reason);
+            let mut detail = format!("{}: {why}. See `tern integration set-aside`.", one.name);
+            if let Some(since) = list.unlisted_since {
+                detail =
+                    format!("{detail} A replay since {since} sends those that are not listed.");
+            }
+            let tenant = self.state.tenant_of(one.application_id);
+            if !sabotage::planted(Bug::SetAsideUntold) {
+                self.add_to_group(AlertKind::IntegrationSetAside, tenant, detail);
+            }
         }
     }
 
-    /// The integrations of a tenant share one alert of each kind.
-    fn add_integration(&mut self, kind: AlertKind, one: &Integration, detail: String) {
-        let tenant = self.state.tenant_of(one.application_id);
+    /// The integrations of a tenant share one alert of each kind, and so do its codecs.
+    fn add_to_group(&mut self, kind: AlertKind, tenant: Option<Id>, detail: String) {
         let name = tenant.and_then(|id| self.state.tenant(id)).map(|one| one.name.clone());
         let first = Finding { name: name.unwrap_or_default(), detail, count: 0 };
         let key = AlertKey { tenant, kind, subject: AlertSubject::Group };

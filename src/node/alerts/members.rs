@@ -2,8 +2,8 @@
 
 use api::wire::{MemberAlert, MemberDetails};
 use eventual::{Shortage, Status};
-use store::NodeId;
 use store::alerts::{AlertKey, AlertKind, AlertSubject};
+use store::{Feature, NodeId};
 
 use super::{Findings, View};
 
@@ -41,6 +41,9 @@ impl Findings {
         let mut findings = Self::default();
         for member in members {
             findings.add_member(member);
+            if view.state.supports(Feature::LossAlerts) {
+                findings.add_loss(member);
+            }
         }
         let (kind, subject) = (AlertKind::HistoryCopies, AlertSubject::Cluster);
         let key = AlertKey { tenant: None, kind, subject };
@@ -56,6 +59,16 @@ impl Findings {
             findings.add(key, name, format!("{shortage}. See `tern db info`."));
         }
         findings
+    }
+
+    /// While a member is overloaded, that alert tells of its drops.
+    fn add_loss(&mut self, member: &MemberDetails) {
+        let key = about(NodeId(member.info.node_id), AlertKind::FramesDropped);
+        match member.report.as_ref().filter(|report| !report.overloaded) {
+            Some(report) if report.recent_loss.is_empty() => {}
+            Some(report) => self.add(key, &member.info.name, report.recent_loss.clone()),
+            None => self.uncertain.extend([key]),
+        }
     }
 
     fn add_member(&mut self, member: &MemberDetails) {

@@ -2,7 +2,7 @@
 
 use broker::BrokerView;
 use clock::{Now, WallTime};
-use codec::{Output, Report, Task};
+use codec::{Report, Task};
 use integration::payload_codec::{self, NO_CODEC, Step};
 use mac::{Decoded, FrameId};
 
@@ -14,7 +14,8 @@ impl Node {
     pub(crate) fn decode(&mut self, now: Now, id: FrameId, task: Task, received_at: WallTime) {
         let device = self.state.device(id.dev_eui);
         match device.and_then(|one| payload_codec::begin_for(&self.state, one, task, received_at)) {
-            Some(Step::Script(job)) => {
+            Some(Step::Script(mut job)) => {
+                job.is_urgent = true;
                 self.effects.push_back(Effect::RunScript { token: Token::Decode(id), job })
             }
             Some(Step::Done(report)) => self.decoded(now, id, report),
@@ -25,6 +26,7 @@ impl Node {
     pub(crate) fn handle_script_ran(&mut self, now: Now, token: Token, report: Report) {
         match token {
             Token::Decode(id) => self.decoded(now, id, report),
+            Token::HeldEvent(key) => self.handle_held_decoded(now, key, report),
             Token::Api(token) => self.api.handle_script_ran(token, report),
             Token::Broker(token) => {
                 self.broker.handle_script_ran(
@@ -38,16 +40,19 @@ impl Node {
     }
 
     fn decoded(&mut self, now: Now, id: FrameId, report: Report) {
-        let (decoded, result) = match report.into_result() {
-            Ok(Output::Object(object)) => {
-                (Decoded::Object(serde_json::Value::from(object).to_string()), "decoded")
-            }
-            Ok(Output::Payload { .. }) => {
-                (Decoded::Failed("the codec has made no object".to_owned()), "failed")
-            }
-            Err(why) => (Decoded::Failed(why), "failed"),
-        };
+        if report.is_busy {
+            return self.metrics.decodes.count("too_late");
+        }
+        let (decoded, result) = decoded_of(report);
         let is_in_time = self.mac.handle_decoded(now, id, decoded);
         self.metrics.decodes.count(if is_in_time { result } else { "too_late" });
+    }
+}
+
+/// Returns what an event takes of a report, and its label in metrics.
+pub(super) fn decoded_of(report: Report) -> (Decoded, &'static str) {
+    match report.into_json() {
+        Ok(object) => (Decoded::Object(object), "decoded"),
+        Err(why) => (Decoded::Failed(why), "failed"),
     }
 }

@@ -2,21 +2,18 @@
 //! other nodes. Uplinks flow from the gateway sockets to the MAC layer. Each downlink from the MAC
 //! layer is routed to the node that received the gateway's most recent PULL_DATA.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use broker::{BrokerView, StreamId};
+use broker::StreamId;
 use clock::Now;
 use gateway::{Failure, GatewaySettings, Output, Refusal, SendError, semtech};
-use integration::event_json;
-use lorawan::{DevEui, Downlink, GatewayEui, TxAck, TxStatus, Uplink};
-use mac::{FrameTrace, LogEvent};
-use store::{Command, LogCode, LogLevel, Proposal};
+use lorawan::{Downlink, GatewayEui, TxAck, TxStatus, Uplink};
+use mac::FrameTrace;
+use store::{Command, Proposal};
 
 use crate::effect::Effect;
 use crate::live_view;
 use crate::machine::{Node, Phase, state_view};
-use crate::metrics::drops::DropReason;
 use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
 
 impl Node {
@@ -32,7 +29,7 @@ impl Node {
             Phase::Draining(drain) => drain.takes_frames(),
         };
         if !takes_frames {
-            return self.metrics.uplinks_refused.count("not_serving");
+            return self.keep_acknowledged(now, &uplink);
         }
         let gateway = uplink.gateway;
         let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
@@ -40,13 +37,22 @@ impl Node {
             Ok(()) => self.metrics.uplinks.count("taken_up"),
             Err(error) => {
                 self.metrics.uplinks_refused.count(error.reason());
-                if matches!(error, mac::UplinkError::Overloaded { .. }) {
-                    self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
-                }
+                self.count_refused_uplink(now, &uplink, &error);
                 self.show(now, live_view::refused_uplink(now, gateway, &error));
                 let trace = FrameTrace::refused(now, &uplink, None, error);
                 self.records.add_refused(now, &self.state, trace);
             }
+        }
+    }
+
+    /// TCP or MQTT has acknowledged a frame that a connection brings, so no other node gets it.
+    fn keep_acknowledged(&mut self, now: Now, uplink: &Uplink) {
+        let is_owed = gateway::is_from_connection(uplink) && self.phase != Phase::Starting;
+        let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
+        if is_owed && self.mac.keep_uplink(now, &devices, uplink) {
+            self.metrics.uplinks.count("taken_up");
+        } else {
+            self.metrics.uplinks_refused.count("not_serving");
         }
     }
 
@@ -78,6 +84,7 @@ impl Node {
             Output::Stat { gateway, stat } => {
                 self.metrics.uplinks.count("gateway_stat");
                 self.records.add_report(now, gateway, &stat);
+                self.propose_report(now, gateway, &stat);
             }
             Output::TxAck(ack) => self.handle_tx_ack(now, ack),
             // The gateway has not sent a TX_ACK in time. Do not retry the downlink here. The MAC
@@ -176,10 +183,7 @@ impl Node {
             mac::Effect::Report(verdict) => return self.report_outcome(now, &verdict),
             mac::Effect::Trace(trace) => return self.records.add(now, &self.state, *trace),
             mac::Effect::Reached { step, after } => return self.metrics.reached(step, after),
-            mac::Effect::Log(LogEvent { dev_eui, level, code, description }) => {
-                let kind = (live_view::log_level(level), live_view::log_code(code));
-                return self.notice(now, dev_eui, kind, &description);
-            }
+            mac::Effect::Log(event) => return self.publish_log(now, event),
         };
         self.effects.push_back(Effect::Propose(Proposal { request, command }));
     }
@@ -308,24 +312,6 @@ impl Node {
                 Err(TxStatus::InternalError)
             }
         }
-    }
-
-    /// Publishes an MQTT event of type `log`, but only to this node's own clients. The event is not
-    /// stored in the replicated event log.
-    pub(crate) fn notice(
-        &mut self,
-        now: Now,
-        dev_eui: DevEui,
-        (level, code): (LogLevel, LogCode),
-        description: &str,
-    ) {
-        let Some(device) = self.state.device(dev_eui) else { return };
-        let info = self.state.device_info(device);
-
-        let context = BTreeMap::new();
-        let (topic, json) =
-            event_json::log_event(now.wall, &info, level, code, description, &context);
-        self.broker.handle_notice(BrokerView { now, state: &self.state }, &topic, json);
     }
 }
 

@@ -19,7 +19,7 @@ use store::{Event, EventRecord, Id, UpEvent};
 use crate::machine::Node;
 
 impl Node {
-    fn event_of(&self, name: &FrameId) -> Id {
+    pub(super) fn event_of(&self, name: &FrameId) -> Id {
         let cluster = self.state.cluster().map_or([0; 16], |cluster| cluster.id.0);
         let FrameId { dev_eui, session_epoch, f_cnt, digest } = *name;
         let source = EventSource::Uplink { session_epoch, f_cnt, digest };
@@ -34,9 +34,6 @@ impl Node {
             return;
         };
         let session = device.sessions().find(|one| one.epoch == accept.session_epoch);
-        let location = |reception: &mac::Reception| {
-            self.state.gateway(reception.gateway).map(|gateway| gateway.location)
-        };
         let up = UpEvent {
             dev_addr: session.map(|session| session.dev_addr).unwrap_or_default(),
             adr: accept.adr,
@@ -50,7 +47,7 @@ impl Node {
             modulation: accept.modulation,
             late: true,
             object: accept.decoded.as_ref().and_then(mac::Decoded::object).map(str::to_owned),
-            locations: Some(accept.receptions.iter().map(location).collect()),
+            locations: self.state.locations_of(&accept.receptions),
         };
         let record = EventRecord {
             sequence: 0,

@@ -150,6 +150,7 @@ impl Counters {
             let airtime = airtime_us(one.modulation, &answer.phy_payload, Direction::Down);
             counts.extend([(field::DOWNLINKS, 1), (field::SENT_AIRTIME_US, airtime)]);
             field::DOWNLINKS_BY_100_HZ.add(counts, one.frequency_hz / 100);
+            field::SENT_AIRTIME_US_BY_100_HZ.add_amount(counts, one.frequency_hz / 100, airtime);
             if let Some(dr) = region.and_then(|known| known.dr_of(one.modulation, Direction::Down))
             {
                 field::DOWNLINKS_BY_DR.add(counts, dr.into());

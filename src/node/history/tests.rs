@@ -226,6 +226,7 @@ impl Bench {
             board: None,
             tmst: u32::try_from(self.at.as_micros()).ok(),
             crc: CrcStatus::Ok,
+            extras: None,
         };
         self.datagram(gateway, encode_pull_data(head));
         self.datagram(gateway, PushData { rxpks: vec![rxpk], ..PushData::default() }.encode(head));

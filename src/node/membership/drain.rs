@@ -13,7 +13,8 @@
 //!    wait for them to move.
 //! 2. `DrainStep::Finishing`: the node finishes processing its pending uplinks. It no longer
 //!    accepts uplinks from gateways or acknowledges gateway packets. The node waits until every
-//!    uplink that it has accepted is committed and any resulting downlink is sent.
+//!    uplink that it has accepted is committed and any resulting downlink is sent. What a
+//!    gateway's connection still brings is acknowledged by then, so it is kept as a late uplink.
 //! 3. `DrainStep::Disconnecting`: as the last step of the shutdown, the node disconnects its MQTT
 //!    clients. If another node can take the MQTT clients immediately, the draining node disconnects
 //!    them in an earlier step.
@@ -261,8 +262,11 @@ impl Node {
                     }
                     self.disconnect_clients(now, &mut drain);
                 }
-                DrainStep::Done if drain.restarts => self.effects.push_back(Effect::Restart),
-                DrainStep::Done => self.effects.push_back(Effect::Drained),
+                DrainStep::Done => {
+                    self.broker.set_taking_frames(false);
+                    let end = if drain.restarts { Effect::Restart } else { Effect::Drained };
+                    self.effects.push_back(end);
+                }
                 DrainStep::MovingGateways => {}
             }
         }
@@ -310,7 +314,8 @@ impl Node {
             // not wait for those commits. The cluster marks the node's MQTT clients as disconnected
             // when it learns that the node has rebooted.
             DrainStep::Disconnecting => {
-                self.broker.has_connections() || self.quorum && self.broker.is_writing()
+                let writes = self.broker.is_writing() || self.mac.buffer_stats().frames > 0;
+                self.broker.has_connections() || self.quorum && writes
             }
             DrainStep::Done => false,
         }

@@ -36,6 +36,7 @@ impl Node {
             url: self.info.listen.http.clone(),
             has_leader: self.leader.is_some(),
             overloaded: self.metrics.drops.is_overloaded(now.instant),
+            recent_loss: self.metrics.drops.recent_loss(now.instant),
             hears: heard.map(|(_, member)| member.identity.name.clone()).collect(),
             kept: BufferedUplinks {
                 frames: number(buffer.frames),

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use api::metrics::catalog;
 use api::wire::{DropInfo, Metric};
 use broker::Incident;
-use clock::{Duration, Instant, Now, WallTime};
+use clock::{Duration, GpsTime, Instant, Now, WallTime};
+use lorawan::Uplink;
+use mac::transition::GAP_DEPTH;
 use mac::{FrameOutcome, FrameReport, UplinkError};
 use store::{Dropped, Event, EventRecord};
 
@@ -19,12 +21,19 @@ const LOG_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
 /// A node counts as overloaded for this long after it has dropped a frame for that reason.
 const OVERLOADED_FOR: Duration = Duration::from_secs(10);
 
+/// For so long a member reports a frame that it has dropped, so that it becomes an alert.
+const LOSS_REPORTED_FOR: Duration = Duration::from_secs(600);
+
+/// A frame that its gateway has heard longer ago is from a backlog.
+const LIVE_WITHIN: Duration = Duration::from_secs(20);
+
 /// Why data was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DropReason {
     UplinkBufferFull,
     UplinkOverload,
     UplinkDeviceGone,
+    UplinkTooOld,
     DownlinkDiscarded,
     MulticastMissed,
     MulticastFCntForgotten,
@@ -61,6 +70,11 @@ impl DropReason {
                 "uplink_device_gone",
                 "uplinks whose device or session was deleted or disabled before their commit",
                 "delete a device only when `tern cluster status` shows no waiting frames",
+            ),
+            Self::UplinkTooOld => (
+                "uplink_too_old",
+                "uplinks of a backlog that were too old to be told from recordings",
+                "allow more with `tern cluster set --late-max 3d`, or check the gateway's clock",
             ),
             Self::DownlinkDiscarded => (
                 "downlink_discarded",
@@ -175,6 +189,20 @@ impl Drops {
         drops.is_some_and(|drops| now.since(drops.last.0) < OVERLOADED_FOR)
     }
 
+    /// Says which frames were dropped lately; empty if none were.
+    pub(crate) fn recent_loss(&self, now: Instant) -> String {
+        let of = |reason: DropReason| {
+            let drops =
+                self.0.get(&reason).filter(|it| now.since(it.last.0) < LOSS_REPORTED_FOR)?;
+            let (_, what, advice) = reason.describe();
+            Some(format!("It has dropped {what}, {} since its start: {advice}.", drops.count))
+        };
+        of(DropReason::UplinkBufferFull)
+            .or_else(|| of(DropReason::UplinkOverload))
+            .or_else(|| of(DropReason::UplinkTooOld))
+            .unwrap_or_default()
+    }
+
     pub(crate) fn list(&self) -> Vec<DropInfo> {
         let info = |(reason, tally): (&DropReason, &DropCount)| {
             let (label, what, advice) = reason.describe();
@@ -243,6 +271,21 @@ impl Node {
                 let device = record.device.dev_eui.to_string();
                 self.metrics.drops.add(now, DropReason::DownlinkDiscarded, 1, &device);
             }
+        }
+    }
+
+    /// Counts a refused frame as dropped, if its reading may be lost.
+    pub(crate) fn count_refused_uplink(&mut self, now: Now, rx: &Uplink, error: &UplinkError) {
+        if matches!(error, UplinkError::Overloaded { .. }) {
+            self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
+        }
+        let UplinkError::FCntTooLow { dev_eui, f_cnt, last } = *error else { return };
+        let Some(heard) = rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time) else { return };
+        let late_max_s = self.state.gap_horizon().map_or(0, |horizon| horizon.late_max_s);
+        let (age, late_max) = (now.wall.since(heard), Duration::from_secs(late_max_s.into()));
+        let is_too_deep = last.saturating_sub(f_cnt) > GAP_DEPTH && age > LIVE_WITHIN;
+        if late_max_s > 0 && (age > late_max || is_too_deep) {
+            self.metrics.drops.add(now, DropReason::UplinkTooOld, 1, &dev_eui.to_string());
         }
     }
 

@@ -200,6 +200,8 @@ pub(crate) struct ForwardedUplink {
     #[n(15)]
     #[cbor(with = "super::cbor_context", has_nil)]
     context: Bytes,
+    #[n(16)]
+    extras: Option<Box<lorawan::RxExtras>>,
 }
 
 impl ForwardedUplink {
@@ -221,6 +223,7 @@ impl ForwardedUplink {
             crc: uplink.crc,
             missing: MissingMetadata::of(uplink),
             context: uplink.context.clone(),
+            extras: uplink.extras.clone(),
         }
     }
 
@@ -246,6 +249,7 @@ impl ForwardedUplink {
             tmst: (!missing.tmst).then_some(self.tmst),
             crc: self.crc,
             context: self.context,
+            extras: self.extras,
         }
     }
 }
@@ -441,6 +445,7 @@ mod tests {
             tmst: Some(77),
             crc: CrcStatus::Ok,
             context: vec![0xC0; context_len].into(),
+            extras: None,
         }
     }
 

@@ -153,6 +153,7 @@ mod tests {
             tmst: Some(1),
             crc: CrcStatus::Ok,
             context: Bytes::new(),
+            extras: None,
         };
         let error =
             UplinkError::UnknownDevAddr { dev_addr: DevAddr::from_u32(address), ours: true };

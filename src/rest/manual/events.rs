@@ -69,6 +69,7 @@ fn up() -> Event {
             tmst: 1_000_000,
             crc_ok: true,
             missing: None,
+            extras: None,
         }],
         frequency_hz: 868_300_000,
         modulation: LORA,

@@ -279,6 +279,18 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
         "datasets": [{"label": "tx_count", "data": [1]}], "kind": "ABSOLUTE"}"#,
     ),
     (
+        "maxLoadPercentage",
+        r#"{"name": "Percentage of max tx duty-cycle", "timestamps": ["2026-11-20T12:00:00Z"],
+        "datasets": [{"label": "868.00MHz - 868.60MHz: 1.00%", "data": [25.5]}],
+        "kind": "ABSOLUTE"}"#,
+    ),
+    (
+        "windowPercentage",
+        r#"{"name": "Tx duty-cycle", "timestamps": ["2026-11-20T12:00:00Z"],
+        "datasets": [{"label": "868.00MHz - 868.60MHz: 1.00%", "data": [0.255]}],
+        "kind": "ABSOLUTE"}"#,
+    ),
+    (
         "gwRssi",
         r#"{"name": "RSSI", "timestamps": ["2026-11-20T12:00:00Z"],
         "datasets": [{"label": "rssi", "data": [-97.5]}], "kind": "ABSOLUTE"}"#,

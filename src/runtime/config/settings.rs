@@ -5,6 +5,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use client::proxy::Proxies;
+use connectors::Connectors;
 use lenient::duration;
 use lorawan::NetId;
 use mac::ChannelSet;
@@ -230,7 +232,13 @@ settings! {
         => db_master;
     "integrations.private_targets" = "off",
         "whether tenants' integrations may reach private addresses: on or off"
-        => private_targets: bool = parse::on_or_off;
+        => private_targets;
+    "integrations.proxy" = "",
+        "the proxy for targets that speak HTTP, like http://USER:PASSWORD@HOST:3128"
+        => proxy;
+    "integrations.no_proxy" = "localhost,127.0.0.0/8,::1",
+        "the names, addresses and networks that are reached without that proxy"
+        => no_proxy;
     "alerts.enabled" = "true", "whether this node looks for problems and sends notifications"
         => alerts_enabled;
     "alerts.delay" = "30s", "how long a problem must last to become an alert"
@@ -265,6 +273,11 @@ settings! {
         mqtt_options: MqttOptions = values.mqtt_options(offset, tls.as_ref())?;
         /// How alerts are raised and sent; `None` if they are switched off.
         alerts: Option<AlertOptions> = values.alerts()?;
+        /// How integrations reach their targets.
+        connectors: Connectors = Connectors {
+            allows_private: values.private_targets.read(parse::on_or_off)?,
+            proxies: values.proxy.read(|url| Proxies::new(url, values.no_proxy.text))?,
+        };
         /// The node's cluster membership settings.
         cluster: ClusterSettings = values.cluster(offset, home)?;
         /// The listeners for Basics Stations, and what stations are told.

@@ -179,6 +179,9 @@ impl State {
             MqttScope::Nothing => self.require(Feature::ClusteredBroker)?,
             MqttScope::All | MqttScope::Tenant(_) | MqttScope::Application(_) => {}
         }
+        if put.value.is_strict.is_some() {
+            self.require(Feature::StrictMqttAccounts)?;
+        }
         if put.value.rules.is_some() {
             self.require(Feature::ClusteredBroker)?;
         }

@@ -93,30 +93,40 @@ impl State {
             }
             let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
             drop(queue);
+            let before = if plan.discarded.is_empty() { Vec::new() } else { device.queue.clone() };
             mark(&mut device.queue, &plan, f_cnt, now);
             let reply = Reply::Plan(reply);
             device.cache_reply(request, &reply);
-            Some((reply, plan, became_single_f_cnt))
+            Some((reply, plan, before, became_single_f_cnt))
         });
-        let Some((reply, plan, became_single_f_cnt)) = planned.flatten() else { return gone };
+        let Some((reply, plan, queue, became_single_f_cnt)) = planned.flatten() else {
+            return gone;
+        };
         if plan.item.is_some() || !plan.discarded.is_empty() {
             applied.changes.push(Change::DeviceQueue(proposal.dev_eui));
         }
         for (item, _) in plan.discarded.iter().filter(|(_, why)| *why == DiscardReason::TooLarge) {
             self.note_too_long_for_fuota(proposal.dev_eui, Id(*item), proposal.max_payload);
         }
-        self.write_discarded(proposal, &plan, applied);
+        self.write_discarded(proposal, (&plan, &queue), applied);
         if became_single_f_cnt && let Some(device) = self.devices.get(&proposal.dev_eui).cloned() {
             EventWriter::of(self, applied, &device).warn_single_f_cnt_ranges();
         }
         reply
     }
 
-    fn write_discarded(&mut self, proposal: &PlanDownlink, plan: &Plan, applied: &mut Applied) {
+    /// * `queue`: the items before the plan.
+    fn write_discarded(
+        &mut self,
+        proposal: &PlanDownlink,
+        (plan, queue): (&Plan, &[QueueItem]),
+        applied: &mut Applied,
+    ) {
         if plan.discarded.is_empty() {
             return;
         }
         let Some(device) = self.devices.get(&proposal.dev_eui).cloned() else { return };
+        let has_details = self.supports(Feature::GatewayReports);
         let mut events = EventWriter::of(self, applied, &device);
         for (item_id, reason) in &plan.discarded {
             let code = match reason {
@@ -127,6 +137,10 @@ impl State {
             let mut context = Tags::from([("queue_item_id".into(), Id(*item_id).to_string())]);
             if *reason == DiscardReason::TooLarge {
                 context.insert("max_size".into(), proposal.max_payload.to_string());
+            }
+            if let Some(item) = queue.iter().find(|item| has_details && item.id.0 == *item_id) {
+                let details = discard_details(&device, proposal, item, *reason);
+                context.extend(details.into_iter().map(|(name, it)| (name.into(), it.to_string())));
             }
             events.log(LogLevel::Error, code, reason.description(), context);
         }
@@ -312,5 +326,30 @@ const fn status_name(status: TxStatus) -> &'static str {
         TxStatus::QueueFull => "QUEUE_FULL",
         TxStatus::InternalError => "INTERNAL_ERROR",
         TxStatus::DutyCycleOverflow => "DUTY_CYCLE_OVERFLOW",
+    }
+}
+
+/// Returns the `context` that ChirpStack gives the `log` event about a discarded item.
+fn discard_details(
+    device: &Device,
+    proposal: &PlanDownlink,
+    item: &QueueItem,
+    reason: DiscardReason,
+) -> Vec<(&'static str, u64)> {
+    match reason {
+        DiscardReason::TooLarge => vec![
+            ("max_payload_size", proposal.max_payload.into()),
+            ("item_size", item.data.len() as u64),
+        ],
+        DiscardReason::Expired => Vec::new(),
+        DiscardReason::WrongFCnt => {
+            let session = device.sessions().find(|one| one.epoch == proposal.session_epoch);
+            let next = session.map_or(0, |one| match one.mac_version.is_1_1() {
+                true => one.a_f_cnt_down.reported,
+                false => one.n_f_cnt_down.reported,
+            });
+            let own = item.encrypted_f_cnt.unwrap_or(0);
+            vec![("device_f_cnt_down", next.into()), ("queue_item_f_cnt_down", own.into())]
+        }
     }
 }

@@ -12,7 +12,7 @@ use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, State, codec}
 
 /// A helper that appends records to the event log. An `EventWriter` value is used for one device
 /// while one Raft proposal is applied.
-pub(super) struct EventWriter<'a> {
+pub(crate) struct EventWriter<'a> {
     state: &'a mut State,
     applied: &'a mut Applied,
     device: Arc<DeviceInfo>,
@@ -26,22 +26,31 @@ impl<'a> EventWriter<'a> {
         Self { state, applied, device }
     }
 
+    /// Creates a writer for records about the device of an earlier one, as that describes it.
+    pub(crate) fn beside(
+        state: &'a mut State,
+        applied: &'a mut Applied,
+        record: &EventRecord,
+    ) -> Self {
+        Self { state, applied, device: Arc::clone(&record.device) }
+    }
+
     /// Appends a record to the event log.
     ///
     /// * `source`: identifies the cause of the event. The event's unique ID is derived from
     ///   `source`, the DevEUI and the kind of event.
     pub(super) fn write(&mut self, source: &EventSource, time: WallTime, event: Event) {
-        self.write_with_loss(source, time, event, 0);
+        self.append(self.record(source, time, event, 0));
     }
 
-    /// Like [`Self::write`], for an uplink. See [`crate::EventHistory::lost`].
-    pub(super) fn write_with_loss(
-        &mut self,
+    /// Makes a record that has no sequence number yet. See [`crate::EventHistory::lost`].
+    pub(super) fn record(
+        &self,
         source: &EventSource,
         time: WallTime,
         event: Event,
         lost: i32,
-    ) {
+    ) -> EventRecord {
         let kind = match &event {
             Event::Up(_) => EventKind::Up,
             Event::Join { .. } => EventKind::Join,
@@ -53,8 +62,12 @@ impl<'a> EventWriter<'a> {
         let id = self.id_of(kind, source);
         let device = Arc::clone(&self.device);
         let history = self.state.event_history(device.dev_eui, &event, lost);
-        let sequence = self.state.events.next;
-        let record = EventRecord { sequence, id, time, device, event, history };
+        EventRecord { sequence: 0, id, time, device, event, history }
+    }
+
+    /// Appends a record under the next sequence number.
+    pub(crate) fn append(&mut self, record: EventRecord) {
+        let record = EventRecord { sequence: self.state.events.next, ..record };
         let now = self.state.clocks();
         self.state.events.append(&codec::encode_event_record(&record), now);
         self.state.queue_event(&record, self.applied);
@@ -69,7 +82,7 @@ impl<'a> EventWriter<'a> {
 
     /// Appends a `log` event to the event log. The event ID is derived from the timestamp and the
     /// sequence number, so two `log` events with the same text still have different IDs.
-    pub(super) fn log(&mut self, level: LogLevel, code: LogCode, text: &str, context: Tags) {
+    pub(crate) fn log(&mut self, level: LogLevel, code: LogCode, text: &str, context: Tags) {
         let description = text.to_owned();
         let (source, time) = (self.next_source(), self.state.time());
         self.write(&source, time, Event::Log { level, code, description, context });

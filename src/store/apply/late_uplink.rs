@@ -1,30 +1,50 @@
-//! Accepts late uplinks. A late uplink is one that a node buffered on disk while the cluster was
-//! unable to commit it.
+//! Accepts late uplinks. A late uplink is one that has waited in a gateway's backlog, or that a
+//! node buffered on disk while the cluster was unable to commit it.
 //!
 //! Like any other uplink, a late uplink is accepted at most once. A late uplink might be committed
 //! after newer uplinks from the same device. An out-of-order uplink produces an event, but changes
 //! neither the device's MAC state nor its downlink frame counters.
 
-use mac::{AcceptUplink, NodeId, UplinkReply};
+use lorawan::{DevAddr, DevEui};
+use mac::{AcceptUplink, DeviceSession, NodeId, UplinkReply};
 use sabotage::Bug;
 
 use super::uplink::Accepted;
 use super::{ApplyResult, State};
-use crate::limits::CLEANED_GRACE_MICROS;
+use crate::limits::{CLEANED_GRACE_MICROS, LATE_DEFAULT_S};
 use crate::model::{Device, GapHorizon};
 use crate::{Feature, Member, MemberStatus, Refusal, Reply};
 
 impl State {
-    /// Returns two Raft log indexes that determine how long the cluster waits for a missing uplink.
-    /// A missing uplink leaves a gap in the device's frame counters. `index` identifies the log
-    /// entry being applied. Each new gap in the frame counters records this index. Each member
-    /// reports its position in the log when it has no uplinks buffered, and `settled` is the lowest
-    /// of these positions. The cluster stops waiting for a missing uplink when every member's
-    /// reported position has reached the log entry that created the gap. By then, no member can
-    /// still be buffering the missing uplink. Returns `None` without [`Feature::LateUplinks`].
-    pub(super) fn gap_horizon(&self) -> Option<GapHorizon> {
-        let has_gaps = self.supports(Feature::LateUplinks);
-        has_gaps.then(|| GapHorizon { index: self.core.applied, settled: self.settled() })
+    /// Returns for how long the cluster waits for an uplink that has left a gap in its device's
+    /// frame counters; `None` without [`Feature::LateUplinks`].
+    pub fn gap_horizon(&self) -> Option<GapHorizon> {
+        self.supports(Feature::LateUplinks).then(|| GapHorizon {
+            index: self.core.applied,
+            settled: self.settled(),
+            clock_s: u32::try_from(self.core.ticks / 1_000_000).unwrap_or(u32::MAX),
+            late_max_s: self.late_max_s(),
+            may_repeat: false,
+        })
+    }
+
+    /// Returns for how many seconds a gateway may bring an uplink that newer ones have overtaken.
+    pub fn late_max_s(&self) -> u32 {
+        let chosen = self.core.settings.as_ref().and_then(|settings| settings.late_max_s);
+        if self.supports(Feature::GatewayBacklogs) { chosen.unwrap_or(LATE_DEFAULT_S) } else { 0 }
+    }
+
+    /// Finds the ended sessions with this address whose uplinks a gateway may still bring.
+    pub fn ended_sessions_by_addr(
+        &self,
+        dev_addr: DevAddr,
+    ) -> impl Iterator<Item = (&Device, &DeviceSession)> {
+        let keys = self.index.ended_addresses.range((dev_addr, DevEui::default())..);
+        let keys = keys.take_while(move |(address, _)| *address == dev_addr);
+        keys.filter_map(|(_, dev_eui)| self.device(*dev_eui)).flat_map(move |device| {
+            let ended = device.kept_sessions().filter(move |one| one.dev_addr == dev_addr);
+            ended.filter_map(move |one| Some((device, one.awaited(self.gap_horizon()?)?)))
+        })
     }
 
     /// Each member notifies the cluster when it has no uncommitted uplinks left. The member's
@@ -93,7 +113,7 @@ pub(super) fn accept_behind(
     horizon: GapHorizon,
 ) -> Option<(UplinkReply, Option<Accepted>)> {
     let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
-    let spoke = |session: &&mut mac::DeviceSession| session.epoch == session_epoch;
+    let spoke = |session: &&mut DeviceSession| session.epoch == session_epoch;
     let current = device.session.as_mut().filter(spoke);
     let (is_new, last, dev_addr) = match current.or(device.pending_session.as_mut().filter(spoke)) {
         Some(session) => {

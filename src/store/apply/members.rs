@@ -117,6 +117,7 @@ impl State {
             return Err(Refusal::InUse("the last node cannot leave".into()));
         }
         if status == MemberStatus::Leaving {
+            self.check_member_stays(node)?;
             self.check_voter_stays(node)?;
         }
         let was_given_up = member.status == MemberStatus::Cleaned;
@@ -135,9 +136,23 @@ impl State {
         Ok(Reply::Done)
     }
 
+    /// Two members can each be told to leave, or to remove the other, at the same moment.
+    fn check_member_stays(&self, node: NodeId) -> Result<(), Refusal> {
+        let mut others = self.live_members().filter(|(id, _)| *id != node);
+        if others.any(|(_, other)| other.status != MemberStatus::Leaving)
+            || !self.supports(Feature::LastMemberStays)
+        {
+            return Ok(());
+        }
+        Err(Refusal::InUse("all other nodes are leaving, and the last node cannot leave".into()))
+    }
+
     pub(super) fn set_cluster_settings(&mut self, settings: &ClusterSettings) -> ApplyResult {
         if settings.mqtt_limits.is_some() {
             self.require(Feature::MqttLimits)?;
+        }
+        if settings.late_max_s.is_some() {
+            self.require(Feature::GatewayBacklogs)?;
         }
         self.core.settings = Some(settings.clone());
         Ok(Reply::Done)

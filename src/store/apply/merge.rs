@@ -216,7 +216,7 @@ fn catch_up(
         return;
     }
     let mut gaps = ours.gaps.take();
-    note_gap(&mut gaps, ours.uplink.last, last, horizon.index, horizon.settled);
+    note_gap(&mut gaps, ours.uplink.last, last, GapHorizon { may_repeat: true, ..horizon });
     *ours = DeviceSession {
         epoch: ours.epoch,
         uplink: UplinkCounter { ticks: None, ..theirs.uplink },

@@ -28,6 +28,7 @@ mod downlink;
 mod dropped_items;
 mod event_writer;
 mod gateway_credentials;
+mod gateway_reports;
 mod history;
 mod import;
 mod join;
@@ -51,6 +52,7 @@ use std::sync::Arc;
 use bootstrap::BootstrapParams;
 use clients::SessionRequest;
 use clock::WallTime;
+pub(crate) use event_writer::EventWriter;
 pub use import::{ImportGuard, ImportedDevice, ImportedKeys};
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
@@ -297,6 +299,8 @@ impl State {
             C::SetMemberStatus { node, status } => self.set_member_status(*node, *status, applied),
             C::RaiseFeatureLevel(level) => self.raise_feature_level(*level),
             C::AcceptUplink(uplink) => Ok(self.accept_uplink(request, uplink, applied)),
+            C::FinishDecodes(answers) => self.finish_decodes(answers, applied),
+            C::ReportGateway(id, report) => self.report_gateway(*id, report),
             C::AcceptJoin(join) => Ok(self.accept_join(request, join, applied)),
             C::PlanDownlink(proposal) => Ok(self.plan_downlink(request, proposal, applied)),
             C::RecordTxAck(record) => Ok(self.record_tx_ack(request, record, applied)),
@@ -393,7 +397,7 @@ impl State {
     /// Returns the cluster's replicated wall-clock time, which is the latest timestamp that a
     /// leader has written into a log entry. This time never goes backwards, except through a
     /// [`crate::Command::SetTimeBack`] command.
-    pub(crate) const fn time(&self) -> WallTime {
+    pub const fn time(&self) -> WallTime {
         self.core.now
     }
 }

@@ -11,8 +11,7 @@ use clock::WallTime;
 use lorawan::{DevAddr, MacCommand as _, UplinkMacCommand};
 use mac::transition::{self, Confirmation, ItemOutcome, PreviousUplink};
 use mac::{
-    AcceptUplink, Decoded, EventKind, EventSource, RECEPTIONS_MAX, Reception, RequestId,
-    SessionEpoch, UplinkReply,
+    AcceptUplink, EventKind, EventSource, RECEPTIONS_MAX, RequestId, SessionEpoch, UplinkReply,
 };
 use sabotage::Bug;
 
@@ -20,9 +19,10 @@ use super::device::drop_in_flight;
 use super::downlink::item_view;
 use super::event_writer::EventWriter;
 use super::{Applied, Change, late_uplink};
+use crate::held_events::HeldEvent;
 use crate::model::{
     Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, GapHorizon, ItemState,
-    Location, QueueItem, Tags,
+    QueueItem, Tags,
 };
 use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, UpEvent};
 
@@ -180,11 +180,6 @@ impl State {
             // own `EventSource`, so that the event IDs differ.
             ack_source = events.next_source();
         }
-        if let Some(Decoded::Failed(why)) = &uplink.decoded {
-            let id = events.id_of(EventKind::Up, &source).to_string();
-            let context = Tags::from([("deduplication_id".to_owned(), id)]);
-            events.log(LogLevel::Error, LogCode::UplinkCodec, why, context);
-        }
         let up = UpEvent {
             dev_addr: accepted.dev_addr,
             adr: uplink.adr,
@@ -198,27 +193,27 @@ impl State {
             modulation: uplink.modulation,
             late: uplink.late,
             locations,
-            object: uplink.decoded.as_ref().and_then(Decoded::object).map(str::to_owned),
+            object: None,
         };
-        events.write_with_loss(&source, time, Event::Up(Box::new(up)), accepted.lost);
-    }
-
-    /// Returns the locations of the gateways that received an uplink. Returns `None` if none of
-    /// those gateways is registered. Events include gateway locations only with
-    /// [`Feature::ExtendedMetadata`], so the result is `None` without it.
-    fn locations_of(&self, receptions: &[Reception]) -> Option<Vec<Option<Location>>> {
-        let of =
-            |reception: &Reception| self.gateway(reception.gateway).map(|gateway| gateway.location);
-        let all: Vec<_> = receptions.iter().take(RECEPTIONS_MAX).map(of).collect();
-        let any = all.iter().any(Option::is_some);
-        (any && self.supports(Feature::ExtendedMetadata)).then_some(all)
+        let record = events.record(&source, time, Event::Up(Box::new(up)), accepted.lost);
+        let decoded = uplink.decoded.clone();
+        let event = HeldEvent { record, decoded, awaits_codec: uplink.awaits_codec };
+        self.write_or_hold(event, applied);
     }
 
     fn write_conflict(&mut self, uplink: &AcceptUplink, applied: &mut Applied) {
         let Some(device) = self.devices.get(&uplink.dev_eui).cloned() else { return };
         let text = "Uplink refused: its frame-counter was used before with another content";
-        let context = Tags::from([("f_cnt".to_owned(), uplink.f_cnt.to_string())]);
+        let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
+        let mut context = Tags::from([("f_cnt".to_owned(), f_cnt.to_string())]);
+        let has_details = self.supports(Feature::GatewayReports);
         let mut events = EventWriter::of(self, applied, &device);
+        if has_details {
+            let source = EventSource::Uplink { session_epoch, f_cnt, digest };
+            let id = events.id_of(EventKind::Up, &source);
+            context.insert("deduplication_id".to_owned(), id.to_string());
+            context.insert("f_cnt_up".to_owned(), f_cnt.to_string());
+        }
         events.log(LogLevel::Error, LogCode::UplinkFCntReset, text, context);
     }
 }
@@ -264,6 +259,9 @@ fn apply_uplink(
         }
         return result;
     }
+    if let Some(horizon) = time.horizon {
+        device.drop_kept_sessions(|ended| ended.awaited(horizon).is_some());
+    }
     let renamed = late_uplink::after_reset(device, uplink);
     let uplink = renamed.as_ref().unwrap_or(uplink);
     let behind = time.horizon.filter(|_| uplink.late);
@@ -287,6 +285,8 @@ fn accept(
     let slot = if activates { &mut device.pending_session } else { &mut device.session };
     let Some(session) = slot else { return (UplinkReply::Gone, None) };
     let epoch_before = session.epoch;
+    // An operator can activate a device again with the keys that it had before.
+    let may_repeat = !activates && session.uplink.at.is_none() && device.last_seen_at.is_some();
     let (previous, skip) = (PreviousUplink::of(session), device.skip_f_cnt_check);
     let skipped = skipped_before(session, uplink.f_cnt);
     let before = horizon.filter(|_| skip).map(|horizon| EndedSession::of(session, horizon));
@@ -306,8 +306,9 @@ fn accept(
         device.last_epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
         session.epoch = device.last_epoch;
         session.gaps = None;
-    } else if let Some(GapHorizon { index, settled }) = horizon {
-        transition::note_gap(&mut session.gaps, previous.f_cnt, uplink.f_cnt, index, settled);
+    } else if let Some(horizon) = horizon {
+        let horizon = GapHorizon { may_repeat, ..horizon };
+        transition::note_gap(&mut session.gaps, previous.f_cnt, uplink.f_cnt, horizon);
     }
     let ignores_mask =
         ticks.is_some() && transition::note_lost_channels(session, &profile.mac, uplink, was_reset);
@@ -320,7 +321,7 @@ fn accept(
     let items_before = device.queue.len();
     let mut settled = if activates {
         let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
-        let ended = replaced.zip(horizon).map(|(old, horizon)| EndedSession::of(&old, horizon));
+        let ended = replaced.zip(horizon).map(|(old, now)| EndedSession::after_join(old, now));
         device.remember_ended(ended, horizon);
         device.end_replaced(|epoch| epoch < epoch_before, horizon);
         drop_in_flight(device, profile.flush_queue_on_activate && !time.flushes_at_join)

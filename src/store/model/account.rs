@@ -135,6 +135,10 @@ pub struct MqttAccount {
     /// [`crate::Feature::ConditionalUpdates`].
     #[n(6)]
     pub updated_at: Option<WallTime>,
+    /// `Some(true)` if its events have only the fields that ChirpStack's have. Needs
+    /// [`crate::Feature::StrictMqttAccounts`].
+    #[n(7)]
+    pub is_strict: Option<bool>,
 }
 
 impl MqttAccount {

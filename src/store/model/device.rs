@@ -98,6 +98,9 @@ pub struct Device {
     /// none. Needs [`crate::Feature::ReplacedSessions`].
     #[n(25)]
     pub replaced_sessions: Option<Vec<DeviceSession>>,
+    /// The latest failures of its codec. Needs [`crate::Feature::HeldEvents`].
+    #[n(26)]
+    pub codec_failures: Option<Box<crate::held_events::CodecFailures>>,
 }
 
 /// A device's root keys, and the nonces that have been used with these keys.

@@ -3,30 +3,17 @@
 //! rejoined. The cluster then needs the device's old session to accept the buffered uplinks.
 
 use lorawan::DevAddr;
-use mac::transition::{fill_gap, note_gap};
+use mac::transition::{GapHorizon, fill_gap, gap_of, note_gap};
 use mac::{DeviceSession, Gap, SessionEpoch};
 use minicbor::{Decode, Encode};
 
 use crate::model::Device;
 
 /// Maximum number of ended sessions that are remembered per device.
-const ENDED_MAX: usize = 4;
+pub(crate) const ENDED_MAX: usize = 4;
 
-/// Tracks Raft log progress, so that the cluster can tell when to stop waiting for a delayed
-/// uplink. If a device's frame counter skips a value, an uplink is missing. The cluster remembers
-/// the skipped frame counter until the missing uplink can no longer arrive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct GapHorizon {
-    /// Index of the log entry that is currently being applied.
-    pub(crate) index: u64,
-    /// Every uplink that is still pending arrived after the Raft log entry with this index. A
-    /// member reports its last applied log index whenever all of its uplinks have been committed.
-    /// This field is the lowest log index among the members' latest reports.
-    pub(crate) settled: u64,
-}
-
-/// An ended session, without its keys. A buffered uplink already includes its decrypted payload, so
-/// the cluster can accept it without the session keys.
+/// An ended session. A buffered uplink already includes its decrypted payload, so the cluster can
+/// accept it without the session keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EndedSession {
     /// The number that identifies this session among all sessions of the device.
@@ -45,6 +32,10 @@ pub struct EndedSession {
     /// Index of the log entry that ended the session.
     #[n(4)]
     pub ended: u64,
+    /// The session itself, with the cluster's monotonic time of its end in seconds. It is kept to
+    /// verify what a gateway brings late. Needs [`crate::Feature::GatewayBacklogs`].
+    #[n(5)]
+    pub kept: Option<Box<(DeviceSession, u32)>>,
 }
 
 impl EndedSession {
@@ -55,7 +46,27 @@ impl EndedSession {
             last: session.uplink.last,
             gaps: session.gaps.clone(),
             ended: horizon.index,
+            kept: None,
         }
+    }
+
+    /// Ends a session whose device has joined again. The keys of LoRaWAN 1.1 are not kept, because
+    /// a rejoin is there to retire them.
+    pub(crate) fn after_join(session: DeviceSession, horizon: GapHorizon) -> Self {
+        let ended = Self::of(&session, horizon);
+        let at_s = horizon.stamp().filter(|_| !session.abp && !session.mac_version.is_1_1());
+        Self { kept: at_s.map(|at_s| Box::new((session, at_s))), ..ended }
+    }
+
+    /// Returns the session, while a gateway may bring its uplinks.
+    pub fn awaited(&self, horizon: GapHorizon) -> Option<&DeviceSession> {
+        let (session, at_s) = self.kept.as_deref()?;
+        horizon.awaits_backlog(Some(*at_s)).then_some(session)
+    }
+
+    /// Returns whether no uplink with this frame counter has been accepted.
+    pub fn lacks(&self, f_cnt: u32) -> bool {
+        self.last < Some(f_cnt) || gap_of(self.gaps.as_deref(), f_cnt).is_some()
     }
 
     /// Marks the frame counter of a late uplink as used. Returns false if an uplink with this frame
@@ -64,7 +75,7 @@ impl EndedSession {
         if self.last.is_some_and(|last| f_cnt <= last) {
             return fill_gap(&mut self.gaps, f_cnt, horizon.settled);
         }
-        note_gap(&mut self.gaps, self.last, f_cnt, horizon.index, horizon.settled);
+        note_gap(&mut self.gaps, self.last, f_cnt, horizon);
         self.last = Some(f_cnt);
         true
     }
@@ -84,17 +95,29 @@ impl Device {
     ) {
         let (Some(ended), Some(horizon)) = (ended, horizon) else { return };
         let mut all = self.ended_sessions.take().unwrap_or_default();
-        all.retain(|one| one.ended > horizon.settled);
+        all.retain(|one| one.ended > horizon.settled || one.awaited(horizon).is_some());
         all.push(ended);
         let excess = all.len().saturating_sub(ENDED_MAX);
         all.drain(..excess);
         self.ended_sessions = Some(all);
     }
 
+    /// Returns the ended sessions that still have their keys.
+    pub(crate) fn kept_sessions(&self) -> impl Iterator<Item = &EndedSession> {
+        self.ended_sessions.iter().flatten().filter(|one| one.kept.is_some())
+    }
+
+    /// Drops the keys of each ended session, unless `is_needed`.
+    pub(crate) fn drop_kept_sessions(&mut self, is_needed: impl Fn(&EndedSession) -> bool) {
+        let ended = self.ended_sessions.iter_mut().flatten();
+        ended.filter(|one| !is_needed(one)).for_each(|one| one.kept = None);
+    }
+
     /// Adds all sessions of the device to its list of ended sessions.
     /// Call this when an operator's command ends all of the device's sessions.
     pub(crate) fn remember_sessions(&mut self, horizon: Option<GapHorizon>) {
         self.end_replaced(|_| true, horizon);
+        self.drop_kept_sessions(|_| false);
         let Some(now) = horizon else { return };
         let sessions = [&self.session, &self.pending_session].map(Option::as_ref);
         for ended in sessions.map(|session| session.map(|one| EndedSession::of(one, now))) {

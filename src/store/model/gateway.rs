@@ -1,30 +1,11 @@
 //! Gateways.
 
 use clock::WallTime;
-use lorawan::GatewayEui;
+use lorawan::{GatewayEui, Location};
 use minicbor::{Decode, Encode};
 
 use super::Tags;
 use crate::Id;
-
-/// A geographic position. Each coordinate is encoded as its exact IEEE 754 bit pattern, so every
-/// node encodes a location as the same bytes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Encode, Decode)]
-pub struct Location {
-    /// Degrees north, -90..=90.
-    #[n(0)]
-    pub latitude: f64,
-    /// Degrees east, -180..=180.
-    #[n(1)]
-    pub longitude: f64,
-    /// Metres above sea level.
-    #[n(2)]
-    pub altitude: f64,
-}
-
-/// `Eq` is correct only for values without NaN. The API refuses NaN, because it is outside of every
-/// permitted range.
-impl Eq for Location {}
 
 /// The channel plan of a gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -91,4 +72,19 @@ pub struct Gateway {
     /// `None` if anybody may speak for it. Only [`crate::Command::SetGatewayCredentials`] sets it.
     #[n(15)]
     pub credentials: Option<Box<super::GatewayCredentials>>,
+    /// `Some(true)` if the position that it reports is ignored. Needs
+    /// [`crate::Feature::GatewayReports`].
+    #[n(16)]
+    pub is_location_locked: Option<bool>,
+}
+
+/// What a gateway has said about itself.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct GatewayReport {
+    /// Its new position.
+    #[n(0)]
+    pub location: Option<Location>,
+    /// Its new metadata.
+    #[n(1)]
+    pub metadata: Option<Tags>,
 }

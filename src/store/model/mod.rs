@@ -19,12 +19,14 @@ pub use account::{ApiKey, MqttAccount, MqttScope, PasswordHash, User};
 pub use application::Application;
 pub use device::{Device, DeviceKeys, DeviceStatus, ItemState, QueueItem, UsedNonces};
 pub use earlier_replies::EarlierReplies;
+pub(crate) use ended_sessions::ENDED_MAX;
 pub use ended_sessions::EndedSession;
-pub(crate) use ended_sessions::GapHorizon;
-pub use gateway::{Gateway, GatewayPlan, Location};
+pub use gateway::{Gateway, GatewayPlan, GatewayReport};
 pub use gateway_credentials::{
     Credential, CredentialChange, CredentialCheck, CredentialKind, GatewayCredentials,
 };
+pub use lorawan::Location;
+pub(crate) use mac::transition::GapHorizon;
 pub use profile::{
     AppLayerParams, DeviceModel, DeviceProfile, Package, PayloadCodec, UnusedSettings,
 };

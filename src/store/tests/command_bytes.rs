@@ -161,6 +161,15 @@ pub(super) fn samples() -> Vec<Command> {
             step: Step::EndPhase,
         })),
         Command::ForceRejoin(DEVICE, mac::ForceRejoin::default()),
+        Command::FinishDecodes(vec![crate::held_events::LateDecode {
+            key: (Id([1; 16]), DEVICE, 2),
+            id: Id([5; 16]),
+            decoded: mac::Decoded::Object("{}".into()),
+        }]),
+        Command::ReportGateway(
+            lorawan::GatewayEui::from_be_bytes([1; 8]),
+            Box::new(crate::model::GatewayReport { location: None, metadata: Some([].into()) }),
+        ),
     ]
 }
 
@@ -376,6 +385,11 @@ const BYTES: &[&str] = &[
     "82186c81820883500505050505050505050505050505050501820480",
     // ForceRejoin
     "82186d824802020304050607088400000000",
+    // FinishDecodes
+    "82186e81818383500101010101010101010101010101010148020203040506070802500505050505050505050505\
+     0505050505820081627b7d",
+    // ReportGateway
+    "82186f8248010101010101010182f6a0",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

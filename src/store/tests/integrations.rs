@@ -21,6 +21,7 @@ pub(super) fn put_hook() -> Command {
             updated_at: WallTime::UNIX_EPOCH,
             progress: Progress::default(),
             set_aside: None,
+            redecode: None,
         },
     }))
 }

@@ -5,7 +5,7 @@ use mac::{AcceptUplink, SessionEpoch, UplinkReply};
 
 use super::*;
 use crate::limits::FEATURE_LEVEL;
-use crate::{Event, MemberStatus, NodeIdentity};
+use crate::{ClusterSettings, Event, MemberStatus, NodeIdentity};
 
 fn late(f_cnt: u32) -> AcceptUplink {
     AcceptUplink { late: true, ..uplink(f_cnt) }
@@ -28,6 +28,14 @@ impl Log {
             .collect();
         assert_eq!(written, if accepted { vec![(f_cnt, is_late)] } else { vec![] }, "{reply:?}");
         accepted
+    }
+
+    /// Returns a log in which only the buffers of members keep a gap.
+    fn without_backlogs() -> Self {
+        let mut log = Self::with_session();
+        let settings = ClusterSettings { late_max_s: Some(0), ..ClusterSettings::default() };
+        log.done(Command::SetClusterSettings(settings));
+        log
     }
 
     fn settle(&mut self, node: u64, index: u64) {
@@ -72,6 +80,20 @@ fn a_frame_of_an_ended_session_is_accepted_once() {
 }
 
 #[test]
+fn the_keys_of_four_sessions_that_joins_have_ended_are_kept_for_backlogs() {
+    let mut log = Log::with_device();
+    log.done(frames::keys());
+    for number in 1..=6 {
+        log.propose(Command::AcceptJoin(Box::new(join(number, number.into()))));
+        let session_epoch = SessionEpoch(number.into());
+        assert!(log.takes(AcceptUplink { session_epoch, ..uplink(0) }));
+    }
+    assert_eq!(log.state.ended_sessions_by_addr(ADDRESS).count(), 4);
+    log.pass(86_400);
+    assert_eq!(log.state.ended_sessions_by_addr(ADDRESS).count(), 0);
+}
+
+#[test]
 fn a_counter_that_was_reset_during_a_cut_goes_on_in_the_new_session() {
     let mut log = Log::with_device();
     let device = Device { skip_f_cnt_check: true, ..device(DEVICE) };
@@ -90,7 +112,7 @@ fn a_counter_that_was_reset_during_a_cut_goes_on_in_the_new_session() {
 
 #[test]
 fn a_gap_stays_until_every_member_has_settled_it() {
-    let mut log = Log::with_session();
+    let mut log = Log::without_backlogs();
     let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
     let admit = Command::AdmitMember { identity, feature_level: FEATURE_LEVEL, replaces: None };
     let (Reply::Admitted(second), _) = log.propose(admit) else { panic!("not admitted") };
@@ -113,7 +135,7 @@ fn a_gap_stays_until_every_member_has_settled_it() {
 #[test]
 fn the_frames_of_a_member_that_was_given_up_or_removed_count_for_a_week() {
     for status in [MemberStatus::Cleaned, MemberStatus::Revoked] {
-        let mut log = Log::with_session();
+        let mut log = Log::without_backlogs();
         let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
         let admit = Command::AdmitMember { identity, feature_level: FEATURE_LEVEL, replaces: None };
         let (Reply::Admitted(node), _) = log.propose(admit) else { panic!("not admitted") };

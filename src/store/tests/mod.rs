@@ -89,6 +89,7 @@ fn reception(last: u8) -> mac::Reception {
         tmst: 1,
         crc_ok: true,
         missing: None,
+        extras: None,
     }
 }
 
@@ -313,6 +314,7 @@ fn device(dev_eui: DevEui) -> Device {
         replaced_sessions: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
+        codec_failures: None,
     }
 }
 
@@ -372,6 +374,7 @@ fn uplink(f_cnt: u32) -> AcceptUplink {
         late: false,
         repeats: None,
         decoded: None,
+        awaits_codec: false,
     }
 }
 
@@ -444,5 +447,6 @@ fn account(name: &str, scope: MqttScope) -> MqttAccount {
         can_publish: true,
         password: PasswordHash::Phc("$argon2id$".into()),
         created_at: WallTime::UNIX_EPOCH,
+        is_strict: None,
     }
 }

@@ -25,6 +25,7 @@ pub(super) fn gateway(last: u8, tenant_id: Id) -> Gateway {
         channel_plan: None,
         enforce_duty_cycle: None,
         credentials: None,
+        is_location_locked: None,
     }
 }
 
@@ -132,6 +133,7 @@ fn only_a_rule_allows_publishing_under_event_and_never_the_kinds_of_the_server()
             created_at: wall(0),
             rules: Some(rules),
             updated_at: None,
+            is_strict: None,
         };
         let topic = format!("application/1/device/2/event/{kind}");
         state.mqtt_allows(&account, "c", crate::MqttAction::Publish, &topic)

@@ -101,6 +101,15 @@ fn the_cluster_keeps_a_voter() {
 }
 
 #[test]
+fn of_two_members_that_leave_at_the_same_moment_one_stays() {
+    let mut log = Log::bootstrapped();
+    let other = up(&mut log, with_disk(2, None));
+    let leave = |node| Command::SetMemberStatus { node, status: MemberStatus::Leaving };
+    log.done(leave(other));
+    assert_refused(&mut log, leave(NODE), "the last node cannot leave");
+}
+
+#[test]
 fn restarts_without_end_push_out_no_tombstone_of_a_voter() {
     let mut log = Log::bootstrapped();
     let revoke = |node| Command::SetMemberStatus { node, status: MemberStatus::Revoked };

@@ -21,10 +21,16 @@ fn account(tern: &Tern, name: &str, scope: &[&str]) -> MqttClient {
 }
 
 fn uplink(gateway: &str, device: u32) -> String {
+    message(gateway, &data(device, 1, true))
+}
+
+fn message(gateway: &str, frame: &[u8]) -> String {
     let lora = json!({"bandwidth": 125_000, "spreadingFactor": 7, "codeRate": "CR_4_5"});
-    json!({"phyPayload": STANDARD.encode(data(device, 1, true)),
+    json!({"phyPayload": STANDARD.encode(frame),
         "txInfo": {"frequency": CHANNEL_HZ, "modulation": {"lora": lora}},
         "rxInfo": {"gatewayId": gateway, "rssi": -60, "snr": 9.5, "context": "AAAAAQ==",
+            "fineTimeSinceGpsEpoch": "1479211218.500000123s", "metadata": {"mast": "north"},
+            "location": {"latitude": 52.5, "longitude": 13.4},
             "gwTime": "2026-11-20T12:00:00.5Z", "crcStatus": "CRC_OK"}})
     .to_string()
 }
@@ -64,6 +70,30 @@ fn any_prefix_is_answered_under_itself_and_a_missing_subscription_is_told() {
     state_is(&tern, GATEWAY, "ONLINE");
     drop(bridge);
     state_is(&tern, GATEWAY, "OFFLINE");
+}
+
+#[test]
+fn an_orderly_stop_keeps_each_frame_that_has_a_puback_with_all_that_its_gateway_tells() {
+    let (mut tern, _) = start(&[]);
+    let mut bridge = account(&tern, "bridge", &["--tenant", "tern"]);
+    let topic = format!("gateway/{GATEWAY}/event/up");
+    let acknowledged = (1..900).take_while(|f_cnt| {
+        if *f_cnt == 5 {
+            tern.signal("TERM");
+        }
+        std::thread::sleep(std::time::Duration::from_millis(10));
+        let uplink = message(GATEWAY, &data(0, *f_cnt, false));
+        bridge.publish(&topic, &uplink, Qos::AtLeastOnce) == Some(ReasonCode::Success)
+    });
+    let acknowledged = acknowledged.count();
+    tern.ended(std::time::Duration::from_secs(30));
+    tern.start_again();
+    let heard = &events(&tern, "up", acknowledged)[0]["rxInfo"][0];
+    assert_eq!(heard["fineTimeSinceGpsEpoch"], "1479211218.500000123s");
+    assert_eq!(
+        [&heard["metadata"]["mast"], &heard["location"]["latitude"]],
+        [&json!("north"), &json!(52.5)]
+    );
 }
 
 #[test]

@@ -17,6 +17,7 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
   battery_low: link(['devices'], { battery: 'LOW' }),
   integration_behind: link(['applications']),
   integration_set_aside: link(['applications']),
+  codec_failing: link(['profiles']),
   joins_refused: link(['frames'], { tab: 'past', kind: 'join', outcome: 'refused' }),
 };
 

@@ -21,6 +21,7 @@ export const NEW_GATEWAY: Gateway = {
   downlinkRfChain: null,
   channelPlan: '',
   enforceDutyCycle: true,
+  isLocationLocked: false,
 };
 
 export function draftOf(gateway: Gateway) {
@@ -30,6 +31,7 @@ export function draftOf(gateway: Gateway) {
     description,
     position: isPlaced(location) ? positionText(location) : '',
     altitude: location.altitude,
+    isLocationLocked: gateway.isLocationLocked ?? false,
     tags,
     statsInterval,
     antennaGain,
@@ -47,6 +49,7 @@ export const LABELS: Record<keyof Draft, string> = {
   description: 'Description',
   position: 'Location',
   altitude: 'Altitude in metres',
+  isLocationLocked: 'Keep it, whatever position the gateway reports',
   tags: 'Tags',
   statsInterval: 'Seconds between status reports',
   antennaGain: 'Antenna gain in dBi',
@@ -90,6 +93,7 @@ function options(old: Gateway, next: Gateway) {
   return {
     description: has('description') && next.description,
     location: (has('position') || has('altitude')) && place.join(','),
+    'lock-location': has('isLocationLocked') && String(next.isLocationLocked),
     'antenna-gain': has('antennaGain') && next.antennaGain,
     'max-eirp': has('maxEirp') && next.maxEirp,
     'channel-plan': has('channelPlan') && next.channelPlan,

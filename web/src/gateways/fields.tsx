@@ -62,6 +62,7 @@ export function LocationFields({
         />
         <NumberField label={LABELS.altitude} step="any" {...bind('altitude')} />
       </div>
+      <CheckField label={LABELS.isLocationLocked} {...bind('isLocationLocked')} />
       <MapView
         label="Map for choosing the location"
         markers={[...others.map((one): Marker => ({ ...one, tone: 'neutral' })), ...own]}

@@ -1,5 +1,5 @@
 // The payload codec of a profile: its editor, and trials on typed bytes or on a device's uplinks.
-import { Play } from 'lucide-preact';
+import { History, Play } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { api, call, type Schema } from '../api/client.ts';
 import { useAction } from '../api/useAction.ts';
@@ -18,6 +18,7 @@ import {
   toast,
   useValues,
 } from '../ui/index.ts';
+import { RedecodeDialog } from './Redecode.tsx';
 
 const RUNTIMES = [
   ['NONE', 'None'],
@@ -136,6 +137,7 @@ export function CodecEditor({ details }: { details: Details }) {
   const { id } = deviceProfile;
   const { values, bind } = useValues(codecOf(details));
   const [base, setBase] = useState(codecOf(details));
+  const [isRedecoding, setRedecoding] = useState(false);
   const save = async () => {
     const stored = JSON.stringify(codecOf(details));
     if (stored !== JSON.stringify(base) && stored !== JSON.stringify(values)) {
@@ -165,7 +167,15 @@ export function CodecEditor({ details }: { details: Details }) {
             />
           )}
         </Form>
+        {base.payloadCodecRuntime !== 'NONE' && (
+          <div class="row">
+            <Button icon={History} onClick={() => setRedecoding(true)}>
+              Decode anew
+            </Button>
+          </div>
+        )}
       </Card>
+      {isRedecoding && <RedecodeDialog profileId={id} onClose={() => setRedecoding(false)} />}
       {runtime !== 'NONE' && <Trial codec={values} />}
     </div>
   );

@@ -151,7 +151,7 @@ export function Integrations({
   const setAside: Column<Details> = {
     title: 'Set aside',
     cell: (row) =>
-      row.setAside > 0 || row.unlistedSince ? (
+      row.setAside > 0 || row.expired > 0 || row.unlistedSince ? (
         <Button isSmall onClick={() => showSetAside(row)}>
           {`Show ${number(row.setAside)}`}
         </Button>

@@ -63,6 +63,7 @@ export function SetAsideDialog(props: {
       <p>
         The target did not take these events while it took others.
         {row.setAside > SHOWN && ` These are the oldest of ${number(row.setAside)}.`}
+        {row.expired > 0 && ` The event log has dropped ${number(row.expired)} more.`}
         {row.unlistedSince && ` More are not listed: replay since ${row.unlistedSince}.`}
       </p>
       <Loaded query={list}>

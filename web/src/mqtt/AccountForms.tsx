@@ -31,7 +31,11 @@ import { ClientExamples } from './ClientExamples.tsx';
 
 type Values = ReturnType<typeof useValues<Draft>>;
 
-const LABELS = { scope: 'May read', canPublish: 'May also publish' };
+const LABELS = {
+  scope: 'May read',
+  canPublish: 'May also publish',
+  isStrict: 'Only the fields of ChirpStack',
+};
 const KINDS: Record<Kind, string> = {
   application: 'The topics of one application',
   tenant: 'The topics of one tenant',
@@ -71,6 +75,11 @@ function AccessFields({ form: { values, set, bind } }: { form: Values }) {
       {kind !== 'rules' && (
         <CheckField label={LABELS.canPublish} hint="To queue downlinks." {...bind('canPublish')} />
       )}
+      <CheckField
+        label={LABELS.isStrict}
+        hint="For parsers that refuse other fields."
+        {...bind('isStrict')}
+      />
       {isAdmin.value && (
         <TextField
           label="Rules"
@@ -94,6 +103,7 @@ export function AddAccount(props: { applicationId?: string; onClose: () => void 
     name: '',
     scope: ['application', applicationId],
     canPublish: false,
+    isStrict: false,
     rules: '',
     password: '',
   });

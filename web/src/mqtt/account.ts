@@ -15,6 +15,7 @@ export interface Draft {
   /** What holds where no rule matches. One field, so that a merge takes both parts together. */
   scope: [kind: Kind, id: string];
   canPublish: boolean;
+  isStrict: boolean;
   /** One rule a line. */
   rules: string;
   /** Empty: a new account gets a generated one, and an old account keeps its own. */
@@ -29,7 +30,14 @@ export function scopeOf({ applicationId, tenantId, all }: Schema<'MqttUser'>): D
 export function draftOf(account: Schema<'MqttUser'>): Draft {
   const { name, canPublish, rules } = account;
   const lines = (rules ?? []).join('\n');
-  return { name, scope: scopeOf(account), canPublish, rules: lines, password: '' };
+  return {
+    name,
+    scope: scopeOf(account),
+    canPublish,
+    isStrict: account.isStrict ?? false,
+    rules: lines,
+    password: '',
+  };
 }
 
 function rulesOf(text: string): string[] {
@@ -48,6 +56,7 @@ export function bodyOf(draft: Draft): { mqttUser: Schema<'MqttUserInput'> } {
       tenantId: kind === 'tenant' ? id : undefined,
       all: kind === 'all',
       canPublish: draft.canPublish,
+      isStrict: draft.isStrict,
       rules: rulesOf(draft.rules),
       password: draft.password || undefined,
     },
@@ -67,6 +76,7 @@ export function addCommand(draft: Draft): string {
     tenant: kind === 'tenant' && (tenantName(id) || 'TENANT'),
     all: kind === 'all',
     publish: draft.canPublish,
+    strict: draft.isStrict && 'true',
     rule: rulesOf(draft.rules),
   });
 }
@@ -79,6 +89,7 @@ export function updateCommand(from: Draft, to: Draft): string {
     to,
     spellings: {
       canPublish: yesOrNo('publish'),
+      isStrict: yesOrNo('strict'),
       rules: (text) => ({ rule: rulesOf(text), 'no-rules': rulesOf(text).length === 0 }),
     },
     request: [root, 'PUT', `/api/v1/mqtt-users/${encodeURIComponent(to.name)}`, shownBody(to)],

@@ -147,6 +147,7 @@ impl Script<'_> {
             late: false,
             repeats: None,
             decoded: None,
+            awaits_codec: false,
         }))
     }
 
@@ -436,6 +437,7 @@ fn receptions(extra: u8, now: WallTime) -> Vec<Reception> {
         tmst: 0,
         crc_ok: true,
         missing: None,
+        extras: None,
     };
     (0..count).map(one).collect()
 }

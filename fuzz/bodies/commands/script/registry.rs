@@ -138,6 +138,7 @@ impl Script<'_> {
                 channel_plan: None,
                 enforce_duty_cycle: None,
                 credentials: None,
+                is_location_locked: None,
             },
         )))
     }
@@ -197,6 +198,7 @@ impl Script<'_> {
                 can_publish: bit(flags, 2),
                 password: PasswordHash::Phc(text("$argon2id$", flags)),
                 created_at: WallTime::UNIX_EPOCH,
+                is_strict: None,
             },
         ))
     }
@@ -245,6 +247,7 @@ impl Script<'_> {
             earlier_replies: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
+            codec_failures: None,
         };
         Command::PutDevice(Box::new(put(flags, value)))
     }

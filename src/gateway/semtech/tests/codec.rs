@@ -82,6 +82,7 @@ fn a_frame_as_the_reference_forwarder_writes_it() {
         board: None,
         tmst: Some(3_512_348_611),
         crc: CrcStatus::Ok,
+        extras: None,
     };
     assert_eq!(rxpk, expected);
     // Encoding the decoded `rxpk` must reproduce the original JSON.
@@ -522,8 +523,7 @@ proptest! {
             antenna,
             board: None,
             tmst: Some(tmst),
-            crc: CrcStatus::Ok,
-        };
+            crc: CrcStatus::Ok, extras: None,};
         let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
         let parsed = parse_upstream(&push.encode(header()));
         prop_assert_eq!(parsed, Ok(Upstream::PushData(header(), push)));

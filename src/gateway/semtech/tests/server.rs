@@ -54,6 +54,7 @@ fn rxpk(tmst: u32) -> Rxpk {
         board: None,
         tmst: Some(tmst),
         crc: CrcStatus::Ok,
+        extras: None,
     }
 }
 

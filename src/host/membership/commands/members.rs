@@ -80,7 +80,7 @@ fn find(members: Vec<Named>, text: &str) -> Result<Option<Named>, ApiError> {
 }
 
 /// Turns a rejection into its error.
-fn accepted(response: Response) -> Result<Response, AskError> {
+pub(super) fn accepted(response: Response) -> Result<Response, AskError> {
     let Response::No(rejection) = response else { return Ok(response) };
     Err(match rejection {
         Rejection::Because(why) if why == UNKNOWN_REQUEST => AskError::TooOld,
@@ -92,7 +92,7 @@ fn accepted(response: Response) -> Result<Response, AskError> {
     })
 }
 
-fn read<T: DeserializeOwned>(response: Response) -> Result<T, AskError> {
+pub(super) fn read<T: DeserializeOwned>(response: Response) -> Result<T, AskError> {
     let unreadable = |why: &str| AskError::Refused(format!("its answer is unreadable: {why}"));
     let Response::Member(json) = response else { return Err(unreadable("it is of another kind")) };
     serde_json::from_str(&json).map_err(|error| unreadable(&error.to_string()))

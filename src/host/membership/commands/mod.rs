@@ -4,6 +4,7 @@
 
 mod db;
 mod eliasdb;
+mod integration_test;
 mod join;
 mod members;
 mod ping;
@@ -159,8 +160,7 @@ impl<W: World> MembershipApi<W> {
                 crate::alerts::calls::serve(&self.world, context, request).await.into()
             }
             ClusterRequest::TestIntegration(test) => {
-                Ok(Outcome::IntegrationTest(crate::integrations::test(&self.world, &test).await))
-                    .into()
+                Ok(Outcome::IntegrationTest(self.test_integration(context, &test).await)).into()
             }
             ClusterRequest::Elias(request) => self.serve_elias(context, request).await?,
         })

@@ -22,4 +22,16 @@ pub(crate) enum MemberCall {
     /// Tells the member to serve again.
     #[n(3)]
     EndDrain,
+    /// Tells the owner of an integration to send a test event to its target.
+    #[n(4)]
+    TestIntegration {
+        #[n(0)]
+        id: store::Id,
+        /// When the settings to test were stored.
+        #[n(1)]
+        updated_at: clock::WallTime,
+        /// The id of the event.
+        #[n(2)]
+        event: store::Id,
+    },
 }

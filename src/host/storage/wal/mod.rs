@@ -56,6 +56,19 @@ impl WalId {
     pub(super) fn encode(&self) -> Vec<u8> {
         minicbor::to_vec(self).unwrap_or_default()
     }
+
+    /// Returns the note that this log has the commit `serial`, with a checksum.
+    pub(super) fn note(&self, serial: u64) -> Vec<u8> {
+        let mut note = [&serial.to_le_bytes()[..], &self.encode()].concat();
+        note.put_u32_le(crc32c::crc32c(&note));
+        note
+    }
+
+    /// Returns the serial number in a note, if that is whole and about this log.
+    pub(super) fn noted_serial(&self, note: &[u8]) -> Option<u64> {
+        let serial = u64::from_le_bytes(*note.first_chunk()?);
+        note.starts_with(&self.note(serial)).then_some(serial)
+    }
 }
 
 /// An open write-ahead log.
@@ -89,6 +102,10 @@ impl Wal {
     pub(super) const fn rewind(&mut self) {
         self.next = PAGE_SECTORS;
         self.used_bytes = 0;
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.used_bytes == 0
     }
 
     /// Returns whether a commit of so many bytes fits.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::PAGE_BYTES;
 use crate::storage::faulty_disk::{Rng, TornDisk};
-use crate::storage::{Batch, Database, Meta, Op, StorageError, WAL_FILE};
+use crate::storage::{Batch, CONSENT_FILE, Database, Meta, Op, StorageError, WAL_FILE};
 
 fn entry(index: u64) -> Batch {
     Batch::new().with(Op::put_log(index, Bytes::from(vec![7; 700])))
@@ -47,7 +47,31 @@ fn a_torn_last_commit_is_dropped_and_other_damage_is_refused() {
 }
 
 #[test]
-fn only_a_copy_starts_without_its_log_and_no_log_is_overwritten() {
+fn an_earlier_copy_of_the_log_is_refused_until_a_checkpoint_has_its_commits() {
+    let path = killed("earlier");
+    let database = Database::open_folder(&path).unwrap();
+    database.allow_wal();
+    (5..8).for_each(|index| database.commit_one(entry(index)).unwrap());
+    let earlier = fs::read(path.join(WAL_FILE)).unwrap();
+    database.commit_one(entry(8)).unwrap();
+    let copy = |name: &str| {
+        let copy = path.join(name);
+        fs::create_dir(&copy).unwrap();
+        for file in ["tern.redb", "tern.serial"] {
+            fs::copy(path.join(file), copy.join(file)).unwrap();
+        }
+        fs::write(copy.join(WAL_FILE), &earlier).unwrap();
+        last_entry(&copy)
+    };
+    assert_eq!(copy("before"), Err(StorageError::Wal { fault: "is an earlier copy" }));
+    database.checkpoint_now().unwrap();
+    assert_eq!(copy("after"), Ok(8));
+    drop(database);
+    fs::remove_dir_all(path).unwrap();
+}
+
+#[test]
+fn only_an_operator_lets_a_folder_start_without_its_log_and_no_log_is_overwritten() {
     let (path, other) = (killed("own"), killed("other"));
     let (log, aside) = (path.join(WAL_FILE), path.join("aside"));
     fs::rename(&log, &aside).unwrap();
@@ -63,7 +87,12 @@ fn only_a_copy_starts_without_its_log_and_no_log_is_overwritten() {
         for file in files {
             fs::copy(path.join(file), path.join(name).join(file)).unwrap();
         }
+        if name == "part" {
+            assert!(last_entry(&path.join(name)).is_err());
+            fs::write(path.join(name).join(CONSENT_FILE), "").unwrap();
+        }
         assert_eq!(last_entry(&path.join(name)), Ok(last));
+        assert!(!path.join(name).join(CONSENT_FILE).exists(), "it counts once");
     }
 
     fs::rename(path.join("tern.redb"), &aside).unwrap();

@@ -11,7 +11,7 @@ use crate::fixtures::{DEV_ADDR, DEV_EUI, lora};
 use crate::{NodeId, RECEPTIONS_MAX, SessionEpoch};
 
 /// A fixture with two gateways, one second after its start.
-fn world() -> World {
+pub(super) fn world() -> World {
     let mut world = World::new("EU868");
     world.state.gateways.insert(SECOND, true);
     world.run_to(1_000);

@@ -2,6 +2,7 @@
 //! machine, and checks the resulting downlinks and Raft proposals. The [`world`] module provides a
 //! mock Raft log, which updates device sessions with the same functions that production code uses.
 
+mod backlogs;
 mod band;
 mod cases;
 mod chaos;

@@ -54,7 +54,7 @@ impl World {
         let (now, session) = (self.now().wall, self.device().session.as_mut().unwrap());
         let last = session.uplink.last;
         accept_uplink(session, false, None, &accept, now, true);
-        note_gap(&mut session.gaps, last, f_cnt, 1, 0);
+        note_gap(&mut session.gaps, last, f_cnt, super::world::HORIZON);
     }
 
     fn accepted(&self) -> Vec<(u32, bool)> {

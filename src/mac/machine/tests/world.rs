@@ -17,9 +17,9 @@ use super::super::{
 };
 use crate::fixtures::{DEV_ADDR, DEV_EUI, OWNER, case_keys, lora, profile, sealed, session};
 use crate::transition::{
-    Confirmation, DeviceStatus, DiscardReason, ItemOutcome, ItemState, QueueItem, accept_uplink,
-    activate_join, apply_mac_answers, assign, confirm, fill_gap, forget_last, install, note_gap,
-    plan, record_tx_ack, void_ranges,
+    Confirmation, DeviceStatus, DiscardReason, GapHorizon, ItemOutcome, ItemState, QueueItem,
+    accept_uplink, activate_join, apply_mac_answers, assign, confirm, fill_gap, forget_last,
+    install, note_gap, plan, record_tx_ack, void_ranges,
 };
 use crate::{
     AcceptJoin, AcceptUplink, DeviceSession, JoinReply, MacProfile, NodeId, PlanDownlink,
@@ -28,6 +28,9 @@ use crate::{
 
 pub(super) const GATEWAY: GatewayEui = GatewayEui::from_be_bytes([1, 2, 3, 4, 5, 6, 7, 8]);
 pub(super) const SECOND: GatewayEui = GatewayEui::from_be_bytes([2, 2, 3, 4, 5, 6, 7, 8]);
+/// Skipped uplinks are awaited for as long as a test lasts.
+pub(super) const HORIZON: GapHorizon =
+    GapHorizon { index: 1, settled: 0, clock_s: 0, late_max_s: 86_400, may_repeat: false };
 /// The simulated wall-clock time at the start of each test, in seconds since the Unix epoch.
 const WALL_ORIGIN_SECS: i64 = 1_790_000_000;
 
@@ -79,6 +82,10 @@ pub(super) struct State {
 impl Devices for State {
     fn supports_1_1(&self) -> bool {
         self.supports_1_1
+    }
+
+    fn gap_horizon(&self) -> GapHorizon {
+        HORIZON
     }
 
     fn sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
@@ -329,6 +336,7 @@ impl World {
             tmst: Some(u32::try_from(self.now_micros - self.counters_began).unwrap()),
             crc: CrcStatus::Ok,
             context: Bytes::new(),
+            extras: None,
         };
         let result = self.mac.handle_uplink(now, &self.state, rx);
         self.drain();
@@ -480,7 +488,7 @@ impl World {
         let reply = accept_uplink(session, skip, device.last_owner, accept, now, true);
         if matches!(reply, UplinkReply::Accepted { .. }) {
             session.uplink.ticks = Some(self.now_micros);
-            note_gap(&mut session.gaps, last, accept.f_cnt, 1, 0);
+            note_gap(&mut session.gaps, last, accept.f_cnt, HORIZON);
             let commands: Vec<_> =
                 UplinkMacCommand::walk(&accept.mac_commands).map_while(Result::ok).collect();
             let outcome = apply_mac_answers(session, &device.profile, &commands, now);

@@ -1,0 +1,57 @@
+//! Tests the uplinks that a gateway brings long after it has heard them.
+
+use std::collections::BTreeSet;
+
+use clock::{Duration, WallTime};
+
+use super::dedup::world;
+use super::world::{SECOND, World, plain_up};
+use crate::fixtures::lora;
+
+fn hear_old(world: &mut World, millis: u64, f_cnt: u32, heard: WallTime) -> bool {
+    world.gps_time = Some(heard.to_gps());
+    world.hear(millis, SECOND, 0, (868_100_000, lora(12, 125)), &plain_up(f_cnt)).is_ok()
+}
+
+#[test]
+fn a_backlog_far_behind_is_accepted_once_with_the_times_of_its_gateway() {
+    let mut world = world();
+    world.hear_868(1_000, &plain_up(10));
+    let begin = world.now().wall;
+    let heard = |f_cnt: u32| begin.saturating_add(Duration::from_secs(f_cnt.into()));
+    world.hear_868(300_000, &plain_up(200));
+    for f_cnt in 11..200 {
+        assert!(hear_old(&mut world, 600_000 + u64::from(f_cnt), f_cnt, heard(f_cnt)), "{f_cnt}");
+    }
+    assert!(!hear_old(&mut world, 900_000, 50, heard(50)), "a recording");
+    let late = world.seen.accepted.iter().filter(|one| one.late);
+    let late: Vec<_> = late.map(|one| (one.f_cnt, one.received_at)).collect();
+    assert_eq!(late, (11..200).map(|f_cnt| (f_cnt, heard(f_cnt))).collect::<Vec<_>>());
+}
+
+#[test]
+fn frames_with_one_gateway_time_get_times_of_their_own() {
+    let mut world = world();
+    world.hear_868(1_000, &plain_up(10));
+    world.hear_868(2_000, &plain_up(20));
+    let flushed = world.now().wall;
+    for f_cnt in 11..16 {
+        assert!(hear_old(&mut world, 3_000 + u64::from(f_cnt), f_cnt, flushed));
+    }
+    world.run_to(20_000);
+    let late = world.seen.accepted.iter().filter(|one| one.late);
+    assert_eq!(late.map(|one| one.received_at).collect::<BTreeSet<_>>().len(), 5);
+}
+
+#[test]
+fn a_gateway_whose_clock_is_an_hour_behind_makes_no_frame_late() {
+    let mut world = world();
+    for f_cnt in 11..14 {
+        let millis = u64::from(f_cnt - 10) * 60_000;
+        world.run_to(millis);
+        let wrong = WallTime::from_unix_micros(world.now().wall.unix_micros() - 3_600_000_000);
+        assert!(hear_old(&mut world, millis, f_cnt, wrong));
+    }
+    world.run_to(200_000);
+    assert_eq!(world.seen.accepted.iter().map(|one| one.late).collect::<Vec<_>>(), [false; 3]);
+}
