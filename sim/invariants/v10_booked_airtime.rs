@@ -8,7 +8,8 @@
 //! * the frames that it has accepted and not sent, as when it restarts;
 //! * for each move of the gateway to another node, the limit's share of one minute;
 //! * 5 % of the limit, for what a broken TCP connection has kept, or a node could not tell the
-//!   others. A UDP forwarder on a single node has no such margin.
+//!   others. A UDP forwarder on a single node has no such margin. Over TCP it is at least one
+//!   join-accept at SF12.
 //!
 //! Source: docs/duty-cycle.md.
 
@@ -22,6 +23,8 @@ use crate::oracle::{Fact, Observation, PullRespId, RadioFact, Transmission};
 
 const ASSUMED_PERCENT_MAX: u32 = 25;
 const MARGIN_PERCENT: u32 = 5;
+/// A join-accept with its channel list at SF12, rounded up.
+const JOIN_ACCEPT_MAX: Duration = Duration::from_millis(1_811);
 /// The API shows whole milliseconds.
 const ROUNDING: Duration = Duration::from_millis(1);
 /// A node takes over a gateway within this time after its last PULL_DATA to another.
@@ -51,11 +54,15 @@ impl BookedAirtime {
         };
         let open = self.open.iter().map(|(_, how)| how).filter(is_meant).map(|how| how.airtime);
         let sums = [&self.transmitted, &self.accepted].map(|all| all.get(&(gateway, sub_band)));
-        let has_margin = self.is_cluster || !self.on_udp.contains(&gateway);
+        let share = sub_band.allowed() * MARGIN_PERCENT / 100;
+        let margin = match self.on_udp.contains(&gateway) {
+            true => share * u32::from(self.is_cluster),
+            false => share.max(JOIN_ACCEPT_MAX),
+        };
         sums.into_iter().max().flatten().copied().unwrap_or_default()
             + open.sum::<Duration>()
             + sub_band.share_of(UNSEEN_MAX) * self.moves.get(&gateway).copied().unwrap_or(0)
-            + sub_band.allowed() * MARGIN_PERCENT / 100 * u32::from(has_margin)
+            + margin
     }
 
     fn decided(&mut self, request: &PullRespId, status: TxStatus) {
