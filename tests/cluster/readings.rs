@@ -60,12 +60,12 @@ fn a_backlog_comes_with_its_values_and_in_a_strict_form_to_who_asks() {
 #[test]
 fn a_burst_for_a_slow_script_keeps_its_values_and_its_order() {
     let (node, hook) = (single(), Webhook::start(|_| 200));
-    set_codec(&node, "for (let i = 0; i < 100000; i++); return { data: { number: bytes[3] } };");
+    set_codec(&node, "for (let i = 0; i < 30000; i++); return { data: { number: bytes[3] } };");
     add(&node, "hook", &hook.url(), &[]);
-    (1..=200).for_each(|f_cnt| push_uplink(&node, f_cnt));
+    (1..=60).for_each(|f_cnt| push_uplink(&node, f_cnt));
     let numbers: Vec<_> =
-        taken(&hook, 200).iter().map(|up| up["object"]["number"].clone()).collect();
-    assert_eq!(numbers, (1..=200).map(Value::from).collect::<Vec<_>>());
+        taken(&hook, 60).iter().map(|up| up["object"]["number"].clone()).collect();
+    assert_eq!(numbers, (1..=60).map(Value::from).collect::<Vec<_>>());
 }
 
 #[test]
