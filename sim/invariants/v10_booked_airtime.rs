@@ -8,8 +8,8 @@
 //! * the frames that it has accepted and not sent, as when it restarts;
 //! * for each move of the gateway to another node, the limit's share of one minute;
 //! * 5 % of the limit, for what a broken TCP connection has kept, or a node could not tell the
-//!   others. A UDP forwarder on a single node has no such margin. Over TCP it is at least one
-//!   join-accept at SF12.
+//!   others. A UDP forwarder on a single node has no such margin. If a gateway's TCP connection
+//!   has lost a segment, it is at least one join-accept at SF12.
 //!
 //! Source: docs/duty-cycle.md.
 
@@ -19,7 +19,7 @@ use std::time::Duration;
 use lorawan::{DutyCycle, GatewayEui, Region, TxStatus};
 
 use super::{Cases, Invariant, Rule, Violation, violation};
-use crate::oracle::{Fact, Observation, PullRespId, RadioFact, Transmission};
+use crate::oracle::{Fact, NetworkFact, Observation, PullRespId, RadioFact, Transmission};
 
 const ASSUMED_PERCENT_MAX: u32 = 25;
 const MARGIN_PERCENT: u32 = 5;
@@ -42,6 +42,8 @@ pub struct BookedAirtime {
     accepted: BTreeMap<(GatewayEui, DutyCycle), Duration>,
     is_cluster: bool,
     on_udp: BTreeSet<GatewayEui>,
+    /// The gateways whose line has lost something. What a node wrote to them may be unseen.
+    disturbed: BTreeSet<GatewayEui>,
     moves: BTreeMap<GatewayEui, u32>,
     cases: Cases,
 }
@@ -55,9 +57,12 @@ impl BookedAirtime {
         let open = self.open.iter().map(|(_, how)| how).filter(is_meant).map(|how| how.airtime);
         let sums = [&self.transmitted, &self.accepted].map(|all| all.get(&(gateway, sub_band)));
         let share = sub_band.allowed() * MARGIN_PERCENT / 100;
-        let margin = match self.on_udp.contains(&gateway) {
-            true => share * u32::from(self.is_cluster),
-            false => share.max(JOIN_ACCEPT_MAX),
+        let margin = if self.on_udp.contains(&gateway) {
+            share * u32::from(self.is_cluster)
+        } else if self.disturbed.contains(&gateway) {
+            share.max(JOIN_ACCEPT_MAX)
+        } else {
+            share
         };
         sums.into_iter().max().flatten().copied().unwrap_or_default()
             + open.sum::<Duration>()
@@ -116,6 +121,9 @@ impl Invariant for BookedAirtime {
             }
             _ if self.region.is_none() => {}
             Fact::Fault { .. } => self.loses_acks = true,
+            Fact::Network(NetworkFact::Backhaul(gateway, _)) => {
+                self.disturbed.insert(*gateway);
+            }
             Fact::Hopped { gateway } => *self.moves.entry(*gateway).or_default() += 1,
             Fact::DownlinkSent { how, .. }
             | Fact::JoinAcceptSent { how, .. }
@@ -162,5 +170,24 @@ mod tests {
         assert_eq!(found(TxStatus::Ok, how.airtime), 0);
         assert_eq!(found(TxStatus::Ok, how.airtime * 2), 1);
         assert_eq!(found(TxStatus::TooLate, how.airtime), 1);
+    }
+
+    #[test]
+    fn an_unseen_join_accept_may_count_only_after_a_loss_on_the_line() {
+        let gateway = transmission().gateway;
+        let found = |loss: Option<NetworkFact>| {
+            let booked = RadioFact::Booked {
+                node: "n1".to_owned(),
+                gateway,
+                from_hz: 868_100_000,
+                used: JOIN_ACCEPT_MAX,
+                assumed: Duration::ZERO,
+            };
+            let begins = Fact::Begins(Setting { duty_cycle: true, on_disk: 1, ..SETTING });
+            let loss = Fact::Network(loss.unwrap_or(NetworkFact::Corrupted));
+            judge(&mut BookedAirtime::default(), [begins, loss, Fact::Radio(booked)]).len()
+        };
+        assert_eq!(found(None), 1);
+        assert_eq!(found(Some(NetworkFact::Backhaul(gateway, Duration::ZERO))), 0);
     }
 }
