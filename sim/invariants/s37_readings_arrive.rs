@@ -11,7 +11,7 @@
 //!
 //! Source: docs/integrations.md and docs/codecs.md.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use store::Id;
@@ -32,6 +32,8 @@ pub struct ReadingsArrive {
     untold: BTreeMap<Id, Duration>,
     /// The node that tries each integration in vain, and since when.
     unreached: BTreeMap<Id, (String, Duration)>,
+    /// The integrations whose target a node has missed, and that have not delivered at rest since.
+    missed: BTreeSet<Id>,
     cases: Cases,
 }
 
@@ -59,15 +61,17 @@ impl ReadingsArrive {
                 })
             }
             DeliveryFact::Arrived { integration, .. } => {
-                if self.is_calm {
+                if self.is_calm && self.missed.remove(integration) {
                     self.cases.judge(Rule::Ways);
                 }
                 self.unreached.remove(integration);
                 None
             }
-            DeliveryFact::Unreached { .. }
-            | DeliveryFact::Claimed { .. }
-            | DeliveryFact::Finished { .. } => None,
+            DeliveryFact::Unreached { integration, .. } => {
+                self.missed.insert(*integration);
+                None
+            }
+            DeliveryFact::Claimed { .. } | DeliveryFact::Finished { .. } => None,
         }
     }
 }
