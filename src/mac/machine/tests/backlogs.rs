@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use clock::{Duration, WallTime};
 
+use super::super::UplinkError;
 use super::dedup::world;
+use super::joins::request;
 use super::world::{SECOND, World, plain_up};
 use crate::fixtures::lora;
 
@@ -54,4 +56,19 @@ fn a_gateway_whose_clock_is_an_hour_behind_makes_no_frame_late() {
     }
     world.run_to(200_000);
     assert_eq!(world.seen.accepted.iter().map(|one| one.late).collect::<Vec<_>>(), [false; 3]);
+}
+
+#[test]
+fn a_join_request_from_a_backlog_gets_no_answer() {
+    let mut world = world();
+    let timely = world.now().wall;
+    assert!(hear_old(&mut world, 1_000, 10, timely));
+    // The gateway has heard the request at 5 s, and brings it at 300 s.
+    world.run_to(300_000);
+    world.counters_began += 295_000_000;
+    world.gps_time = Some(timely.saturating_add(Duration::from_secs(4)).to_gps());
+    let heard = world.hear(300_000, SECOND, 0, (868_100_000, lora(12, 125)), &request(1));
+    assert!(matches!(heard, Err(UplinkError::LateCopy { .. })), "{heard:?}");
+    world.run_to(310_000);
+    assert!(world.seen.joins.is_empty());
 }
