@@ -27,7 +27,7 @@ view() { # name of a folder in web/src, or of a test; what has no test of its ow
 while read -r file; do
   case $file in web/* | docs/openapi.json) page=yes ;; esac
   # These tests compare the manual and docs/openapi.json with the operations.
-  case $file in src/api/*) choose rest 'test(/^manual::/)' ;; esac
+  case $file in src/api/* | src/reports/*) choose rest 'test(/^manual::/)' ;; esac
   case $file in
     web/*.md) ;;
     web/src/*/* | web/test/*) view "$(cut -d/ -f3 <<<"${file%.test.ts}")" ;;

@@ -24,8 +24,9 @@ compile_error!(
      `--cfg madsim` to it"
 );
 
-#[cfg(madsim)]
 pub mod cli;
+#[cfg(madsim)]
+mod handle;
 #[cfg(madsim)]
 pub mod history;
 #[cfg(madsim)]
@@ -49,4 +50,4 @@ pub mod trace;
 pub mod world;
 
 #[cfg(madsim)]
-pub use environment::{clocks, disk, handle, net, node_world, rng, runtime};
+pub use environment::{clocks, disk, net, node_world, rng, runtime};

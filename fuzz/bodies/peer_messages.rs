@@ -9,14 +9,14 @@
 
 use std::net::SocketAddr;
 
-use api::ApiSettings;
-use api::wire::NodeInfo;
 use broker::BrokerConfig;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::NetId;
 use mac::MacConfig;
+use node::NetworkSettings;
 use node::{BootstrapConfig, Config, Effect, Input, Node};
+use reports::NodeInfo;
 use secrets::Vault;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Entry, Id, NodeId, NodeIdentity};
@@ -133,7 +133,7 @@ fn config() -> Config {
         listeners: 1,
         mac: MacConfig::new(node, NetId::default()),
         broker: BrokerConfig::new(node),
-        api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
+        network: NetworkSettings { region: "EU868".into(), ..NetworkSettings::default() },
         ticktime: Duration::from_secs(10),
         rules: node::MemberSettings::default(),
         history: None,

@@ -5,9 +5,9 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use api::{Credentials, Operation};
+use backend::Backend;
 use host::history::HistoryHandle;
-use host::service::{self, CallReply, Handle, Settings, StartError, StopReason};
+use host::service::{self, Handle, Settings, StartError, StopReason};
 
 use crate::node_world::{NodeWorld, Store};
 
@@ -32,9 +32,9 @@ impl NodeHandle {
         })
     }
 
-    /// Calls an operation of the node's API, as [`Handle::call`] does.
-    pub fn call(&self, credentials: Credentials, operation: Operation) -> BoxFuture<'_, CallReply> {
-        self.0.call(credentials, operation)
+    /// Returns the node as its API sees it.
+    pub fn backend(&self) -> Arc<dyn Backend> {
+        self.0.clone()
     }
 
     /// Waits until the node stops on its own. See [`Handle::ended`].
@@ -55,7 +55,7 @@ impl NodeHandle {
 
     /// Returns the node's history, as [`Handle::history`] does.
     pub fn history(&self) -> &HistoryHandle {
-        self.0.history()
+        self.0.history_handle()
     }
 
     /// Shuts the node down gracefully, like [`Handle::stop`].
@@ -64,20 +64,15 @@ impl NodeHandle {
     }
 }
 
-trait Node: Send + Sync {
-    fn call(&self, credentials: Credentials, operation: Operation) -> BoxFuture<'_, CallReply>;
+trait Node: Backend {
     fn ended(&self) -> BoxFuture<'_, StopReason>;
     fn failed(&self) -> BoxFuture<'_, String>;
     fn leads(&self) -> bool;
-    fn history(&self) -> &HistoryHandle;
+    fn history_handle(&self) -> &HistoryHandle;
     fn stop(&self) -> BoxFuture<'_, ()>;
 }
 
 impl Node for Handle<NodeWorld> {
-    fn call(&self, credentials: Credentials, operation: Operation) -> BoxFuture<'_, CallReply> {
-        Box::pin(self.call(credentials, operation))
-    }
-
     fn ended(&self) -> BoxFuture<'_, StopReason> {
         Box::pin(self.ended())
     }
@@ -90,7 +85,7 @@ impl Node for Handle<NodeWorld> {
         self.leads()
     }
 
-    fn history(&self) -> &HistoryHandle {
+    fn history_handle(&self) -> &HistoryHandle {
         self.history()
     }
 

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use api::wire::{self, NodeInfo};
-use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome, ops};
+use api::{Api, ApiError, Credentials, Operation, Outcome, ops};
+use backend::BareBackend;
 use broker::{BrokerConfig, StreamId};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
@@ -22,8 +23,10 @@ use lorawan::{
 };
 use mac::MacConfig;
 use mqtt::{Client, ClientConfig, ClientEvent, Publish};
+use node::NetworkSettings;
 use node::{BootstrapConfig, Config, Effect, Input, Node};
 use secrets::Vault;
+use std::sync::Arc;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Command, Entry, EventRecord, Id, NodeId, Proposal};
 
@@ -55,7 +58,6 @@ pub(super) struct Bench {
     /// The offset that the test has added to the node's wall clock.
     pub(super) ahead: Duration,
     index: u64,
-    calls: u64,
     /// If true, the test bench queues the node's proposals instead of committing them. The test
     /// calls `release` to commit the queued proposals.
     pub(super) hold: bool,
@@ -67,7 +69,6 @@ pub(super) struct Bench {
     pub(super) silent: bool,
     /// The downlinks that the node has sent to the simulated gateways.
     pub(super) handed: Vec<Txpk>,
-    responses: BTreeMap<CallId, Result<Outcome, ApiError>>,
     clients: BTreeMap<StreamId, Client>,
     /// The MQTT messages that the simulated clients have received.
     pub(super) messages: Vec<Publish>,
@@ -84,14 +85,12 @@ impl Bench {
             at: Instant::from_secs(1),
             ahead: Duration::ZERO,
             index: 0,
-            calls: 0,
             hold: false,
             held: Vec::new(),
             proposed: Vec::new(),
             events: Vec::new(),
             silent: false,
             handed: Vec::new(),
-            responses: BTreeMap::new(),
             clients: BTreeMap::new(),
             messages: Vec::new(),
             drained: false,
@@ -166,10 +165,13 @@ impl Bench {
     /// Calls an operation of the API. Returns the node's response, or `None` if the node does not
     /// respond immediately.
     pub(super) fn call(&mut self, operation: Operation) -> Option<Result<Outcome, ApiError>> {
-        self.calls += 1;
-        let call = CallId(self.calls);
-        self.handle(Input::Call { call, credentials: Credentials::Local, operation });
-        self.responses.remove(&call)
+        let backend = Arc::new(BareBackend::default());
+        let mut call = Api::new(backend.clone()).call(Credentials::Local, operation);
+        backend.drive(&mut call, |job| {
+            let now = self.now();
+            job(&mut self.node, now);
+            self.settle();
+        })
     }
 
     /// Calls an API operation and returns its result. Panics if the operation fails or the node
@@ -329,9 +331,7 @@ impl Bench {
             Effect::SendPeer { .. }
             | Effect::MembersChanged
             | Effect::History(_)
-            | Effect::Cluster { .. }
             | Effect::RunScript { .. }
-            | Effect::HistoryCall { .. }
             | Effect::TransferLeadership
             | Effect::Restart
             | Effect::DeleteRecord { .. } => {}
@@ -344,23 +344,10 @@ impl Bench {
             Effect::PersistRecord { token, .. } => {
                 self.node.handle(self.now(), Input::RecordPersisted { token });
             }
-            Effect::ScanEvents { token, mut scan } => {
-                while let Some((from, limit)) = scan.next() {
-                    let records = self.events.iter().filter(|record| record.sequence >= from);
-                    scan.take(&records.take(limit).cloned().collect::<Vec<_>>());
-                }
-                self.node.handle(self.now(), Input::EventsScanned { token, scan });
-            }
             Effect::ReadEvents { token, from, limit } => {
                 let records = self.events.iter().filter(|record| record.sequence >= from);
                 let records = records.take(limit).cloned().collect();
                 self.node.handle(self.now(), Input::EventsRead { token, events: records });
-            }
-            Effect::Reply { call, result } => {
-                self.responses.entry(call).or_insert(result);
-            }
-            Effect::RunList { call, request: question } => {
-                self.responses.entry(call).or_insert_with(|| question.run());
             }
             Effect::Write { stream, bytes } => {
                 let (at, len) = (self.at, bytes.len());
@@ -371,10 +358,6 @@ impl Bench {
             }
             Effect::CheckPassword { token, .. } => {
                 self.node.handle(self.now(), Input::PasswordChecked { token, is_correct: true });
-            }
-            Effect::HashPassword { token, .. } => {
-                let phc = "a verifier".to_owned();
-                self.node.handle(self.now(), Input::PasswordHashed { token, phc });
             }
             Effect::PauseReading { .. } | Effect::Withdraw(_) | Effect::Close { .. } => {}
         }
@@ -451,7 +434,7 @@ pub(super) fn config() -> Config {
         listeners: 1,
         mac: MacConfig::new(raft_id, net_id),
         broker: BrokerConfig::new(raft_id),
-        api: ApiSettings { region, net_id, mqtt_port: 1_883, ..ApiSettings::default() },
+        network: NetworkSettings { region, net_id, mqtt_port: 1_883, ..NetworkSettings::default() },
         ticktime: Duration::from_secs(10),
         rules: node::MemberSettings::default(),
         history: None,

@@ -9,8 +9,9 @@ use store::model::PasswordHash;
 use store::{Id, State};
 
 use super::call::Credentials;
-use super::error::ApiError;
-use super::login::{Login, RevokedLogins, login_id};
+use super::login::{Login, login_id};
+use super::memory::Memory;
+use crate::ApiError;
 
 /// The prefix of every API key. An API key has the form `tk_<id>_<secret>`.
 pub(super) const API_KEY_PREFIX: &str = "tk_";
@@ -91,19 +92,22 @@ pub(super) fn verify_generated_secret(verifier: &PasswordHash, secret: &[u8]) ->
     }
 }
 
-/// Authenticates a caller. Returns `None` if the call has no credentials.
+/// Authenticates a caller.
 ///
-/// * Errors: [`ApiError::Unauthenticated`] if the token is unknown or has expired.
+/// * Errors: [`ApiError::Unauthenticated`] if the token is missing, unknown or has expired.
 pub(super) fn identify(
     credentials: &Credentials,
     state: &State,
     vault: &Vault,
-    logins: &RevokedLogins,
+    memory: &Memory,
     now: Now,
-) -> Result<Option<Principal>, ApiError> {
+) -> Result<Principal, ApiError> {
     let token = match credentials {
-        Credentials::Anonymous | Credentials::AnonymousFrom(_) => return Ok(None),
-        Credentials::Local => return Ok(Some(Principal::local())),
+        Credentials::Anonymous | Credentials::AnonymousFrom(_) => {
+            let why = "log in first, or give a token: Authorization: Bearer";
+            return Err(ApiError::Unauthenticated(why.to_owned()));
+        }
+        Credentials::Local => return Ok(Principal::local()),
         Credentials::Bearer(token) => token.expose(),
     };
     let unknown = || ApiError::Unauthenticated("this token is not known here: log in again".into());
@@ -113,27 +117,27 @@ pub(super) fn identify(
         if !verify_generated_secret(&key.secret, secret.as_bytes()) {
             return Err(unknown());
         }
-        return Ok(Some(Principal {
+        return Ok(Principal {
             is_admin: key.is_admin,
             is_read_only: key.is_read_only,
             key: Some(key.id),
             key_tenant: key.tenant_id,
             ..Principal::default()
-        }));
+        });
     }
     let hash = digest(token.as_bytes());
     let login = Login::of_token(vault, token).ok_or_else(unknown)?;
     let is_logged_out = state.is_logged_out(login.user, login_id(&hash));
-    if is_logged_out || !logins.is_valid(&hash, &login, now.wall) {
+    if is_logged_out || !memory.revoked_logins().is_valid(&hash, &login, now.wall) {
         return Err(unknown());
     }
     let user = state.user(login.user);
     let user = user.filter(|user| user.is_active && user.generation == login.generation);
     let user = user.ok_or_else(unknown)?;
-    Ok(Some(Principal {
+    Ok(Principal {
         is_admin: user.is_admin,
         user: Some(user.id),
         login: Some((hash, login.ends)),
         ..Principal::default()
-    }))
+    })
 }

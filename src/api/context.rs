@@ -1,21 +1,28 @@
-//! Handles one API request: checks the caller's permissions, and looks up the objects that the
-//! request refers to.
+//! The context of one call: who calls, what the call may see, and how it changes the cluster.
 
-use clock::WallTime;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use backend::{Backend, Membership};
+use clock::{Now, WallTime};
+use integration::payload_codec::Step;
 use lorawan::{DevEui, GatewayEui, ParseIdError};
+use node::{GatewayPath, NetworkSettings, Snapshot};
 use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::Rng;
+use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use sabotage::Bug;
+use secrets::Vault;
 use store::levels::FINISH_FIRST;
 use store::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
-use store::{Command, Feature, Id, Update};
+use store::{Command, Feature, Id, Reply, State, Update};
 
-use super::action::Action;
-use super::auth::{Principal, Rights};
-use super::endpoint::{Access, Endpoint, Kind};
-use super::error::ApiError;
-use super::machine::{ApiSettings, ApiView};
-use super::ops::Outcome;
-use super::wire::{Created, Tags};
+use crate::ApiError;
+use crate::auth::{Principal, Rights};
+use crate::call::Credentials;
+use crate::endpoint::{Access, Kind};
+use crate::login_throttle::{ClientIp, source_of};
+use crate::memory::Memory;
+use crate::wire::{Created, Empty, Tags};
 
 /// Maximum number of items on one page of a list of objects, which is made outside the node's loop.
 pub(super) const LIST_MAX: u32 = 100_000;
@@ -31,26 +38,100 @@ const TAGS_MAX: usize = 64;
 /// Maximum combined size of an object's tag names and values, in bytes.
 const TAGS_BYTES_MAX: usize = 8_192;
 
-/// The context needed to handle one API request.
-pub(super) struct RequestContext<'a> {
-    pub(super) view: &'a ApiView<'a>,
-    pub(super) caller: &'a Principal,
-    pub(super) rng: &'a mut ChaCha20Rng,
-    pub(super) settings: &'a ApiSettings,
+/// What a handler works with: the caller, a snapshot of the node, and the way to the node.
+///
+/// The cluster can change while a handler runs, so `apply` checks again whatever must hold.
+pub(super) struct RequestContext {
+    pub(super) now: Now,
+    pub(super) state: State,
+    pub(super) vault: Vault,
+    pub(super) settings: Arc<NetworkSettings>,
+    /// Filled only for [`Kind::ListWithPaths`].
+    pub(super) gateway_paths: BTreeMap<GatewayEui, GatewayPath>,
+    pub(super) caller: Principal,
+    pub(super) client_ip: ClientIp,
+    /// Whether what the call creates or renames may take a name that is in use.
+    pub(super) allows_equal_name: bool,
+    pub(super) backend: Arc<dyn Backend>,
+    pub(super) memory: Arc<Memory>,
+    kind: Kind,
+    rng: Mutex<ChaCha20Rng>,
 }
 
-impl<'a> RequestContext<'a> {
-    /// Checks the caller's rights and runs the handler of an operation.
-    pub(super) fn dispatch<E: Endpoint>(
-        &mut self,
-        operation: E,
-    ) -> Result<Action<Outcome>, ApiError> {
-        self.require(E::ACCESS)?;
-        let action = E::handle(self, operation)?;
-        // A read may be retried, and a node-local operation passes no read barrier.
-        let proposes = matches!(action, Action::Propose { .. } | Action::Hash { .. });
-        debug_assert!(!proposes || E::KIND == Kind::Write, "only a write proposes commands");
-        Ok(action.map(Into::into))
+impl RequestContext {
+    pub(super) fn new(
+        backend: Arc<dyn Backend>,
+        memory: Arc<Memory>,
+        snapshot: Snapshot,
+        caller: Principal,
+        credentials: &Credentials,
+        kind: Kind,
+    ) -> Self {
+        Self {
+            now: snapshot.now,
+            state: snapshot.state,
+            vault: snapshot.vault,
+            settings: snapshot.settings,
+            gateway_paths: BTreeMap::new(),
+            caller,
+            client_ip: source_of(credentials),
+            allows_equal_name: false,
+            backend,
+            memory,
+            kind,
+            rng: Mutex::new(ChaCha20Rng::from_seed(snapshot.seed)),
+        }
+    }
+
+    /// Gives up the snapshot before a long wait. It would keep all memory that the node replaces.
+    pub(super) fn into_backend(self) -> Arc<dyn Backend> {
+        self.backend
+    }
+
+    /// Returns the operations on the cluster and its members.
+    pub(super) fn membership(&self) -> Result<&dyn Membership, ApiError> {
+        self.backend.membership()
+    }
+
+    /// Has the cluster commit these commands in order. The first that fails ends the series.
+    pub(super) async fn commit(
+        &self,
+        commands: impl Into<Vec<Command>>,
+    ) -> Result<Empty, ApiError> {
+        self.commit_with_reply(commands.into()).await.map(|_| Empty {})
+    }
+
+    /// Like [`Self::commit`], and returns the reply to the last command.
+    pub(super) async fn commit_with_reply(
+        &self,
+        mut commands: Vec<Command>,
+    ) -> Result<Reply, ApiError> {
+        if commands.is_empty() {
+            return Ok(Reply::Done);
+        }
+        // A read may be retried, and a local operation passes no read barrier.
+        debug_assert_eq!(self.kind, Kind::Write, "only a write proposes commands");
+        if self.allows_equal_name && self.state.supports(Feature::EqualNames) {
+            commands = commands.into_iter().map(Command::allowing_equal_name).collect();
+        }
+        if !commands.iter().all(|command| self.state.may_propose(command)) {
+            return Err(unfinished_upgrade());
+        }
+        if sabotage::planted(Bug::ResponseBeforeCommit)
+            && let Some(Command::Enqueue { .. }) = commands.last()
+        {
+            self.backend.with_node(|node, now| drop(node.propose_all(now, commands))).await?;
+            return Ok(Reply::Done);
+        }
+        self.backend.propose(commands).await
+    }
+
+    /// Returns the report of a payload codec, at once or when its script has run.
+    pub(super) async fn run_codec(&self, step: Step) -> Result<codec::Report, ApiError> {
+        match step {
+            Step::Done(report) => Ok(report),
+            Step::Script(job) => self.backend.run_script(*job).await,
+        }
     }
 
     /// Returns an error if the caller lacks the role that `access` names.
@@ -68,7 +149,7 @@ impl<'a> RequestContext<'a> {
 
     /// Returns the caller's permissions in a tenant.
     pub(super) fn rights(&self, tenant: Id) -> Rights {
-        self.caller.rights(self.view.state, tenant)
+        self.caller.rights(&self.state, tenant)
     }
 
     /// Returns an error if the caller is not a global administrator or uses a read-only key.
@@ -81,18 +162,18 @@ impl<'a> RequestContext<'a> {
 
     /// Returns an error until the cluster has switched a feature on.
     pub(super) fn need_feature(&self, feature: Feature) -> Result<(), ApiError> {
-        if self.view.state.supports(feature) { Ok(()) } else { Err(unfinished_upgrade()) }
+        if self.state.supports(feature) { Ok(()) } else { Err(unfinished_upgrade()) }
     }
 
     /// Generates random bytes.
-    pub(super) fn random_bytes<const N: usize>(&mut self) -> [u8; N] {
+    pub(super) fn random_bytes<const N: usize>(&self) -> [u8; N] {
         let mut bytes = [0; N];
-        self.rng.fill_bytes(&mut bytes);
+        self.rng.lock().unwrap_or_else(PoisonError::into_inner).fill_bytes(&mut bytes);
         bytes
     }
 
     /// Generates a random identifier.
-    pub(super) fn new_id(&mut self) -> Id {
+    pub(super) fn new_id(&self) -> Id {
         Id::from_random(self.random_bytes())
     }
 
@@ -106,7 +187,7 @@ impl<'a> RequestContext<'a> {
         if_updated_at: Option<WallTime>,
     ) -> Result<Option<WallTime>, ApiError> {
         let Some(read) = if_updated_at else { return Ok(None) };
-        let state = self.view.state;
+        let state = &self.state;
         let is_supported = state.supports(update.feature());
         if !is_supported && matches!(update, Update::MqttAccount(_)) {
             return Err(unfinished_upgrade());
@@ -128,8 +209,8 @@ impl<'a> RequestContext<'a> {
 
     /// Finds a tenant by its id or name, if the caller can see it. If `text` is empty and the
     /// caller can see only one tenant, returns that tenant.
-    pub(super) fn tenant(&self, text: &str) -> Result<&'a Tenant, ApiError> {
-        let state = self.view.state;
+    pub(super) fn tenant(&self, text: &str) -> Result<&Tenant, ApiError> {
+        let state = &self.state;
         let visible = |tenant: &&Tenant| self.rights(tenant.id).read;
         if text.is_empty() {
             let mut all = state.tenants().filter(visible);
@@ -151,16 +232,16 @@ impl<'a> RequestContext<'a> {
     }
 
     /// Finds a user by id or login name.
-    pub(super) fn user(&self, text: &str) -> Result<&'a User, ApiError> {
-        let state = self.view.state;
+    pub(super) fn user(&self, text: &str) -> Result<&User, ApiError> {
+        let state = &self.state;
         let by_id = text.parse().ok().and_then(|id| state.user(id));
         by_id.or_else(|| state.user_named(text)).ok_or_else(|| missing("user", text))
     }
 
     /// Finds an application by its id or name, if the caller can see it. The name must be unique
     /// among the applications that the caller can see.
-    pub(super) fn application(&self, text: &str) -> Result<&'a Application, ApiError> {
-        let state = self.view.state;
+    pub(super) fn application(&self, text: &str) -> Result<&Application, ApiError> {
+        let state = &self.state;
         let visible = |one: &&Application| self.rights(one.tenant_id).read;
         if let Some(one) = text.parse().ok().and_then(|id| state.application(id)) {
             return Some(one).filter(visible).ok_or_else(|| missing("application", text));
@@ -176,8 +257,8 @@ impl<'a> RequestContext<'a> {
         &self,
         text: &str,
         tenant: Option<Id>,
-    ) -> Result<&'a DeviceProfile, ApiError> {
-        let state = self.view.state;
+    ) -> Result<&DeviceProfile, ApiError> {
+        let state = &self.state;
         let visible =
             |one: &&DeviceProfile| one.tenant_id.is_none_or(|tenant| self.rights(tenant).read);
         if let Some(one) = text.parse().ok().and_then(|id| state.device_profile(id)) {
@@ -196,8 +277,8 @@ impl<'a> RequestContext<'a> {
 
     /// Finds a device by its DevEUI or name, if the caller can see it. The name must be unique
     /// among the devices that the caller can see.
-    pub(super) fn device(&self, text: &str) -> Result<(&'a Device, Rights), ApiError> {
-        let state = self.view.state;
+    pub(super) fn device(&self, text: &str) -> Result<(&Device, Rights), ApiError> {
+        let state = &self.state;
         let rights = |one: &Device| {
             state.tenant_of(one.application_id).map_or(Rights::default(), |id| self.rights(id))
         };
@@ -212,15 +293,15 @@ impl<'a> RequestContext<'a> {
 
     /// Finds a device by its DevEUI or name, and checks that the caller has permission to modify
     /// it.
-    pub(super) fn device_to_change(&self, text: &str) -> Result<&'a Device, ApiError> {
+    pub(super) fn device_to_change(&self, text: &str) -> Result<&Device, ApiError> {
         let (device, rights) = self.device(text)?;
         if rights.devices { Ok(device) } else { Err(denied("a device administrator")) }
     }
 
     /// Finds a gateway by its id or name, if the caller can see it. The name must be unique among
     /// the gateways that the caller can see.
-    pub(super) fn gateway(&self, text: &str) -> Result<&'a Gateway, ApiError> {
-        let state = self.view.state;
+    pub(super) fn gateway(&self, text: &str) -> Result<&Gateway, ApiError> {
+        let state = &self.state;
         let visible = |one: &&Gateway| self.rights(one.tenant_id).read;
         let by_id = text.parse::<GatewayEui>().ok().and_then(|id| state.gateway(id));
         if let Some(one) = by_id.filter(visible) {

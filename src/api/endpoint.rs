@@ -4,20 +4,19 @@
 
 use serde_json::Value;
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::RequestContext;
-use crate::error::ApiError;
 use crate::http::Binding;
 use crate::ops::{Operation, Outcome};
 
 /// The result of the handler of `E`.
-pub(crate) type Handled<E> = Result<Action<<E as Endpoint>::Response>, ApiError>;
+pub(crate) type Handled<E> = Result<<E as Endpoint>::Response, ApiError>;
 
 /// An operation of the API. The type that implements this trait holds the operation's arguments.
 ///
 /// The lists in `ops/mod.rs` provide the conversions into [`Operation`] and [`Outcome`], so an
 /// operation that is missing from them does not compile.
-pub(crate) trait Endpoint: Into<Operation> + 'static {
+pub(crate) trait Endpoint: Into<Operation> + Send + 'static {
     /// The type that the handler returns and that the routes document.
     type Response: Into<Outcome>;
     /// What the operation needs from the cluster.
@@ -28,8 +27,8 @@ pub(crate) trait Endpoint: Into<Operation> + 'static {
     /// Returns the HTTP routes of the operation.
     fn routes() -> Vec<Binding<Self>>;
 
-    /// Validates the arguments and decides what to do.
-    fn handle(cx: &mut RequestContext<'_>, operation: Self) -> Handled<Self>;
+    /// Performs the operation. It runs in the caller's task, outside the node's loop.
+    fn handle(cx: RequestContext, operation: Self) -> impl Future<Output = Handled<Self>> + Send;
 
     /// Returns the kind of this call, for an operation whose kind depends on its arguments.
     fn kind(&self) -> Kind {
@@ -47,8 +46,8 @@ pub(crate) trait Endpoint: Into<Operation> + 'static {
 pub enum Kind {
     /// Reads the replicated state. A stale response might mislead a user, but does no damage.
     Read,
-    /// A [`Self::Read`] of many objects. It runs outside the node's main loop, on a copy of the
-    /// replicated state, and its handler must respond at once.
+    /// A [`Self::Read`] of many objects. Its handler runs on a thread for long jobs, and must not
+    /// wait for anything.
     List,
     /// A [`Self::List`] that also gets a copy of the paths to all registered gateways.
     ListWithPaths,
@@ -80,7 +79,7 @@ impl Kind {
         }
     }
 
-    /// Returns whether the operation runs outside the node's main loop.
+    /// Returns whether the operation runs on the thread for long jobs.
     pub(crate) const fn is_list(self) -> bool {
         match self {
             Self::List | Self::ListWithPaths => true,

@@ -1,60 +1,13 @@
 //! What a gateway must be given so that it connects: its channels, and its files.
 
-use authority::{Authority, pem};
+use authority::pem;
 use gateway::{BeaconPlan, RadioPlan};
-use lorawan::Region;
-use mac::ChannelPlan;
-use secrets::Vault;
 use serde_json::{Map, Value, json};
 use store::State;
 use store::model::{CredentialKind, Gateway};
 
-use crate::ApiSettings;
 use crate::wire::{GatewayProtocol, GatewaySetup, SetupItem};
-
-/// The tag that gives a station another name of its region.
-const REGION_TAG: &str = "station_region";
-const NO_PLAN: &str = "the gateway needs a channel plan";
-
-/// Returns the channels of a gateway: those of its plan, or else those of the node's region.
-pub fn radio_plan(
-    state: &State,
-    settings: &ApiSettings,
-    gateway: &Gateway,
-) -> Result<RadioPlan, String> {
-    let built_in = |name: &str| ChannelPlan::built_in().into_iter().find(|one| one.name == name);
-    let plan = match &gateway.channel_plan {
-        Some(of) if of.plan.is_built_in => built_in(&of.plan.name),
-        Some(of) => state.channel_plans().find(|one| one.name == of.plan.name).cloned(),
-        None => built_in(&settings.region.to_lowercase()).or_else(|| {
-            let (region, channels) = (settings.region.clone(), Some(settings.channels?));
-            Some(ChannelPlan { region, channels, ..ChannelPlan::default() })
-        }),
-    };
-    let plan = plan.ok_or(NO_PLAN)?;
-    Ok(RadioPlan {
-        region: Region::from_name(&plan.region).map_err(|error| error.to_string())?,
-        uplink_hz: plan.uplink_frequencies_hz(),
-        max_eirp_dbm: gateway.max_eirp_dbm,
-        station_region: gateway.tags.get(REGION_TAG).map(|name| name.trim().to_uppercase()),
-    })
-}
-
-/// Returns whether gateways of a region should send beacons: a profile or a multicast group there
-/// has class B.
-pub fn uses_class_b(state: &State, region: &Region) -> bool {
-    let own = state.tenants().flat_map(|tenant| state.profiles_of(tenant.id));
-    let mut profiles = own.chain(state.global_profiles()).map(|one| &one.mac);
-    let mut channels = state.multicast_groups().map(|one| &one.channel);
-    profiles.any(|one| one.region == region.name && one.class_b().is_some())
-        || channels.any(|one| one.region == region.name && one.ping_slot_periodicity.is_some())
-}
-
-/// Returns the certificate that stations must trust, as DER. `None` if they have no way to TLS.
-pub fn station_trust(settings: &ApiSettings, vault: &Vault) -> Option<Vec<u8>> {
-    let own = || Authority::new(vault.authority_secret()).certificate().to_vec();
-    settings.stations.trust.clone().or_else(|| settings.stations.tls_port.map(|_| own()))
-}
+use node::{NetworkSettings, uses_class_b};
 
 /// The secret of a credential that has just been made.
 pub(crate) enum Secret {
@@ -66,7 +19,7 @@ pub(crate) enum Secret {
 pub(crate) struct Setups<'a> {
     pub(crate) state: &'a State,
     pub(crate) gateway: &'a Gateway,
-    pub(crate) settings: &'a ApiSettings,
+    pub(crate) settings: &'a NetworkSettings,
     /// The name or address of the server, as the gateway knows it.
     pub(crate) host: &'a str,
     pub(crate) udp_port: u16,

@@ -9,17 +9,17 @@ use store::fuota::Deployment;
 use store::model::Application;
 use store::multicast::MulticastGroup;
 
+use crate::ApiError;
 use crate::auth::Rights;
 use crate::context::{RequestContext, denied, only};
-use crate::error::ApiError;
 use crate::wire::ListQuery;
 
 /// Maximum number of devices or gateways that one request adds or removes.
 const BATCH_MAX: usize = 1_000;
 
-impl<'a> RequestContext<'a> {
+impl RequestContext {
     pub(super) fn rights_in(&self, application: Id) -> Rights {
-        self.view.state.tenant_of(application).map_or(Rights::default(), |id| self.rights(id))
+        self.state.tenant_of(application).map_or(Rights::default(), |id| self.rights(id))
     }
 
     fn need_device_admin(&self, application: Id) -> Result<(), ApiError> {
@@ -30,15 +30,15 @@ impl<'a> RequestContext<'a> {
     }
 
     /// Finds a group by its id or name, if the caller can see it.
-    pub(super) fn multicast_group(&self, text: &str) -> Result<&'a MulticastGroup, ApiError> {
-        let state = self.view.state;
+    pub(super) fn multicast_group(&self, text: &str) -> Result<&MulticastGroup, ApiError> {
+        let state = &self.state;
         let visible = |one: &&MulticastGroup| self.rights_in(one.application_id).read;
         let by_id = text.parse().ok().and_then(|id| state.multicast_group(id));
         let named = state.multicast_groups().filter(|one| one.name == text).filter(visible);
         by_id.filter(visible).map_or_else(|| only("multicast group", text, named), Ok)
     }
 
-    pub(super) fn group_to_change(&self, text: &str) -> Result<&'a MulticastGroup, ApiError> {
+    pub(super) fn group_to_change(&self, text: &str) -> Result<&MulticastGroup, ApiError> {
         let group = self.multicast_group(text)?;
         self.need_device_admin(group.application_id).map(|()| group)
     }
@@ -47,7 +47,7 @@ impl<'a> RequestContext<'a> {
     pub(super) fn wanted_group(
         &self,
         query: &ListQuery,
-    ) -> Result<Option<&'a MulticastGroup>, ApiError> {
+    ) -> Result<Option<&MulticastGroup>, ApiError> {
         match query.multicast_group_id.trim() {
             "" => Ok(None),
             text => self.multicast_group(text).map(Some),
@@ -55,8 +55,8 @@ impl<'a> RequestContext<'a> {
     }
 
     /// Finds a deployment by its id or name, if the caller can see it.
-    pub(super) fn deployment(&self, text: &str) -> Result<&'a Deployment, ApiError> {
-        let state = self.view.state;
+    pub(super) fn deployment(&self, text: &str) -> Result<&Deployment, ApiError> {
+        let state = &self.state;
         let visible = |one: &&Deployment| self.rights_in(one.settings.application_id).read;
         let by_id = text.parse().ok().and_then(|id| state.fuota_deployment(id)).map(AsRef::as_ref);
         let named = state.fuota_deployments().filter(|one| one.settings.name == text);
@@ -64,7 +64,7 @@ impl<'a> RequestContext<'a> {
         by_id.filter(visible).map_or_else(|| only("deployment", text, named), Ok)
     }
 
-    pub(super) fn deployment_to_change(&self, text: &str) -> Result<&'a Deployment, ApiError> {
+    pub(super) fn deployment_to_change(&self, text: &str) -> Result<&Deployment, ApiError> {
         let one = self.deployment(text)?;
         self.need_device_admin(one.settings.application_id).map(|()| one)
     }
@@ -81,8 +81,8 @@ impl<'a> RequestContext<'a> {
     pub(super) fn wanted_applications(
         &self,
         query: &ListQuery,
-    ) -> Result<BTreeMap<Id, &'a Application>, ApiError> {
-        let state = self.view.state;
+    ) -> Result<BTreeMap<Id, &Application>, ApiError> {
+        let state = &self.state;
         let application = match query.application_id.as_str() {
             "" => None,
             text => Some(self.application(text)?.id),

@@ -1,23 +1,17 @@
-//! Rate-limits failed logins, and limits the number of concurrent password checks.
+//! Limits failed logins.
 //!
 //! Failed logins are counted per combination of client address and user name. If failed logins were
 //! counted only per user name, anyone could lock out the administrator. The node also counts the
 //! total failed logins from each address. The per-address limit is higher than the per-user limit,
-//! because all users behind a proxy share one address. Logins over the local socket are not
+//! because all users behind a proxy share one address. Memory over the local socket are not
 //! limited.
-//!
-//! Checking one password needs 19 MiB of memory and tens of milliseconds, so the node checks only a
-//! few passwords at the same time. When the node is at its concurrency limit, new password checks
-//! wait in a queue. Each client address is limited to a few running or queued password checks.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
 use clock::{Duration, Instant};
 
 use super::call::Credentials;
-use super::error::ApiError;
-use crate::effect::{Effect, Token};
 
 /// Maximum number of failed logins from one address with one user name within [`WINDOW`]. After the
 /// limit is reached, further logins are rejected until the [`WINDOW`] has elapsed.
@@ -33,13 +27,6 @@ const REMEMBERED_MAX: usize = 4_096;
 /// limit is truncated. If two user names are identical after truncation, their failed logins are
 /// counted together.
 const NAME_BYTES: usize = 64;
-/// Maximum number of passwords that are checked at the same time.
-const CHECKS_MAX: usize = 8;
-/// Maximum number of running or queued password checks per client address.
-const EACH_MAX: usize = 4;
-/// Maximum number of queued password checks across all client addresses.
-const WAITING_MAX: usize = 256;
-
 /// The network address of a caller that tries to log in; `None` for the local socket of the node.
 pub(super) type ClientIp = Option<IpAddr>;
 
@@ -62,14 +49,14 @@ pub(super) fn source_of(credentials: &Credentials) -> ClientIp {
 /// Identifies a login attempt by the client's address and the user name that was entered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LoginAttempt {
-    pub(super) from: ClientIp,
+    from: ClientIp,
     name: Box<[u8]>,
 }
 
 impl LoginAttempt {
-    pub(super) fn new(credentials: &Credentials, email: &str) -> Self {
+    pub(super) fn new(from: ClientIp, email: &str) -> Self {
         let name = email.trim().to_lowercase().bytes().take(NAME_BYTES).collect();
-        Self { from: source_of(credentials), name }
+        Self { from, name }
     }
 }
 
@@ -78,12 +65,10 @@ impl LoginAttempt {
 /// for.
 type FailureKey = (IpAddr, Box<[u8]>);
 
-/// Tracks recent failed logins, and the password checks that are in progress or queued.
+/// Tracks recent failed logins.
 #[derive(Debug, Default)]
 pub(super) struct LoginLimiter {
     failures: BTreeMap<FailureKey, (u32, Instant)>,
-    checks: BTreeMap<Token, ClientIp>,
-    waiting: VecDeque<(Token, Effect)>,
 }
 
 impl LoginLimiter {
@@ -114,44 +99,6 @@ impl LoginLimiter {
             self.failures.entry(key).or_insert((0, now)).0 += 1;
         }
     }
-
-    /// Starts or queues a job that verifies or hashes a password.
-    ///
-    /// * `work`: the instruction for the I/O layer to hash or verify the password. If the node is
-    ///   below its limit of concurrent password checks, this method returns `Some(work)`, to be run
-    ///   immediately. At the limit, the method queues the job and returns `None`. When a running
-    ///   job finishes, [`Self::checked`] dequeues the next job.
-    /// * Errors: too many password checks are already pending.
-    pub(super) fn check(
-        &mut self,
-        token: Token,
-        from: ClientIp,
-        work: Effect,
-    ) -> Result<Option<Effect>, ApiError> {
-        let own = self.checks.values().filter(|one| **one == from).count();
-        if from.is_some() && (own >= EACH_MAX || self.waiting.len() >= WAITING_MAX) {
-            let text = "too many passwords are being checked: try again in a second";
-            return Err(ApiError::ResourceExhausted(text.into()));
-        }
-        let at_work = self.checks.len() - self.waiting.len();
-        self.checks.insert(token, from);
-        if at_work < CHECKS_MAX {
-            return Ok(Some(work));
-        }
-        match from {
-            Some(_) => self.waiting.push_back((token, work)),
-            None => self.waiting.push_front((token, work)),
-        }
-        Ok(None)
-    }
-
-    /// Records that the I/O layer has finished verifying or hashing a password.
-    ///
-    /// * Dequeues and returns the next job that is waiting to hash or verify a password, if any.
-    pub(super) fn checked(&mut self, token: Token) -> Option<Effect> {
-        self.checks.remove(&token)?;
-        self.waiting.pop_front().map(|(_, work)| work)
-    }
 }
 
 #[cfg(test)]
@@ -163,7 +110,7 @@ mod tests {
     }
 
     fn attempt(address: &str, name: &str) -> LoginAttempt {
-        LoginAttempt::new(&Credentials::AnonymousFrom(address.parse().unwrap()), name)
+        LoginAttempt::new(key(address), name)
     }
 
     #[test]
@@ -197,32 +144,6 @@ mod tests {
         let now = Instant::from_secs(2);
         assert!(limiter.must_wait(&attempt("10.0.0.66", "admin"), now).is_some());
         assert!(limiter.must_wait(&attempt("10.0.0.5", "admin"), now).is_none());
-    }
-
-    #[test]
-    fn failed_logins_take_neither_all_checks_nor_the_whole_queue() {
-        let mut limiter = LoginLimiter::default();
-        let mut tokens = (0..).map(Token);
-        let mut check = |limiter: &mut LoginLimiter, from| {
-            let token = tokens.next().unwrap();
-            let work = limiter.check(token, from, Effect::TransferLeadership);
-            work.map(|work| (token, work.is_some()))
-        };
-        let guesser = key("10.0.0.66");
-        let all: Vec<_> = (0..20).map(|_| check(&mut limiter, guesser)).collect();
-        assert_eq!(all.iter().filter(|one| one.is_ok()).count(), EACH_MAX);
-        assert!(check(&mut limiter, key("10.0.0.5")).unwrap().1, "it is checked at once");
-        // Start ten more logins from other addresses, so that some password checks have to queue. A
-        // login over the local socket must go to the front of the password check queue, ahead of
-        // all remote logins.
-        for number in 0..10 {
-            check(&mut limiter, key(&format!("10.0.1.{number}"))).unwrap();
-        }
-        let (local, at_once) = check(&mut limiter, None).unwrap();
-        assert!(!at_once);
-        assert_eq!(limiter.waiting.front().unwrap().0, local);
-        let (first, _) = all[0].as_ref().unwrap();
-        assert!(limiter.checked(*first).is_some() && limiter.checked(*first).is_none());
     }
 
     #[test]

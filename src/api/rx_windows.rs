@@ -4,8 +4,8 @@ use lorawan::Region;
 use mac::{MacProfile, RxWindows};
 
 use super::context::small;
-use super::error::ApiError;
 use super::wire::ImportedSession;
+use crate::ApiError;
 
 /// Names of the fields for RX1 delay, RX1 data rate offset, RX2 data rate and RX2 frequency.
 type FieldNames = [&'static str; 4];

@@ -1,17 +1,16 @@
-//! Tests the API without a running node. The test fixture stands in for the I/O layer, for example
-//! by hashing passwords and reading the event log. The tests apply proposed commands to a real
-//! replicated state.
+//! Tests the API on a node without a host. The fixture commits what the node proposes.
 
-use std::collections::VecDeque;
+use std::sync::Arc;
 
-use clock::{Instant, Now, WallTime};
+use backend::{BareBackend, BoxFuture};
+use clock::{Duration, Instant, Now, WallTime};
+use node::{BootstrapConfig, Config, Effect, Input, NetworkSettings, Node};
 use secrets::{Secret, Vault};
 use store::model::{PasswordHash, Tenant, User};
-use store::{Entry, EventRecord, NodeId, Proposal, ProposalError, RequestId, State};
+use store::{Entry, NodeId, Proposal, ProposalError, RequestId, State};
 
 use super::wire::{self, ListQuery};
 use super::*;
-use crate::effect::{CallId, Effect};
 
 mod access;
 mod channel_plans;
@@ -28,52 +27,68 @@ mod roles;
 mod rx_windows;
 mod updates;
 
-/// A mock node that has received messages from exactly one gateway.
-struct MockNode {
-    state: wire::NodeState,
-}
+/// A call that has begun.
+type Call = BoxFuture<'static, CallResult>;
 
-impl NodeView for MockNode {
-    fn gateway_path(&self, id: lorawan::GatewayEui) -> Option<GatewayPath> {
-        let heard: lorawan::GatewayEui = "0000000000000001".parse().unwrap();
-        (id == heard).then_some(GatewayPath {
-            last_seen_at: WallTime::from_unix_secs(1_000),
-            age_ms: 61_000,
-            pull_age_ms: Some(12_500),
-            is_connected: None,
-        })
-    }
-    fn unknown_gateways(&self) -> Vec<wire::UnknownGateway> {
-        Vec::new()
-    }
-    fn state(&self) -> wire::NodeState {
-        self.state
-    }
-    fn info(&self) -> wire::NodeInfo {
-        wire::NodeInfo { data: "/data".into(), ..wire::NodeInfo::default() }
-    }
-    fn metrics(&self) -> Vec<wire::Metric> {
-        Vec::new()
-    }
-}
-
-/// The test fixture: an `Api` instance and the replicated state behind it. The fixture's clock
-/// advances only when a test sets it.
+/// A node with its API. Its clock advances only when a test sets it.
 struct Fixture {
     api: Api,
+    backend: Arc<BareBackend>,
+    node: Node,
+    /// A copy of the node's state.
     state: State,
     vault: Vault,
-    node: MockNode,
     index: u64,
     seconds: u64,
-    calls: u64,
-    events: Vec<EventRecord>,
-    /// If set, every Raft proposal fails with this error.
+    /// If set, every proposal fails with this error.
     fail: Option<ProposalError>,
-    responses: VecDeque<(CallId, Result<Outcome, ApiError>)>,
+    /// If set, proposals wait here.
+    held: Option<Vec<Proposal>>,
 }
 
 const ADMIN_PASSWORD: &str = "first password";
+
+fn config(feature_level: u32, vault: Vault) -> Config {
+    let admin = User {
+        id: store::Id([0xAD; 16]),
+        email: "admin".into(),
+        note: String::new(),
+        is_admin: true,
+        is_active: true,
+        password: PasswordHash::Sha256(auth::digest(ADMIN_PASSWORD.as_bytes())),
+        generation: 0,
+        created_at: WallTime::UNIX_EPOCH,
+        updated_at: WallTime::UNIX_EPOCH,
+    };
+    let tenant = Tenant {
+        id: store::Id([0x01; 16]),
+        name: "home".into(),
+        can_have_gateways: true,
+        ..Tenant::default()
+    };
+    let node = NodeId(1);
+    Config {
+        node,
+        vault,
+        listeners: 1,
+        mac: mac::MacConfig::new(node, lorawan::NetId::default()),
+        broker: broker::BrokerConfig::new(node),
+        network: NetworkSettings { region: "EU868".into(), mqtt_port: 1883, ..Default::default() },
+        identity: store::NodeIdentity::default(),
+        bootstrap: Some(BootstrapConfig {
+            cluster_id: Some(store::Id([9; 16])),
+            founders: Vec::new(),
+            cluster_name: "test".into(),
+            feature_level,
+            admin,
+            tenant,
+        }),
+        info: wire::NodeInfo { data: "/data".into(), ..wire::NodeInfo::default() },
+        ticktime: Duration::from_secs(10),
+        rules: node::MemberSettings::default(),
+        history: None,
+    }
+}
 
 impl Fixture {
     fn new() -> Self {
@@ -81,71 +96,29 @@ impl Fixture {
     }
 
     fn at_level(level: u32) -> Self {
-        let settings = ApiSettings {
-            stations: gateway::station::StationSettings::default(),
-            region: "EU868".into(),
-            channels: None,
-            net_id: lorawan::NetId::default(),
-            mqtt_port: 1883,
-        };
-        let mut world = Self {
-            api: Api::new(settings, [7; 32]),
-            state: State::new(),
-            vault: Vault::new(1, &[3; 32]),
-            node: MockNode { state: wire::NodeState::Ready },
-            index: 0,
-            seconds: 1_000,
-            calls: 0,
-            events: Vec::new(),
-            fail: None,
-            responses: VecDeque::new(),
-        };
-        let admin = User {
-            id: store::Id([0xAD; 16]),
-            email: "admin".into(),
-            note: String::new(),
-            is_admin: true,
-            is_active: true,
-            password: PasswordHash::Sha256(auth::digest(ADMIN_PASSWORD.as_bytes())),
-            generation: 0,
-            created_at: WallTime::UNIX_EPOCH,
-            updated_at: WallTime::UNIX_EPOCH,
-        };
-        let tenant = Tenant {
-            id: store::Id([0x01; 16]),
-            name: "home".into(),
-            can_have_gateways: true,
-            ..Tenant::default()
-        };
-        world.apply(Proposal {
-            request: RequestId([0; 16]),
-            command: store::Command::Bootstrap {
-                cluster_id: store::Id([9; 16]),
-                cluster_name: "test".into(),
-                node: NodeId(1),
-                admin,
-                tenant,
-                initial_members: Vec::new(),
-                feature_level: Some(level),
-            },
-        });
+        let mut world = Self::starting(level, BareBackend::default());
+        world.find_quorum();
         world
     }
 
-    fn apply(&mut self, proposal: Proposal) {
-        self.index += 1;
-        let request = proposal.request;
-        let wall = WallTime::from_unix_secs(i64::try_from(self.seconds).unwrap());
-        let entry = Entry { wall, elapsed_micros: 0, proposals: vec![proposal] };
-        let applied = self.state.apply(self.index, &entry).unwrap();
-        for (replied, reply) in &applied.replies {
-            assert_eq!(*replied, request);
-            self.api.handle_reply(request, reply);
+    /// Creates a node that has no cluster yet.
+    fn starting(level: u32, backend: BareBackend) -> Self {
+        let (backend, vault) = (Arc::new(backend), Vault::new(1, &[3; 32]));
+        Self {
+            api: Api::new(backend.clone()),
+            backend,
+            node: Node::new(config(level, vault.clone()), 1, [7; 32]),
+            state: State::new(),
+            vault,
+            index: 0,
+            seconds: 1_000,
+            fail: None,
+            held: None,
         }
-        for record in applied.events {
-            self.api.handle_event(&record);
-            self.events.push(record);
-        }
+    }
+
+    fn find_quorum(&mut self) {
+        self.input(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
     }
 
     fn now(&self) -> Now {
@@ -155,76 +128,69 @@ impl Fixture {
         }
     }
 
-    /// Passes an input to the API, and then performs any I/O that the API asks for.
-    fn with(&mut self, input: impl FnOnce(&mut Api, &ApiView<'_>)) {
-        let now = self.now();
-        let view = ApiView { now, state: &self.state, vault: &self.vault, node: &self.node };
-        input(&mut self.api, &view);
-        self.drain();
+    fn input(&mut self, input: Input) {
+        self.node.handle(self.now(), input);
+        self.perform_effects();
     }
 
-    fn drain(&mut self) {
-        while let Some(effect) = self.api.poll_effect() {
-            match effect {
-                Effect::Reply { call, result } => self.responses.push_back((call, result)),
-                Effect::Propose(proposal) => match self.fail {
-                    Some(why) => {
-                        assert!(self.api.handle_proposal_failed(proposal.request, why));
-                    }
-                    None => self.apply(proposal),
-                },
-                Effect::RunScript { token, job } => {
-                    assert_eq!(job.input.task, codec::Task::Compile, "real processes run scripts");
-                    let compiled = Ok(codec::Output::Object(codec::Object::new()));
-                    self.api.handle_script_ran(token, compiled.into());
-                }
-                Effect::HashPassword { token, password, .. } => {
-                    let phc = format!("phc:{}", password.expose());
-                    assert!(self.api.handle_password_hashed(self.now(), token, phc));
-                }
-                Effect::CheckPassword { token, password, phc } => {
-                    let fits = phc == format!("phc:{}", password.expose());
-                    assert!(self.api.handle_password_checked(self.now(), token, fits));
-                }
-                Effect::ScanEvents { token, mut scan } => {
-                    while let Some((from, limit)) = scan.next() {
-                        let events = self.events.iter().filter(|record| record.sequence >= from);
-                        scan.take(&events.take(limit).cloned().collect::<Vec<_>>());
-                    }
-                    self.with(|api, view| api.handle_events_scanned(view, token, *scan));
-                }
-                Effect::RunList { call, request } => {
-                    self.responses.push_back((call, request.run()));
-                }
-                Effect::TransferLeadership => {}
-                other @ (Effect::Cluster { .. } | Effect::HistoryCall { .. }) => {
-                    panic!("these tests have no host: {other:?}")
-                }
+    fn apply(&mut self, proposal: Proposal) {
+        self.index += 1;
+        let now = self.now();
+        let entry = Entry { wall: now.wall, elapsed_micros: 0, proposals: vec![proposal] };
+        self.backend.store_events(self.node.apply(now, self.index, &entry).unwrap().events);
+        self.state = self.node.state().clone();
+    }
+
+    fn perform_effects(&mut self) {
+        while let Some(effect) = self.node.poll_effect() {
+            let Effect::Propose(proposal) = effect else { continue };
+            if let Some(why) = self.fail {
+                let failed = Input::ProposalFailed { request: proposal.request, why };
+                self.node.handle(self.now(), failed);
+            } else if let Some(held) = &mut self.held {
+                held.push(proposal);
+            } else {
+                self.apply(proposal);
             }
         }
     }
 
-    /// Starts an API call without waiting for the response.
-    fn begin(&mut self, credentials: &Credentials, operation: impl Into<Operation>) -> CallId {
-        let operation = operation.into();
-        self.calls += 1;
-        let call = CallId(self.calls);
-        self.with(|api, view| api.handle_call(view, call, credentials, operation));
-        call
+    /// Advances a call, and returns its response if it has ended.
+    fn response(&mut self, call: &mut Call) -> Option<CallResult> {
+        Arc::clone(&self.backend).drive(call, |job| {
+            let now = self.now();
+            job(&mut self.node, now);
+            self.perform_effects();
+        })
     }
 
-    fn response(&mut self, call: CallId) -> Option<Result<Outcome, ApiError>> {
-        let at = self.responses.iter().position(|(other, _)| *other == call)?;
-        self.responses.remove(at).map(|(_, result)| result)
+    /// Begins a call, and returns it with the proposal for which it waits.
+    fn begin_write(&mut self, operation: impl Into<Operation>) -> (Call, Proposal) {
+        let mut call = self.api.call(Credentials::Local, operation.into());
+        self.held = Some(Vec::new());
+        assert!(self.response(&mut call).is_none());
+        (call, self.held.take().unwrap().remove(0))
     }
 
-    fn call(
-        &mut self,
-        credentials: &Credentials,
-        op: impl Into<Operation>,
-    ) -> Result<Outcome, ApiError> {
-        let call = self.begin(credentials, op);
-        self.response(call).expect("this call is answered at once")
+    fn end_write(&mut self, mut call: Call, proposal: Proposal) -> CallResult {
+        self.apply(proposal);
+        self.perform_effects();
+        self.response(&mut call).unwrap()
+    }
+
+    /// Lets two writes see the same state, and commits them in order. The second must lose.
+    #[track_caller]
+    fn race(&mut self, first: impl Into<Operation>, second: impl Into<Operation>) {
+        let (winner, its_proposal) = self.begin_write(first);
+        let (loser, late_proposal) = self.begin_write(second);
+        self.end_write(winner, its_proposal).unwrap();
+        let lost = self.end_write(loser, late_proposal);
+        assert!(matches!(lost, Err(ApiError::Conflict(_))), "{lost:?}");
+    }
+
+    fn call(&mut self, credentials: &Credentials, operation: impl Into<Operation>) -> CallResult {
+        let mut call = self.api.call(credentials.clone(), operation.into());
+        self.response(&mut call).expect("this call is answered at once")
     }
 
     /// Calls the API with the credentials of the local socket, and converts the response to JSON.
@@ -284,6 +250,13 @@ impl Fixture {
                 ..wire::DeviceProfile::default()
             })));
         }
+    }
+
+    fn hear_gateway(&mut self, id: &str) {
+        use gateway::semtech::{Header, Version, encode_pull_data};
+        let head = Header { version: Version::V2, token: 1, gateway: id.parse().unwrap() };
+        let (from, bytes) = (([192, 0, 2, 1], 1_700).into(), encode_pull_data(head).into());
+        self.input(Input::Datagram { listener: 0, from, bytes });
     }
 
     fn device(&mut self, dev_eui: &str, profile: &str) {

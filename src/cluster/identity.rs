@@ -252,6 +252,11 @@ impl fmt::Display for PeerAddress {
     }
 }
 
+/// Returns whether `text` is the node name `name`, with or without its `@host`.
+pub fn is_called(name: &str, text: &str) -> bool {
+    name == text || name.split_once('@').is_some_and(|(short, _)| short == text)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,9 +3,10 @@
 //!
 //! A program starts and controls a node through [`service`]. The folders, by job:
 //!
-//! * [`env`](mod@env): the traits for sockets, disk, clocks and random numbers. The crate `server`
+//! * [`env`](mod@env): the traits for sockets, disk, clocks and random numbers. The crate `runtime`
 //!   implements them with tokio, the simulator with madsim. This crate depends on neither.
 //! * [`event_loop`]: the loop that passes inputs to the node and executes its effects.
+//! * `calls`: the node as the API calls it, through the trait [`backend::Backend`].
 //! * [`raft`]: the replicated log, which connects openraft to the storage and the event loop.
 //! * [`peer`]: the encrypted links between nodes, and the messages that they carry.
 //! * [`membership`]: starting a node, bootstrap, discovery, joining and leaving.
@@ -18,6 +19,7 @@
 //! The folders use each other, but their modules form no import cycle: `cargo tidy` checks that.
 
 pub mod alerts;
+mod calls;
 pub mod env;
 pub mod event_loop;
 pub mod health;

@@ -3,7 +3,7 @@
 pub use crate::event_loop::handle::{
     Addresses, Handle, Membership, PeerSettings, Settings, StartError, StationListeners,
 };
-pub use crate::event_loop::message::{CallReply, StopReason};
+pub use crate::event_loop::message::StopReason;
 pub use crate::membership::schema::starts_in_memory;
 pub use crate::membership::start::{has_cluster, must_be_set_aside, note_removal, start};
 pub use crate::recovery::merge::MERGING;

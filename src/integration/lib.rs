@@ -9,6 +9,7 @@ pub mod influxdb;
 mod line_protocol;
 pub mod payload_codec;
 pub mod target;
+pub mod test_event;
 mod thingsboard;
 pub mod topic;
 pub mod url;

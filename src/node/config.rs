@@ -1,10 +1,10 @@
 //! What a node is given at its start.
 
-use api::ApiSettings;
-use api::wire::NodeInfo;
+use crate::NetworkSettings;
 use broker::BrokerConfig;
 use clock::Duration;
 use mac::MacConfig;
+use reports::NodeInfo;
 use secrets::Vault;
 use store::model::{Tenant, User};
 use store::{Id, NodeId, NodeIdentity};
@@ -44,8 +44,8 @@ pub struct Config {
     pub mac: MacConfig,
     /// Settings of the MQTT broker.
     pub broker: BrokerConfig,
-    /// Settings of the API.
-    pub api: ApiSettings,
+    /// Settings of the network.
+    pub network: NetworkSettings,
     /// The node's name, its public key, and the address at which other nodes can reach it.
     pub identity: NodeIdentity,
     /// The data needed to create a new cluster. Only a bootstrap node uses this data, and only

@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 
-use api::{CallId, Credentials, Operation, Scan};
 use broker::{Origin, StreamId};
 use bytes::Bytes;
 use store::{EventRecord, ProposalError, RequestId};
@@ -13,8 +12,6 @@ use store::{EventRecord, ProposalError, RequestId};
 /// unique until the node restarts, and are used only between the node and its I/O layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Token {
-    /// Identifies an I/O request made by the code that handles API calls.
-    Api(api::Token),
     /// Identifies a request made by the MQTT broker.
     Broker(broker::Token),
     /// Identifies a request made by the `mac` crate, which handles LoRaWAN frames.
@@ -31,7 +28,6 @@ pub enum Token {
 
 /// An external event, for example a datagram from a gateway.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "an input is handled at once")]
 pub enum Input {
     /// A script has run, or has been given up.
     ScriptRan {
@@ -77,20 +73,6 @@ pub enum Input {
         /// The MQTT connection that has closed.
         stream: StreamId,
     },
-    /// An API call has arrived.
-    Call {
-        /// Identifies the API call.
-        call: CallId,
-        /// The caller's credentials.
-        credentials: Credentials,
-        /// The requested operation.
-        operation: Operation,
-    },
-    /// The API client has disconnected, so the node does not need to respond to its call.
-    CallDropped {
-        /// The abandoned API call.
-        call: CallId,
-    },
     /// A Raft proposal has failed.
     ProposalFailed {
         /// The request id of the failed proposal.
@@ -108,16 +90,9 @@ pub enum Input {
     /// The I/O layer has read the events that the node requested from the event log.
     EventsRead {
         /// The request ID that the node passed in [`crate::Effect::ReadEvents`].
-        token: Token,
+        token: broker::Token,
         /// The event records, ordered by sequence number.
         events: Vec<EventRecord>,
-    },
-    /// The I/O layer has scanned part of the event log for an API call.
-    EventsScanned {
-        /// The request ID that the node passed in [`crate::Effect::ScanEvents`].
-        token: Token,
-        /// The result of the scan: the matching events, and the position that the scan has reached.
-        scan: Box<Scan>,
     },
     /// Some records of the event log have not been copied to this node's disk yet. A Raft snapshot
     /// does not include the event log. Before the node installs a snapshot, the I/O layer tells it
@@ -131,16 +106,9 @@ pub enum Input {
     /// The I/O layer has finished verifying a password.
     PasswordChecked {
         /// The request ID that the node passed in [`crate::Effect::CheckPassword`].
-        token: Token,
+        token: broker::Token,
         /// Whether the password is correct.
         is_correct: bool,
-    },
-    /// The I/O layer has finished hashing a password.
-    PasswordHashed {
-        /// The request ID that the node passed in [`crate::Effect::HashPassword`].
-        token: Token,
-        /// The hash of the password as a PHC string.
-        phc: String,
     },
     /// Reports a change in whether the cluster can accept Raft proposals.
     Quorum {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use api::metrics::{catalog, number};
-use api::wire::Metric;
 use clock::{Now, WallTime};
 use lorawan::DevEui;
+use reports::Metric;
+use reports::metrics::{catalog, number};
 use secrets::Vault;
 use store::integrations::Integration;
 use store::{Feature, Id, LogCode, LogLevel, NodeId, State};

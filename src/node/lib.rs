@@ -1,11 +1,14 @@
 //! The complete server as one state machine, which does no I/O itself. It composes the crates
-//! `gateway`, `mac`, `broker` and `api` around the replicated state.
+//! `gateway`, `mac` and `broker` around the replicated state.
 
 pub mod alerts;
+mod calls;
 mod config;
 mod effect;
+mod feeds;
 mod frames;
 mod fuota;
+mod gateway_path;
 mod history;
 mod input;
 pub mod integrations;
@@ -13,16 +16,22 @@ mod live_view;
 mod machine;
 mod membership;
 mod metrics;
-mod mqtt_admin;
+mod network_settings;
 mod peers;
 mod records;
 mod serving;
+mod status;
 mod views;
 
 pub use self::history::{HistoryConfig, HistoryInput};
+pub use calls::{BrokerAnswer, Snapshot, Stopping, WRITES_MAX, WriteError, WriteResult};
 pub use config::{BootstrapConfig, Config};
 pub use effect::{AppliedEvents, Effect};
+pub use feeds::{AwaitedEvent, EventLogRange, EventSelection, LineSelection};
 pub use frames::no_quorum::{BUFFERED, buffered_name, buffered_uplink};
+pub use gateway_path::GatewayPath;
 pub use input::{Input, Token};
 pub use machine::Node;
 pub use membership::rules::{HealMode, MemberSettings};
+pub use network_settings::{NetworkSettings, radio_plan, station_trust, uses_class_b};
+pub use records::{Answers, QUESTIONS_MAX, decrypt_f_opts};

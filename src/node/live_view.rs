@@ -5,14 +5,14 @@
 
 use std::net::SocketAddr;
 
-use api::frame_text::{of_not_sent, of_status};
-use api::{WatchLevel, WatchLine};
 use broker::Incident;
 use clock::Now;
 use gateway::Refusal;
 use lorawan::GatewayEui;
 use mac::{FrameOutcome, FrameReport, UplinkError};
 use mqtt::{CloseCause, ReasonCode};
+use reports::frame_text::{of_not_sent, of_status};
+use reports::{WatchLevel, WatchLine};
 use store::State;
 
 use crate::machine::Node;
@@ -22,9 +22,7 @@ impl Node {
     pub(crate) fn show(&mut self, now: Now, mut line: WatchLine) {
         self.alerts.handle_line(now, &self.state, &line);
         name(&self.state, &mut line);
-        for line in self.watch.add(now, line) {
-            self.with_api(now, |api, view| api.handle_watch(view, &line));
-        }
+        self.line_feed.offer(now, &self.state, line);
     }
 }
 

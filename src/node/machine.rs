@@ -1,5 +1,5 @@
-//! The state machine of a node. A node's components (gateway handling, LoRaWAN logic, MQTT broker
-//! and API) all share one replicated state.
+//! The state machine of a node. A node's components (gateway handling, LoRaWAN logic and MQTT
+//! broker) all share one replicated state.
 //!
 //! Call [`Node::handle`] for each external event, and [`Node::apply`] for each committed Raft log
 //! entry. Call [`Node::handle_timeout`] at the time that [`Node::poll_timeout`] returns. After each
@@ -9,9 +9,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use api::wire::NodeInfo;
-use api::{Api, Watch};
 use broker::{Broker, BrokerView};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
@@ -21,6 +20,7 @@ use lorawan::GatewayEui;
 use mac::Mac;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+use reports::NodeInfo;
 use secrets::Vault;
 use store::{
     Applied, ApplyError, Change, Command, Entry, MissingEvents, NodeId, NodeIdentity,
@@ -28,8 +28,10 @@ use store::{
 };
 
 use crate::alerts::LocalAlerts;
+use crate::calls::{BrokerQueries, Writes};
 use crate::config::{BootstrapConfig, Config};
 use crate::effect::{AppliedEvents, Effect};
+use crate::feeds::{EventFeed, LineFeed, MemberFeed};
 use crate::frames::connections::StationConfig;
 use crate::frames::gateway_reports::ProposedReports;
 use crate::frames::held_events::HeldDecoder;
@@ -47,7 +49,7 @@ use crate::metrics::drops::DropReason;
 use crate::peers::Peers;
 use crate::records::Records;
 use crate::views::StateView;
-use crate::{live_view, mqtt_admin};
+use crate::{NetworkSettings, live_view};
 
 /// Delay before the node retries one of its own housekeeping proposals, such as the announcement
 /// that it has booted.
@@ -95,7 +97,9 @@ pub struct Node {
     pub(crate) multicast: crate::frames::multicast::Senders,
     pub(crate) fuota: crate::fuota::Fuota,
     pub(crate) broker: Broker,
-    pub(crate) api: Api,
+    pub(crate) settings: Arc<NetworkSettings>,
+    pub(crate) writes: Writes,
+    pub(crate) broker_queries: BrokerQueries,
     pub(crate) bootstrap: Option<Box<BootstrapConfig>>,
     pub(crate) housekeeping: BTreeMap<RequestId, Housekeeping>,
     pub(crate) housekeeping_retry: Option<(Instant, RequestId)>,
@@ -106,7 +110,9 @@ pub struct Node {
     pub(crate) rng: ChaCha20Rng,
     pub(crate) info: NodeInfo,
     pub(crate) metrics: Metrics,
-    pub(crate) watch: Watch,
+    pub(crate) event_feed: EventFeed,
+    pub(crate) line_feed: LineFeed,
+    pub(crate) member_feed: MemberFeed,
     pub(crate) records: Records,
     pub(crate) alerts: LocalAlerts,
     pub(crate) history: History,
@@ -141,10 +147,10 @@ impl Node {
         };
         let mac = Mac::new(config.mac, draw());
         let broker = Broker::new(config.broker, boot, draw());
-        let stations = StationConfig::new(&config.api, &config.vault);
+        let stations = StationConfig::new(&config.network, &config.vault);
         let mut gateways = Gateways::default();
-        gateways.connections = Connections::new(config.api.stations.clone());
-        let api = Api::new(config.api, draw());
+        gateways.connections = Connections::new(config.network.stations.clone());
+        let writes = Writes::new(draw());
         for _ in 0..config.listeners {
             gateways.add_semtech(u16::from_le_bytes([draw()[0], draw()[1]]));
         }
@@ -170,7 +176,9 @@ impl Node {
             multicast: Default::default(),
             fuota: Default::default(),
             broker,
-            api,
+            settings: Arc::new(config.network),
+            writes,
+            broker_queries: BrokerQueries::default(),
             bootstrap: config.bootstrap.map(Box::new),
             housekeeping: BTreeMap::new(),
             housekeeping_retry: None,
@@ -181,7 +189,9 @@ impl Node {
             rng,
             info: config.info,
             metrics: Metrics::default(),
-            watch: Watch::default(),
+            event_feed: EventFeed::default(),
+            line_feed: LineFeed::default(),
+            member_feed: MemberFeed::default(),
             records: Records::default(),
             alerts: LocalAlerts::default(),
             history: History::new(config.history),
@@ -204,9 +214,6 @@ impl Node {
         let mut effect = self.effects.pop_front();
         if let Some(Effect::Propose(proposal)) = &mut effect {
             proposal.command.keep_to_level(self.state.feature_level());
-        }
-        if let Some(Effect::Reply { result: Err(_), .. }) = effect {
-            self.history.count_own(history::field::FAILED_REQUESTS);
         }
         effect
     }
@@ -283,39 +290,21 @@ impl Node {
             Input::StreamClosed { stream } => {
                 self.broker.handle_closed(BrokerView { now, state: &self.state }, stream);
             }
-            Input::Call { call, credentials, operation } => {
-                self.history.count_own(history::field::REQUESTS);
-                self.with_api(now, |api, view| {
-                    api.handle_call(view, call, &credentials, operation);
-                });
-            }
-            Input::CallDropped { call } => self.api.handle_call_dropped(call),
             Input::ProposalFailed { request, why } => self.proposal_failed(now, request, why),
             Input::RecordPersisted { token } => self.record_persisted(now, token),
             Input::EventsRead { token, events } => {
                 let view = BrokerView { now, state: &self.state };
-                if let Token::Broker(token) = token {
-                    self.broker.handle_events_read(view, token, &events);
-                }
-            }
-            Input::EventsScanned { token, scan } => {
-                if let Token::Api(token) = token {
-                    self.with_api(now, |api, view| api.handle_events_scanned(view, token, *scan));
-                }
+                self.broker.handle_events_read(view, token, &events);
             }
             Input::EventsMissing { missing } => {
                 let gaps = MissingEvents::new(missing);
                 let view = BrokerView { now, state: &self.state };
                 self.broker.handle_missing_events(view, gaps.clone());
-                self.with_api(now, |api, view| api.handle_missing_events(view, gaps));
+                self.event_feed.set_missing(gaps);
             }
             Input::PasswordChecked { token, is_correct } => {
-                self.password_checked(now, token, is_correct)
-            }
-            Input::PasswordHashed { token, phc } => {
-                if let Token::Api(token) = token {
-                    self.api.handle_password_hashed(now, token, phc);
-                }
+                let view = BrokerView { now, state: &self.state };
+                self.broker.handle_password_checked(view, token, is_correct);
             }
             Input::Quorum { available, disk_full, leader } => {
                 self.leader = leader.map(NodeId);
@@ -370,7 +359,7 @@ impl Node {
         }
         for record in &events {
             self.metrics.events.count(event_json::kind(&record.event));
-            self.api.handle_event(record);
+            self.event_feed.add(record);
         }
         for change in &changes {
             self.broker.handle_change(BrokerView { now, state: &self.state }, change);
@@ -410,7 +399,7 @@ impl Node {
         self.broker.handle_restored(BrokerView { now, state: &self.state }, before);
         self.broker.handle_retained_since(BrokerView { now, state: &self.state }, &old);
         self.broker.handle_skipped(BrokerView { now, state: &self.state }, old.applied_index());
-        self.with_api(now, |api, view| api.handle_restored(view));
+        self.event_feed.restored();
         self.settle(now);
     }
 
@@ -441,28 +430,7 @@ impl Node {
         match token {
             Token::Mac(number) => self.mac.handle_f_cnt_persisted(now, number),
             Token::Buffer(number) => self.handle_buffered(now, number),
-            Token::Api(_)
-            | Token::Broker(_)
-            | Token::Airtime
-            | Token::Decode(_)
-            | Token::HeldEvent(_) => {}
-        }
-    }
-
-    fn password_checked(&mut self, now: Now, token: Token, is_correct: bool) {
-        let view = BrokerView { now, state: &self.state };
-        match token {
-            Token::Broker(token) => {
-                self.broker.handle_password_checked(view, token, is_correct);
-            }
-            Token::Api(token) => {
-                self.api.handle_password_checked(now, token, is_correct);
-            }
-            Token::Mac(_)
-            | Token::Buffer(_)
-            | Token::Airtime
-            | Token::Decode(_)
-            | Token::HeldEvent(_) => {}
+            Token::Broker(_) | Token::Airtime | Token::Decode(_) | Token::HeldEvent(_) => {}
         }
     }
 
@@ -484,7 +452,7 @@ impl Node {
                 self.mac.handle_recorded(request);
                 let view = BrokerView { now, state: &self.state };
                 let taken = self.broker.handle_reply(view, request, &reply)
-                    || self.api.handle_reply(request, &reply);
+                    || self.writes.handle_reply(request, &reply);
                 if !taken {
                     self.handle_housekeeping_reply(request, &reply);
                 }
@@ -500,7 +468,7 @@ impl Node {
         self.held.handle_outcome(now.instant, request, false);
         let view = BrokerView { now, state: &self.state };
         let taken = self.broker.handle_proposal_failed(view, request, why)
-            || self.api.handle_proposal_failed(request, why);
+            || self.writes.handle_failure(request, why);
         // If the failed proposal was a change to a member's status, do not retry it. The leader
         // will check the member's status again later, and make a new proposal if necessary.
         self.housekeeping.retain(|name, housekeeping| {
@@ -523,26 +491,18 @@ impl Node {
             self.handle_mac_effect(now, effect);
         }
         let view = BrokerView { now, state: &self.state };
-        for (call, query) in self.api.take_queries() {
-            self.broker.handle_call(view, call.0, mqtt_admin::query(query));
-        }
         self.broker.flush_peers(view);
         self.count_broker_drops(now);
-        match self.api.take_drain() {
-            Some(true) => self.drain(now, false),
-            Some(false) => self.end_drain(),
-            None => {}
-        }
         while let Some(effect) = self.broker.poll_effect() {
-            self.effects.push_back(effect.into());
+            self.pass_broker_effect(effect);
         }
         self.poll_detector(now);
-        self.run_questions(now);
+        self.end_overdue_questions(now);
         self.report_records(now);
         self.report_links();
         self.send_path_updates(now);
-        while let Some(effect) = self.api.poll_effect() {
-            self.effects.push_back(effect.into());
+        while let Some(proposal) = self.writes.poll_proposal() {
+            self.effects.push_back(Effect::Propose(proposal));
         }
     }
 }

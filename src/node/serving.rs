@@ -1,8 +1,8 @@
 //! Decides whether a node serves gateways and clients, and tells the other nodes.
 
-use api::wire::NodeState;
 use clock::Now;
 use gateway::Acknowledging;
+use reports::NodeState;
 
 use crate::machine::{Node, Phase};
 

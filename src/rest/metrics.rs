@@ -11,8 +11,8 @@ use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use api::metrics::{Histogram, ReasonCounts, catalog};
 use api::wire::{Metric, MetricKind};
+use reports::metrics::{Histogram, ReasonCounts, catalog};
 
 /// Rate limit for reporting rejected requests in the operator's activity feed. The feed shows each
 /// rejection reason at most once every five seconds.

@@ -25,8 +25,8 @@ const QUIET_MAX: Duration = Duration::from_secs(15);
 /// How long to pause after the node returns an empty page of results. The pause prevents a busy
 /// loop while the next event is still being written to disk.
 const EMPTY_PAUSE: Duration = Duration::from_millis(100);
-/// Time between two requests for frames. Each brings up to [`api::gather::ITEMS_MAX`] from each
-/// node, which bounds the work that one stream causes.
+/// Time between two requests for frames. Each brings up to [`reports::question::ITEMS_MAX`] from
+/// each node, which bounds the work that one stream causes.
 const FRAMES_EVERY: Duration = Duration::from_millis(200);
 
 struct Pages {

@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use api::metrics::{Histogram, catalog};
 use api::wire::{self, Empty, EventItem, EventPage, Health};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
+use reports::metrics::{Histogram, catalog};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};

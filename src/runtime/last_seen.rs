@@ -15,9 +15,8 @@ use std::time::Duration;
 use api::wire::{GatewayState, ListQuery};
 use api::{Credentials, Outcome, ops};
 use clock::WallTime;
-use host::service::Handle;
 
-use crate::world::RealWorld;
+use crate::local_node::LocalNode;
 
 /// Name of the file that stores the gateways' last-seen times. Each line contains a gateway EUI and
 /// a timestamp in microseconds since the Unix epoch.
@@ -56,7 +55,7 @@ impl LastSeen {
     }
 
     /// Periodically saves the gateways' last-seen times while a node is running.
-    pub(crate) async fn save_periodically(&self, node: &Handle<RealWorld>) {
+    pub(crate) async fn save_periodically(&self, node: &LocalNode) {
         loop {
             tokio::time::sleep(NOTE_EVERY).await;
             self.note(node).await;
@@ -65,7 +64,7 @@ impl LastSeen {
 
     /// Asks the node when it last heard from each gateway, and saves the times to disk if any have
     /// changed.
-    pub(crate) async fn note(&self, node: &Handle<RealWorld>) {
+    pub(crate) async fn note(&self, node: &LocalNode) {
         let mut offset = 0;
         let mut has_changed = false;
         loop {

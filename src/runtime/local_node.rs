@@ -1,6 +1,8 @@
 //! The handle by which other crates call a node that runs in this process.
 
-use api::{ApiError, Credentials, Operation, Outcome};
+use std::sync::Arc;
+
+use api::{Api, CallResult, Credentials, Operation};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::service::{Addresses, Handle};
@@ -9,9 +11,16 @@ use crate::world::RealWorld;
 
 /// A node that runs in this process. Clones refer to the same node.
 #[derive(Clone)]
-pub struct LocalNode(pub(crate) Handle<RealWorld>);
+pub struct LocalNode {
+    pub(crate) handle: Handle<RealWorld>,
+    api: Api,
+}
 
 impl LocalNode {
+    pub(crate) fn new(handle: Handle<RealWorld>) -> Self {
+        Self { api: Api::new(Arc::new(handle.clone())), handle }
+    }
+
     /// Calls an API operation and waits for the response.
     ///
     /// * Errors: any API error that the node returns.
@@ -19,22 +28,22 @@ impl LocalNode {
         &self,
         credentials: Credentials,
         operation: Operation,
-    ) -> BoxFuture<'_, Result<Outcome, ApiError>> {
-        self.0.call(credentials, operation).boxed()
+    ) -> BoxFuture<'static, CallResult> {
+        self.api.call(credentials, operation)
     }
 
     /// Returns the addresses at which the node listens.
     pub fn addresses(&self) -> &Addresses {
-        self.0.addresses()
+        self.handle.addresses()
     }
 
     /// Waits until the node stops by itself, and returns the reason.
     pub fn failed(&self) -> BoxFuture<'_, String> {
-        self.0.failed().boxed()
+        self.handle.failed().boxed()
     }
 
     /// Stops the node.
     pub fn stop(&self) -> BoxFuture<'_, ()> {
-        self.0.stop().boxed()
+        self.handle.stop().boxed()
     }
 }

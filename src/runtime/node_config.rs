@@ -3,11 +3,11 @@
 
 use std::path::Path;
 
-use api::ApiSettings;
 use api::wire::{Listen, NodeInfo};
 use broker::BrokerConfig;
 use host::service::Membership;
 use mac::MacConfig;
+use node::NetworkSettings;
 use node::{BootstrapConfig, Config};
 use secrets::{Secret, Vault};
 use store::model::{PasswordHash, Tenant, User};
@@ -60,7 +60,7 @@ pub(crate) fn node_config(
     broker.shards_routes = mqtt_options.shards_routes;
     broker.anonymous = mqtt_options.anonymous;
     broker.connection.max_keep_alive_secs = mqtt_options.keep_alive_max_s;
-    let api = ApiSettings {
+    let network = NetworkSettings {
         region: region.clone(),
         channels,
         net_id,
@@ -96,7 +96,7 @@ pub(crate) fn node_config(
         listeners: u8::try_from(gateways.len()).unwrap_or(u8::MAX),
         mac,
         broker,
-        api,
+        network,
         bootstrap,
         info,
         ticktime,

@@ -12,7 +12,7 @@ use futures_util::future::LocalBoxFuture;
 use host::env::disk::Disk as _;
 use host::peer::CookieKey;
 use host::raft::LOW_SPACE_BYTES;
-use host::service::{self, Handle, PeerSettings, Settings, StartError};
+use host::service::{self, PeerSettings, Settings, StartError};
 use host::storage::StorageError;
 use sha2::{Digest as _, Sha256};
 use store::Id;
@@ -96,7 +96,7 @@ impl Prepared {
 /// A node that is a member of a cluster but might not be ready yet.
 pub(crate) struct Started {
     /// The handle for calling the node.
-    pub(crate) handle: Handle<RealWorld>,
+    pub(crate) node: LocalNode,
     folder: DataFolder,
     password: Option<(Zeroizing<String>, bool)>,
     founder: Id,
@@ -116,7 +116,7 @@ pub fn start(
             prepared.world = prepared.world.with_link_filter(filter);
         }
         let begun = begin(settings, prepared).await?;
-        let handle = begun.handle.clone();
+        let handle = begun.node.handle.clone();
         tokio::select! {
             biased;
             running = begun.ready() => Ok(running),
@@ -235,17 +235,17 @@ pub(crate) async fn begin(
         }),
     };
     let handle = service::start(world, disk, settings).await?;
-    Ok(Started { handle, folder, password, founder })
+    Ok(Started { node: LocalNode::new(handle), folder, password, founder })
 }
 
 impl Started {
     /// Waits until the node is ready to serve traffic. The wait also ends if the node is a witness,
     /// or if it has left its cluster. Such nodes never serve traffic.
     pub(crate) async fn ready(self) -> Running {
-        let Self { handle, folder, password, founder } = self;
+        let Self { node, folder, password, founder } = self;
         let (mut reported_at, mut pause) = (std::time::Instant::now(), REPORT_EVERY);
         loop {
-            let health = handle.call(Credentials::Anonymous, ops::GetHealth.into()).await;
+            let health = node.call(Credentials::Anonymous, ops::GetHealth.into()).await;
             // Two kinds of node never become ready: witnesses, which only vote in Raft, and nodes
             // that have left their cluster. Exit the loop for those nodes too.
             let is_done = |state| matches!(state, NodeState::Left | NodeState::Witness);
@@ -266,12 +266,12 @@ impl Started {
         // Each node generates admin credentials on its first boot, but only one node's credentials
         // become the cluster's admin account. If the admin account came from another node, the
         // password in this node's password file is useless. Delete the file in that case.
-        let is_ours = handle.knows_user(founder).await;
+        let is_ours = node.handle.knows_user(founder).await;
         if !is_ours && password.as_ref().is_some_and(|(_, new)| *new) {
             folder.forget_password();
         }
         Running {
-            handle: LocalNode(handle),
+            handle: node,
             data: folder.path().to_owned(),
             new_password: password.filter(|(_, new)| *new && is_ours).map(|(password, _)| password),
             password_file: folder.password_file(),

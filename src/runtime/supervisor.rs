@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::metrics::catalog::READY;
 use api::wire::{Health, MembershipResponse, NodeState};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture, join};
 use host::health::readiness;
-use host::service::{self, Handle, StartError, StopReason};
+use host::service::{self, StartError, StopReason};
+use reports::metrics::catalog::READY;
 use secrets::Secret;
 
 use crate::backup::history::take_waiting;
@@ -23,6 +23,7 @@ use crate::bootstrap_status::{log_waiting, why_waiting};
 use crate::config::ServeSettings;
 use crate::data_folder::DataFolder;
 use crate::last_seen::LastSeen;
+use crate::local_node::LocalNode;
 use crate::start::{self, Prepared, Running, ServeError, Started};
 use crate::world::{RealWorld, WaitReason};
 
@@ -37,7 +38,7 @@ type OnReady<'a> = dyn Fn(Running) -> LocalBoxFuture<'a, ()> + 'a;
 #[derive(Clone)]
 pub struct Supervisor {
     settings: Arc<ServeSettings>,
-    current: Arc<Mutex<Option<Handle<RealWorld>>>>,
+    current: Arc<Mutex<Option<LocalNode>>>,
     /// The reason why the node is not yet participating in its cluster.
     reason: Arc<Mutex<WaitReason>>,
     seen: Arc<LastSeen>,
@@ -51,11 +52,11 @@ impl Supervisor {
         Self { settings: Arc::new(settings), current, reason, seen }
     }
 
-    fn current(&self) -> Option<Handle<RealWorld>> {
+    fn current(&self) -> Option<LocalNode> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn become_current(&self, handle: Option<Handle<RealWorld>>) {
+    fn become_current(&self, handle: Option<LocalNode>) {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = handle;
     }
 
@@ -135,7 +136,7 @@ impl Supervisor {
         let ServeSettings { cluster, cluster_name, region, .. } = &*self.settings;
         let setting = cluster.cookie.as_ref().map(|cookie| cookie.as_str());
         let cookie = crate::cookies::current(&self.folder().ok()?, setting).ok()?;
-        let handle = self.current()?;
+        let handle = self.current()?.handle;
         let frozen = handle.backup_source().await?;
         let options = BackupOptions {
             passphrase,
@@ -209,11 +210,12 @@ impl Supervisor {
 
     /// Runs a node until it stops, and returns the reason why it stopped.
     async fn serve(&self, begun: Started, ready: &OnReady<'_>) -> StopReason {
-        let handle = begun.handle.clone();
-        self.become_current(Some(handle.clone()));
+        let node = begun.node.clone();
+        let handle = node.handle.clone();
+        self.become_current(Some(node.clone()));
         let serving = async {
             ready(begun.ready().await).await;
-            self.seen.save_periodically(&handle).await;
+            self.seen.save_periodically(&node).await;
         };
         let serving = join(take_waiting(&handle, &self.settings.data), serving);
         let ended = tokio::select! {
@@ -246,14 +248,14 @@ impl Supervisor {
         Ok(Some(aside).filter(|_| !goes_on))
     }
 
-    /// Prepares the node for a graceful shutdown (see [`Handle::drain`]). Does nothing if no node
-    /// is running.
+    /// Prepares the node for a graceful shutdown (see [`service::Handle::drain`]). Does nothing if
+    /// no node is running.
     pub fn drain(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            if let Some(handle) = self.current() {
-                handle.drain().await;
+            if let Some(node) = self.current() {
+                node.handle.drain().await;
                 // Use a timeout, because a node without a quorum might never respond.
-                let _ = tokio::time::timeout(NOTE_MAX, self.seen.note(&handle)).await;
+                let _ = tokio::time::timeout(NOTE_MAX, self.seen.note(&node)).await;
             }
         })
     }

@@ -69,7 +69,9 @@ impl Site {
             }
             let view = self.view();
             let mut findings = Findings::of_cluster(&view, &self.members, None);
-            self.node.with_node(node::Node::alert_fleet).search(&self.members, &mut findings);
+            self.node
+                .with_node(|node, now| node.alert_fleet(now))
+                .search(&self.members, &mut findings);
             let steps = self.rules.decide(view.now, &view.state.alerts(), &findings);
             for part in steps.chunks(ALERT_STEPS_MAX) {
                 self.node.commit(Command::RecordAlerts(part.to_vec()));

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod guides;
+mod history_rows;
 mod kill;
 mod operations;
 mod recovery;

@@ -7,14 +7,17 @@ use std::net::SocketAddr;
 use api::wire::{
     Application, Device, DeviceActivation, DeviceProfile, Gateway, ListQuery, NodeInfo,
 };
-use api::{ApiError, ApiSettings, CallId, Credentials, Operation, Outcome, ops};
+use api::{Api, ApiError, Credentials, Operation, Outcome, ops};
+use backend::BareBackend;
 use broker::BrokerConfig;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{DataMessage, DevAddr, Direction, FCtrl, GatewayEui, Key, NetId};
 use mac::MacConfig;
+use node::NetworkSettings;
 use node::{BootstrapConfig, Config, Effect, Input, Node};
 use secrets::Vault;
+use std::sync::Arc;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Entry, EventRecord, Id, NodeId, NodeIdentity};
 
@@ -29,14 +32,12 @@ pub struct Loopback {
     node: Node,
     now: Duration,
     index: u64,
-    next_call: u64,
     /// The datagrams that the node has sent, in order.
     pub datagrams: Vec<(SocketAddr, Bytes)>,
     /// The events that the node has added to the event log.
     pub events: Vec<EventRecord>,
     /// The entries of the replicated log, each with its index.
     pub log: Vec<(u64, Entry)>,
-    responses: Vec<Result<Outcome, ApiError>>,
     application: String,
     profile: String,
 }
@@ -56,11 +57,9 @@ impl Loopback {
             node,
             now: Duration::ZERO,
             index: 0,
-            next_call: 0,
             datagrams: Vec::new(),
             events: Vec::new(),
             log: Vec::new(),
-            responses: Vec::new(),
             application: String::new(),
             profile: String::new(),
         };
@@ -143,10 +142,14 @@ impl Loopback {
 
     /// Calls an API operation, authenticated as a local user.
     pub fn call(&mut self, operation: Operation) -> Result<Outcome, ApiError> {
-        self.next_call += 1;
-        let (call, credentials) = (CallId(self.next_call), Credentials::Local);
-        self.input(Input::Call { call, credentials, operation });
-        self.responses.pop().expect("answered at once, the log being at hand")
+        let backend = Arc::new(BareBackend::default());
+        let mut call = Api::new(backend.clone()).call(Credentials::Local, operation);
+        let response = backend.drive(&mut call, |job| {
+            let now = self.clock();
+            job(&mut self.node, now);
+            self.drain();
+        });
+        response.expect("answered at once, the log being at hand")
     }
 
     fn created(&mut self, operation: Operation) -> String {
@@ -219,15 +222,11 @@ impl Loopback {
                 Effect::PersistRecord { token, .. } => {
                     self.node.handle(self.clock(), Input::RecordPersisted { token });
                 }
-                Effect::Reply { result, .. } => self.responses.push(result),
-                Effect::RunList { request: question, .. } => self.responses.push(question.run()),
                 Effect::Fatal(text) => panic!("{text}"),
                 Effect::Write { .. }
                 | Effect::SendPeer { .. }
                 | Effect::MembersChanged
                 | Effect::History(_)
-                | Effect::Cluster { .. }
-                | Effect::HistoryCall { .. }
                 | Effect::TransferLeadership
                 | Effect::DeleteRecord { .. }
                 | Effect::Restart
@@ -236,10 +235,8 @@ impl Loopback {
                 | Effect::Close { .. }
                 | Effect::PauseReading { .. }
                 | Effect::ReadEvents { .. }
-                | Effect::ScanEvents { .. }
                 | Effect::RunScript { .. }
-                | Effect::CheckPassword { .. }
-                | Effect::HashPassword { .. } => {}
+                | Effect::CheckPassword { .. } => {}
             }
         }
     }
@@ -324,7 +321,7 @@ fn config() -> Config {
         listeners: 1,
         mac: MacConfig::new(node, NetId::default()),
         broker: BrokerConfig::new(node),
-        api: ApiSettings { region: "EU868".into(), ..ApiSettings::default() },
+        network: NetworkSettings { region: "EU868".into(), ..NetworkSettings::default() },
         ticktime: Duration::from_secs(10),
         rules: node::MemberSettings::default(),
         history: None,

@@ -7,7 +7,7 @@ use super::{check, root};
 
 /// The crates that must not depend on an async runtime or on sockets. The list covers every crate
 /// up to and including `host` in the crate hierarchy (see docs/architecture.md).
-const RUNTIME_FREE: [&str; 20] = [
+const RUNTIME_FREE: [&str; 22] = [
     "clock",
     "sabotage",
     "lorawan",
@@ -25,13 +25,15 @@ const RUNTIME_FREE: [&str; 20] = [
     "authority",
     "integration",
     "broker",
-    "api",
+    "reports",
     "node",
+    "backend",
+    "api",
     "host",
 ];
 /// The crates that must not depend on a source of randomness. The list contains the `node` crate
 /// and all the lower-level server crates (see docs/architecture.md).
-const RANDOM_FREE: [&str; 19] = [
+const RANDOM_FREE: [&str; 21] = [
     "clock",
     "sabotage",
     "lorawan",
@@ -49,8 +51,10 @@ const RANDOM_FREE: [&str; 19] = [
     "authority",
     "integration",
     "broker",
-    "api",
+    "reports",
     "node",
+    "backend",
+    "api",
 ];
 
 /// Returns the module of `src/host` to which a path such as `env::net::Stream` belongs. The files
@@ -132,6 +136,18 @@ fn the_floors_below_the_server_reach_no_runtime() {
         // The crate `host` uses openraft, but without openraft's tokio runtime.
         assert!(!reached.contains(package), "see `cargo tree -e normal -i {package}`");
     }
+}
+
+#[test]
+fn neither_the_node_nor_its_host_reaches_the_api() {
+    let reached = dependencies(&["node", "host"]);
+    assert!(reached.contains("backend"), "the check must be able to see a dependency");
+    assert!(!reached.contains("api"), "see `cargo tree -e normal -i api`");
+}
+
+#[test]
+fn the_api_does_not_reach_the_host() {
+    assert!(!dependencies(&["api"]).contains("host"), "see `cargo tree -e normal -i host`");
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Asks for the records of frames, the traffic and the figures of the members (invariant S27).
 
-use api::gather::ITEMS_MAX;
 use api::wire::{Frame, FramePage, FrameResult, MemberContact};
 use api::{FrameFilter, Operation, Outcome, ops};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use reports::question::ITEMS_MAX;
 
 use super::Admin;
 use crate::clocks::virtual_now;

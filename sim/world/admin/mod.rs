@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use api::CallResult;
 use api::wire::{Application, Device, DeviceProfile, Gateway, NewUser, User};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
-use host::service::CallReply;
 use openraft_rt::AsyncRuntime;
 
 use super::World;
@@ -200,7 +200,7 @@ impl Admin {
     }
 
     /// Sends two calls at the same moment, each to a random node.
-    async fn race(&mut self, [first, second]: [Operation; 2]) -> [CallReply; 2] {
+    async fn race(&mut self, [first, second]: [Operation; 2]) -> [CallResult; 2] {
         let (one, other) = (self.target(), self.target());
         let second = madsim::task::spawn(async move { other.call(second).await });
         [one.call(first).await, second.await.unwrap_or(Err(ApiError::UnknownOutcome))]
@@ -212,7 +212,7 @@ impl Admin {
 
     /// Returns what a reply says about its call. An error that no valid call may get is a violation
     /// of `invariant`.
-    fn outcome(&self, invariant: &'static str, reply: &CallReply) -> CallOutcome {
+    fn outcome(&self, invariant: &'static str, reply: &CallResult) -> CallOutcome {
         match reply {
             Ok(_) => CallOutcome::Done,
             Err(ApiError::UnknownOutcome | ApiError::Unavailable(Unavailable::Stopping)) => {
@@ -228,11 +228,11 @@ impl Admin {
 }
 
 impl Target {
-    async fn call(&self, operation: Operation) -> CallReply {
+    async fn call(&self, operation: Operation) -> CallResult {
         self.call_as(Credentials::Local, operation).await
     }
 
-    async fn call_as(&self, credentials: Credentials, operation: Operation) -> CallReply {
+    async fn call_as(&self, credentials: Credentials, operation: Operation) -> CallResult {
         sleep_virtual(self.delay).await;
         let node = self.machine.node().ok_or(ApiError::Unavailable(Unavailable::Starting))?;
         let reply = MadsimRuntime::timeout(PATIENCE, node.call(credentials, operation)).await;

@@ -12,11 +12,11 @@
 //! valid API call. The simulator reports any other error as a violation (the variant
 //! `Refusal::Odd`).
 
+use api::CallResult;
 use api::wire::{Application, Device, Gateway, QueueItem, Tags};
 use api::{ApiError, Operation, Outcome, Unavailable, ops};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use host::service::CallReply;
 use lorawan::{DevEui, GatewayEui};
 use store::Id;
 
@@ -141,7 +141,7 @@ impl TestObject {
 
 /// Converts an API response into the history checker's format. Returns `None` if the client cannot
 /// tell from the response whether the call took effect.
-pub(super) fn response(request: &ApiRequest, reply: CallReply) -> Option<ApiResponse> {
+pub(super) fn response(request: &ApiRequest, reply: CallResult) -> Option<ApiResponse> {
     match request {
         ApiRequest::Register(input) => register_response(input, reply).map(ApiResponse::Register),
         ApiRequest::Queue(input) => queue_response(input, reply).map(ApiResponse::Queue),
@@ -236,7 +236,7 @@ fn value_of(parts: &[&str], tags: &Tags) -> RegisterOutput {
     RegisterOutput::Value(format!("torn: {parts:?} {tags:?}"))
 }
 
-fn register_response(input: &RegisterInput, reply: CallReply) -> Option<RegisterOutput> {
+fn register_response(input: &RegisterInput, reply: CallResult) -> Option<RegisterOutput> {
     use RegisterOutput as O;
     let outcome = match reply {
         Ok(outcome) => outcome,
@@ -266,7 +266,7 @@ fn register_response(input: &RegisterInput, reply: CallReply) -> Option<Register
     Some(O::Odd(format!("{outcome:?}")))
 }
 
-fn queue_response(input: &QueueInput, reply: CallReply) -> Option<QueueOutput> {
+fn queue_response(input: &QueueInput, reply: CallResult) -> Option<QueueOutput> {
     use QueueOutput as O;
     let outcome = match reply {
         Ok(outcome) => outcome,
@@ -311,7 +311,7 @@ mod tests {
 
     use super::*;
 
-    fn response_to(input: &RegisterInput, reply: CallReply) -> Option<RegisterOutput> {
+    fn response_to(input: &RegisterInput, reply: CallResult) -> Option<RegisterOutput> {
         register_response(input, reply)
     }
 

@@ -23,10 +23,10 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use api::CallResult;
 use api::wire::{Application, DeviceProfile};
 use api::{Credentials, Operation, ops};
 use api_call::TestObject;
-use host::service::CallReply;
 use lorawan::{DevEui, GatewayEui};
 use openraft_rt::AsyncRuntime;
 
@@ -51,7 +51,7 @@ const OBJECTS_NAME: &str = "shelf";
 const EUI: u64 = 0x5E1F_0000_0000_0000;
 
 /// An API call whose response is pending.
-pub(crate) type Calling = Pin<Box<dyn Future<Output = CallReply> + Send>>;
+pub(crate) type Calling = Pin<Box<dyn Future<Output = CallResult> + Send>>;
 /// A function that calls the API of a node. The function returns `None` while the node is not
 /// running.
 pub(crate) type ApiHandle = Arc<dyn Fn(Operation) -> Option<Calling> + Send + Sync>;

@@ -3,7 +3,6 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use api::ApiSettings;
 use api::wire::{Listen, NodeInfo};
 use broker::BrokerConfig;
 use cluster::autoclean;
@@ -13,6 +12,7 @@ use host::peer::CookieKey;
 use host::service::{Membership, PeerSettings, Settings};
 use lorawan::NetId;
 use mac::MacConfig;
+use node::NetworkSettings;
 use node::{BootstrapConfig, Config, HealMode, HistoryConfig, MemberSettings};
 use scenario::Scenario;
 use secrets::Vault;
@@ -141,7 +141,12 @@ fn config(scenario: &Scenario, seed: Seed, membership: &Membership, record: &Rec
         listeners: 1,
         mac,
         broker: BrokerConfig { shards_routes: scenario.nodes.ring, ..BrokerConfig::new(raft_id) },
-        api: ApiSettings { region, net_id, mqtt_port: PORT_MQTT, ..ApiSettings::default() },
+        network: NetworkSettings {
+            region,
+            net_id,
+            mqtt_port: PORT_MQTT,
+            ..NetworkSettings::default()
+        },
         identity: membership.identity.clone(),
         bootstrap: membership.bootstraps.map(|id| bootstrap(scenario, seed, id, membership)),
         info,

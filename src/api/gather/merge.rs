@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 
 use clock::WallTime;
 
-use super::{
-    Cursor, HEARD_MAX, MINUTES_MAX, NodeMinute, Part, Question, REPORTS_MAX, Selection, Slice,
-    Subject, copies,
+use node::Answers;
+use reports::question::{
+    Cursor, HEARD_MAX, MINUTES_MAX, NodeMinute, Part, REPORTS_MAX, Selection, Slice,
 };
-use crate::error::ApiError;
-use crate::ops::Outcome;
+
+use super::copies;
+use crate::ApiError;
 use crate::wire::{
     ClusterWatchItem, ClusterWatchPage, Frame, FramePage, GatewayStats, HeardDevice, List, Traffic,
     TrafficMinute, UnknownDevices, UnknownGateway,
@@ -18,7 +19,9 @@ use crate::wire::{
 
 /// The parts of all nodes, sorted by their type. A part of the wrong type stays unused.
 #[derive(Default)]
-struct Parts {
+pub(crate) struct Gathered {
+    /// The names of the members that have not answered, by raft id.
+    silent: BTreeMap<u64, String>,
     frames: Vec<(u64, Slice<Frame>)>,
     lines: Vec<(u64, Slice<ClusterWatchItem>)>,
     minutes: Vec<NodeMinute>,
@@ -27,9 +30,9 @@ struct Parts {
     stats: GatewayStats,
 }
 
-impl Parts {
-    fn of(parts: Vec<(u64, Part)>) -> Self {
-        let mut all = Self::default();
+impl From<Answers> for Gathered {
+    fn from(Answers { parts, silent }: Answers) -> Self {
+        let mut all = Self { silent, ..Self::default() };
         for (node, part) in parts {
             match part {
                 Part::Frames(slice) => all.frames.push((node, slice)),
@@ -52,60 +55,62 @@ impl Parts {
     }
 }
 
-impl Question {
-    /// Makes the response.
-    ///
-    /// * `parts`: the answers, by raft id. `silent`: raft id and name of each node that gave none.
-    /// * Errors: the one record that the caller wants is not there.
-    pub fn merge(
-        &self,
-        now: WallTime,
-        parts: Vec<(u64, Part)>,
-        silent: &BTreeMap<u64, String>,
-    ) -> Result<Outcome, ApiError> {
-        let parts = Parts::of(parts);
-        let unreachable: Vec<String> = silent.values().cloned().collect();
-        Ok(match &self.subject {
-            Subject::Frames(selection) => {
-                let (mut frames, cursor, missed) =
-                    items(selection, parts.frames, silent, copies::combine);
-                frames.reverse();
-                FramePage { frames, cursor, missed, unreachable }.into()
-            }
-            Subject::Frame(..) => {
-                let records = parts.frames.into_iter().flat_map(|(_, slice)| slice.items);
-                let found = copies::combine(records.collect()).into_iter().next();
-                found.ok_or_else(|| no_frame(unreachable.first()))?.into()
-            }
-            Subject::Lines(selection) => {
-                let (lines, cursor, missed) = items(selection, parts.lines, silent, |mut lines| {
-                    lines.sort_by_key(|item| item.line.time);
-                    lines
-                });
-                ClusterWatchPage { lines, cursor, missed, unreachable }.into()
-            }
-            Subject::Traffic => Traffic { minutes: hour(now, &parts.minutes), unreachable }.into(),
-            Subject::UnknownDevices => {
-                let UnknownDevices { join_requests, refused_joins, addresses, .. } = parts.devices;
-                let [join_requests, refused_joins, addresses] =
-                    [join_requests, refused_joins, addresses].map(devices);
-                UnknownDevices { join_requests, refused_joins, addresses, unreachable }.into()
-            }
-            Subject::UnknownGateways => {
-                let result = gateways(parts.gateways);
-                List { total_count: u32::try_from(result.len()).unwrap_or(u32::MAX), result }.into()
-            }
-            Subject::GatewayStats(_) => {
-                let GatewayStats { mut reports, mut nodes, mut failures, .. } = parts.stats;
-                nodes.sort_by_key(|node| Reverse(node.last_seen_at));
-                reports.sort_by_key(|report| report.time);
-                reports.drain(..reports.len().saturating_sub(REPORTS_MAX));
-                failures.sort_by_key(|failure| Reverse(failure.time));
-                let is_connected = nodes.iter().any(|node| node.connected_at.is_some());
-                failures.retain(|failure| !is_connected || !failure.address.is_empty());
-                GatewayStats { reports, nodes, failures, unreachable }.into()
-            }
-        })
+impl Gathered {
+    fn unreachable(&self) -> Vec<String> {
+        self.silent.values().cloned().collect()
+    }
+
+    pub(crate) fn frames(self, selection: &Selection) -> FramePage {
+        let unreachable = self.unreachable();
+        let (mut frames, cursor, missed) =
+            items(selection, self.frames, &self.silent, copies::combine);
+        frames.reverse();
+        FramePage { frames, cursor, missed, unreachable }
+    }
+
+    pub(crate) fn frame(self) -> Result<Frame, ApiError> {
+        let records = self.frames.into_iter().flat_map(|(_, slice)| slice.items);
+        let found = copies::combine(records.collect()).into_iter().next();
+        found.ok_or_else(|| no_frame(self.silent.values().next()))
+    }
+
+    pub(crate) fn lines(self, selection: &Selection) -> ClusterWatchPage {
+        let unreachable = self.unreachable();
+        let (lines, cursor, missed) = items(selection, self.lines, &self.silent, |mut lines| {
+            lines.sort_by_key(|item| item.line.time);
+            lines
+        });
+        ClusterWatchPage { lines, cursor, missed, unreachable }
+    }
+
+    pub(crate) fn traffic(self, now: WallTime) -> Traffic {
+        Traffic { minutes: hour(now, &self.minutes), unreachable: self.unreachable() }
+    }
+
+    pub(crate) fn unknown_devices(self) -> UnknownDevices {
+        UnknownDevices {
+            unreachable: self.unreachable(),
+            join_requests: devices(self.devices.join_requests),
+            refused_joins: devices(self.devices.refused_joins),
+            addresses: devices(self.devices.addresses),
+        }
+    }
+
+    pub(crate) fn unknown_gateways(self) -> List<UnknownGateway> {
+        let result = gateways(self.gateways);
+        List { total_count: u32::try_from(result.len()).unwrap_or(u32::MAX), result }
+    }
+
+    pub(crate) fn gateway_stats(self) -> GatewayStats {
+        let unreachable = self.unreachable();
+        let GatewayStats { mut reports, mut nodes, mut failures, .. } = self.stats;
+        nodes.sort_by_key(|node| Reverse(node.last_seen_at));
+        reports.sort_by_key(|report| report.time);
+        reports.drain(..reports.len().saturating_sub(REPORTS_MAX));
+        failures.sort_by_key(|failure| Reverse(failure.time));
+        let is_connected = nodes.iter().any(|node| node.connected_at.is_some());
+        failures.retain(|failure| !is_connected || !failure.address.is_empty());
+        GatewayStats { reports, nodes, failures, unreachable }
     }
 }
 
@@ -139,26 +144,6 @@ fn items<T>(
         items.drain(..items.len().saturating_sub(selection.limit));
     }
     (items, Cursor(positions).to_string(), missed)
-}
-
-impl TrafficMinute {
-    /// Returns the start of the minute that lies `minutes` before the one that contains `time`.
-    pub fn start(time: WallTime, minutes: usize) -> WallTime {
-        let minute = time.unix_micros().div_euclid(60_000_000);
-        WallTime::from_unix_secs((minute - i64::try_from(minutes).unwrap_or(0)) * 60)
-    }
-
-    /// Adds the counts of `other`.
-    pub const fn add_counts(&mut self, other: &Self) {
-        self.uplinks += other.uplinks;
-        self.joins += other.joins;
-        self.downlinks += other.downlinks;
-        self.failed_downlinks += other.failed_downlinks;
-        self.buffered += other.buffered;
-        self.repeated += other.repeated;
-        self.refused += other.refused;
-        self.unknown += other.unknown;
-    }
 }
 
 fn hour(now: WallTime, counted: &[NodeMinute]) -> Vec<TrafficMinute> {

@@ -7,8 +7,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
 use super::params::Params;
 use super::route::{HttpMethod, ResponseFormat, Route, SchemaFn, schema};
+use crate::ApiError;
 use crate::endpoint::{Access, Endpoint};
-use crate::error::ApiError;
 use crate::wire::Metric;
 
 /// The query parameters of a list that has no filters of its own.

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 
 use super::params::camel_name;
-use crate::error::ApiError;
+use crate::ApiError;
 
 /// Fields that contain a map. Users choose the keys of these maps, so the keys must not be
 /// converted to camel case.

@@ -7,8 +7,8 @@ use lenient::tolerant_json;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use crate::ApiError;
 use crate::call::{EventFilter, MemberFilter, WatchFilter};
-use crate::error::ApiError;
 use crate::wire::{ListQuery, Tags};
 
 /// Maximum number of parameters in a query string.

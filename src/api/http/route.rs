@@ -4,7 +4,7 @@
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use super::params::Params;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::ops::{Operation, routes};
 
 /// The HTTP methods that the API uses.

@@ -8,11 +8,10 @@ use store::model::{Device, DeviceProfile};
 use store::{Command, Feature};
 
 use super::device_keys::parse_key;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, missing};
 use crate::dev_addr::dev_addr_from;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, schema, wrapped};
 use crate::wire::{self, Empty};
 
@@ -47,7 +46,7 @@ impl Endpoint for ActivateDevice {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(given): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(given): Self) -> Handled<Self> {
         let device = cx.device_to_change(&given.dev_eui)?;
         let profile = cx.profile_of(device)?;
         let keys = session_keys(
@@ -75,7 +74,7 @@ impl Endpoint for ActivateDevice {
             channels: None,
         };
         let session = activated(activation, mac)?;
-        Action::one(Command::Activate { dev_eui: device.dev_eui, session: Box::new(session) })
+        cx.commit([Command::Activate { dev_eui: device.dev_eui, session: Box::new(session) }]).await
     }
 }
 
@@ -94,11 +93,11 @@ impl Endpoint for GetActivation {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let (device, rights) = cx.device(&id)?;
         let device_activation = newest_session(device)
             .map(|session| cx.activation_to_wire(device.dev_eui, session, rights.devices));
-        Ok(Action::Respond(wire::ActivationDetails { device_activation }))
+        Ok(wire::ActivationDetails { device_activation })
     }
 }
 
@@ -117,8 +116,8 @@ impl Endpoint for DeactivateDevice {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        Action::one(Command::Deactivate(cx.device_to_change(&id)?.dev_eui))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::Deactivate(cx.device_to_change(&id)?.dev_eui)]).await
     }
 }
 
@@ -140,13 +139,13 @@ impl Endpoint for GetRandomDevAddr {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         cx.device_to_change(&id)?;
         for _ in 0..ADDRESS_TRIES {
             let dev_addr = dev_addr_from(cx.settings.net_id, cx.random_bytes());
-            if cx.view.state.sessions_by_addr(dev_addr).next().is_none() {
+            if cx.state.sessions_by_addr(dev_addr).next().is_none() {
                 let dev_addr = dev_addr.to_string();
-                return Ok(Action::Respond(wire::RandomDevAddr { dev_addr }));
+                return Ok(wire::RandomDevAddr { dev_addr });
             }
         }
         Err(ApiError::ResourceExhausted("no free address was found: try again".to_owned()))
@@ -172,7 +171,7 @@ impl Endpoint for GetNextFCntDown {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let (device, _) = cx.device(&id)?;
         let session = newest_session(device).ok_or_else(|| {
             ApiError::NotFound(format!("device {} is not activated", device.dev_eui))
@@ -181,14 +180,14 @@ impl Endpoint for GetNextFCntDown {
             if session.mac_version.is_1_1() { session.a_f_cnt_down } else { session.n_f_cnt_down };
         let queued = device.queue.iter().filter_map(|item| item.encrypted_f_cnt);
         let f_cnt_down = queued.map(|counter| counter.saturating_add(1)).fold(own.next, u32::max);
-        Ok(Action::Respond(wire::NextFCntDown { f_cnt_down }))
+        Ok(wire::NextFCntDown { f_cnt_down })
     }
 }
 
-impl<'a> RequestContext<'a> {
+impl RequestContext {
     /// Returns the profile of a device.
-    pub(super) fn profile_of(&self, device: &Device) -> Result<&'a DeviceProfile, ApiError> {
-        let profile = self.view.state.device_profile(device.device_profile_id);
+    pub(super) fn profile_of(&self, device: &Device) -> Result<&DeviceProfile, ApiError> {
+        let profile = self.state.device_profile(device.device_profile_id);
         profile.ok_or_else(|| missing("device profile", &device.device_profile_id.to_string()))
     }
 
@@ -217,18 +216,18 @@ impl<'a> RequestContext<'a> {
     /// plaintext twice gives two different ciphertexts, because each encryption uses a new nonce.
     /// The state machine compares only ciphertexts, so it would mistake re-encrypted session keys
     /// for new keys. Downlink frame counters are reset only when the keys change.
-    pub(super) fn seal_session(&mut self, device: &Device, keys: &SessionKeys) -> Sealed {
+    pub(super) fn seal_session(&self, device: &Device, keys: &SessionKeys) -> Sealed {
         let aad = aad_session(device.dev_eui);
         let secret = zeroize::Zeroizing::new(keys.to_bytes());
         let known = [&device.session, &device.pending_session].into_iter().flatten();
         for session in known {
-            let opened = self.view.vault.open(&aad, &session.keys);
+            let opened = self.vault.open(&aad, &session.keys);
             if opened.is_some_and(|opened| *opened == *secret) {
                 return session.keys.clone();
             }
         }
         let nonce = self.random_bytes();
-        self.view.vault.seal(&aad, nonce, &secret)
+        self.vault.seal(&aad, nonce, &secret)
     }
 
     pub(super) fn activation_to_wire(
@@ -237,7 +236,7 @@ impl<'a> RequestContext<'a> {
         session: &DeviceSession,
         with_keys: bool,
     ) -> wire::DeviceActivation {
-        let opened = self.view.vault.open(&aad_session(dev_eui), &session.keys);
+        let opened = self.vault.open(&aad_session(dev_eui), &session.keys);
         let keys = opened.and_then(|bytes| SessionKeys::from_bytes(&bytes).ok());
         let keys = keys.filter(|_| with_keys);
         let text =

@@ -5,24 +5,18 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use store::Id;
 
-use crate::action::{Action, Task};
-use crate::alerts::{AlertRequest, AlertScope};
+use super::alert_lists::{self, AlertScope, view_of};
+use crate::ApiError;
 use crate::context::{PAGE_MAX, RequestContext, denied};
-use crate::effect::ClusterRequest;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, schema};
 use crate::wire::{self, Empty, ListQuery};
 
 /// Maximum length of the comment of an acknowledgement.
 const COMMENT_BYTES_MAX: usize = 1_000;
 
-fn ask_host<T>(request: AlertRequest) -> Action<T> {
-    Action::Defer(Task::Host(ClusterRequest::Alerts(request)))
-}
-
 /// Returns the caller's rights in one tenant or, if the text is empty, in all that it can see.
-fn scope(cx: &RequestContext<'_>, tenant: &str) -> Result<AlertScope, ApiError> {
+fn scope(cx: &RequestContext, tenant: &str) -> Result<AlertScope, ApiError> {
     let in_tenant = |id: Id| {
         let rights = cx.rights(id);
         rights.read.then_some((Some(id), (rights.devices, rights.gateways)))
@@ -32,7 +26,7 @@ fn scope(cx: &RequestContext<'_>, tenant: &str) -> Result<AlertScope, ApiError> 
     }
     let writes = cx.caller.is_writing_admin();
     let cluster = cx.caller.is_admin.then_some((None, (writes, writes)));
-    let tenants = cx.view.state.tenants().filter_map(|one| in_tenant(one.id));
+    let tenants = cx.state.tenants().filter_map(|one| in_tenant(one.id));
     Ok(AlertScope { rights: tenants.chain(cluster).collect() })
 }
 
@@ -59,10 +53,15 @@ impl Endpoint for ListAlerts {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { query, ended }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { query, ended }: Self) -> Handled<Self> {
         let (offset, limit) = (query.offset, query.limit.min(PAGE_MAX));
-        let scope = scope(cx, &query.tenant_id)?;
-        Ok(ask_host(AlertRequest::List { scope, ended, offset, limit }))
+        let scope = scope(&cx, &query.tenant_id)?;
+        let view = view_of(&cx).await?;
+        let history = cx.backend.history()?;
+        let mut list = alert_lists::list(history, &view, &scope, ended, offset, limit).await;
+        let is_enabled = cx.backend.outbound()?.alert_settings().is_some();
+        list.warnings.extend(alert_lists::warning(&view, is_enabled));
+        Ok(list)
     }
 }
 
@@ -94,16 +93,18 @@ impl Endpoint for AcknowledgeAlert {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { id, comment }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { id, comment }: Self) -> Handled<Self> {
         if cx.caller.is_read_only {
             return Err(denied("an administrator"));
         }
         if comment.as_ref().is_some_and(|text| text.len() > COMMENT_BYTES_MAX) {
             return Err(ApiError::invalid("comment", format!("at most {COMMENT_BYTES_MAX} bytes")));
         }
-        let user = cx.caller.user.and_then(|id| cx.view.state.user(id));
+        let user = cx.caller.user.and_then(|id| cx.state.user(id));
         let author = user.map(|user| user.email.clone()).unwrap_or_default();
-        Ok(ask_host(AlertRequest::Acknowledge { scope: scope(cx, "")?, id, author, comment }))
+        let note = comment.map(|text| history::Note { text, author, written_at: cx.now.wall });
+        let view = view_of(&cx).await?;
+        alert_lists::acknowledge(cx.backend.history()?, &view, &scope(&cx, "")?, &id, note).await
     }
 }
 
@@ -128,8 +129,9 @@ impl Endpoint for ListAlertChannels {
         vec![get("/api/v1/alert-channels", "Where notifications go, and what waits.", |_| Ok(Self))]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(ask_host(AlertRequest::Channels))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let settings = cx.backend.outbound()?.alert_settings();
+        Ok(alert_lists::channels(settings.as_ref(), &view_of(&cx).await?))
     }
 }
 
@@ -151,7 +153,7 @@ impl Endpoint for TestAlertChannels {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(ask_host(AlertRequest::Test))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        alert_lists::test(&cx, &view_of(&cx).await?).await
     }
 }

@@ -3,13 +3,12 @@
 use store::model::{ApiKey, PasswordHash};
 use store::{Command, Id};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::auth::{API_KEY_PREFIX, digest};
 use crate::context::{
     RequestContext, checked_name, contains, denied, missing, page, text_of_secret,
 };
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, wrapped};
 use crate::wire::{self, ApiKeyCreated, Empty, List, ListQuery};
 
@@ -34,7 +33,7 @@ impl Endpoint for CreateApiKey {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(key): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(key): Self) -> Handled<Self> {
         let tenant_id = match key.tenant_id.as_str() {
             _ if key.is_admin => None,
             text => Some(cx.tenant(text)?.id),
@@ -52,10 +51,11 @@ impl Endpoint for CreateApiKey {
             tenant_id,
             is_read_only: key.is_read_only,
             secret: PasswordHash::Sha256(digest(secret.as_bytes())),
-            created_at: cx.view.now.wall,
+            created_at: cx.now.wall,
         });
         let outcome = ApiKeyCreated { id: id.to_string(), token };
-        Action::done(vec![command], outcome)
+        cx.commit([command]).await?;
+        Ok(outcome)
     }
 }
 
@@ -75,13 +75,13 @@ impl Endpoint for ListApiKeys {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
         let tenant = match query.tenant_id.as_str() {
             _ if query.is_admin => None,
             text => Some(cx.tenant(text)?.id),
         };
         cx.need_api_key_right(query.is_admin, tenant)?;
-        let all = cx.view.state.api_keys().filter(|key| {
+        let all = cx.state.api_keys().filter(|key| {
             key.is_admin == query.is_admin
                 && key.tenant_id == tenant
                 && contains(&query.search, &[&key.name])
@@ -95,7 +95,7 @@ impl Endpoint for ListApiKeys {
             is_read_only: key.is_read_only,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -114,15 +114,15 @@ impl Endpoint for DeleteApiKey {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        let key = id.parse().ok().and_then(|id| cx.view.state.api_key(id));
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        let key = id.parse().ok().and_then(|id| cx.state.api_key(id));
         let key = key.ok_or_else(|| missing("API key", &id))?;
         cx.need_api_key_right(key.is_admin, key.tenant_id)?;
-        Action::one(Command::DeleteApiKey(key.id))
+        cx.commit([Command::DeleteApiKey(key.id)]).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Returns an error unless the caller is allowed to create, list and delete API keys with the
     /// given scope (global or one tenant).
     fn need_api_key_right(&self, is_admin: bool, tenant: Option<Id>) -> Result<(), ApiError> {

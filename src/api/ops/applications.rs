@@ -5,10 +5,9 @@ use lorawan::DevEui;
 use store::model::Application;
 use store::{Command, Feature, Id, Put, Update};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
@@ -34,7 +33,7 @@ impl Endpoint for CreateApplication {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
         let tenant_id = cx.tenant(&one.tenant_id)?.id;
         if !cx.rights(tenant_id).devices {
             return Err(denied("a device administrator"));
@@ -50,7 +49,8 @@ impl Endpoint for CreateApplication {
             ..Application::default()
         };
         let command = Command::PutApplication(Put { must_exist: Some(false), value });
-        Action::done(vec![command], created(id))
+        cx.commit([command]).await?;
+        Ok(created(id))
     }
 }
 
@@ -70,12 +70,12 @@ impl Endpoint for ListApplications {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
         let of = match query.tenant_id.as_str() {
             "" => None,
             tenant => Some(cx.tenant(tenant)?.id),
         };
-        let state = cx.view.state;
+        let state = &cx.state;
         let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
         let tenants = tenants.filter(|one| cx.rights(one.id).read);
         let all = tenants.flat_map(|tenant| state.applications_of(tenant.id));
@@ -90,7 +90,7 @@ impl Endpoint for ListApplications {
             tenant_id: one.tenant_id.to_string(),
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -107,9 +107,9 @@ impl Endpoint for GetApplication {
         vec![get("/api/applications/{id}", "One application.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let one = cx.application(&id)?;
-        Ok(Action::Respond(wire::ApplicationDetails {
+        Ok(wire::ApplicationDetails {
             application: wire::Application {
                 id: one.id.to_string(),
                 name: one.name.clone(),
@@ -119,7 +119,7 @@ impl Endpoint for GetApplication {
             },
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
-        }))
+        })
     }
 }
 
@@ -148,7 +148,7 @@ impl Endpoint for UpdateApplication {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
         let old = cx.application_to_change(&one.id)?;
         check_text(&one.description, &[("tags", &one.tags)])?;
         let value = Application {
@@ -158,7 +158,7 @@ impl Endpoint for UpdateApplication {
             ..old.clone()
         };
         let update = Update::Application(Put { must_exist: Some(true), value });
-        Action::one(cx.update_command(update, version)?)
+        cx.commit([cx.update_command(update, version)?]).await
     }
 }
 
@@ -175,17 +175,17 @@ impl Endpoint for DeleteApplication {
         vec![delete("/api/applications/{id}", "Delete an application.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let id = cx.application_to_change(&id)?.id;
         let mut commands = cx.without_devices([id]);
         let scope = store::model::MqttScope::Application(id);
-        commands.extend(cx.view.state.session_batches(|account| account.scope == scope));
+        commands.extend(cx.state.session_batches(|account| account.scope == scope));
         commands.push(Command::DeleteApplication(id));
-        Action::done(commands, Empty {})
+        cx.commit(commands).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     pub(super) fn application_to_change(&self, id: &str) -> Result<&Application, ApiError> {
         let one = self.application(id)?;
         let may = self.rights(one.tenant_id).devices;
@@ -195,7 +195,7 @@ impl RequestContext<'_> {
     /// Builds commands that delete the devices of large applications in batches. A single large
     /// Raft log entry would delay the uplinks that are queued behind it.
     pub(super) fn without_devices(&self, ids: impl IntoIterator<Item = Id>) -> Vec<Command> {
-        let state = self.view.state;
+        let state = &self.state;
         let all: Vec<(Id, Vec<DevEui>)> =
             ids.into_iter().map(|id| (id, state.dev_euis_of(id).collect())).collect();
         let count: usize = all.iter().map(|(_, dev_euis)| dev_euis.len()).sum();

@@ -5,10 +5,9 @@ use schemars::JsonSchema;
 use secrets::Secret;
 use serde::Deserialize;
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, ResponseFormat, post, schema};
 use crate::wire::Empty;
 
@@ -57,12 +56,12 @@ impl Endpoint for BackUp {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self { passphrase, .. }: Self) -> Handled<Self> {
+    async fn handle(_: RequestContext, Self { passphrase, .. }: Self) -> Handled<Self> {
         if passphrase.expose().chars().count() < PASSPHRASE_MIN {
             let why = format!("at least {PASSPHRASE_MIN} characters are needed");
             return Err(ApiError::invalid("passphrase", why));
         }
-        Ok(Action::Respond(Empty {}))
+        Ok(Empty {})
     }
 }
 

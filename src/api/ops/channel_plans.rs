@@ -9,10 +9,9 @@ use mac::{ChannelPlan, DYNAMIC_CHANNELS_MAX, PlanName, RxWindows, TxParams};
 use store::{Command, Put, Update};
 
 use super::device_profiles::{check_extra_channels, parse_channels};
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, check_text, contains, missing, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
 use crate::rx_windows;
 use crate::wire::{self, Created, Empty, List, ListQuery};
@@ -45,7 +44,7 @@ impl Endpoint for CreateChannelPlan {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
         if let Ok((other, _)) = cx.channel_plan(&one.name) {
             return Err(ApiError::AlreadyExists(format!(
                 "there is a plan `{}` already",
@@ -55,7 +54,8 @@ impl Endpoint for CreateChannelPlan {
         let value = plan_of_wire(*one)?;
         let created = Created { id: value.name.clone() };
         let put = Put { must_exist: Some(false), value };
-        Action::done(vec![Command::PutChannelPlan(Box::new(put))], created)
+        cx.commit([Command::PutChannelPlan(Box::new(put))]).await?;
+        Ok(created)
     }
 }
 
@@ -83,7 +83,7 @@ impl Endpoint for ListChannelPlans {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { query, frequencies }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { query, frequencies }: Self) -> Handled<Self> {
         let words = frequencies.split(',').map(str::trim).filter(|word| !word.is_empty());
         let heard: Option<Vec<u32>> = words.map(|word| word.parse().ok()).collect();
         let heard = heard.filter(|all| all.len() <= FREQUENCIES_MAX).ok_or_else(|| {
@@ -97,16 +97,13 @@ impl Endpoint for ListChannelPlans {
             contains(&query.search, &[&one.name, &one.region]) && one.covers(&heard)
         });
         if !heard.is_empty() {
-            let used: BTreeSet<_> = cx.view.state.regions_in_use().collect();
+            let used: BTreeSet<_> = cx.state.regions_in_use().collect();
             all.sort_by_cached_key(|(one, _)| {
                 (!used.contains(one.region.as_str()), one.uplink_frequencies_hz().len())
             });
         }
         let (total_count, items) = page(query.limit, query.offset, all.into_iter());
-        Ok(Action::Respond(List {
-            total_count,
-            result: items.into_iter().map(plan_to_wire).collect(),
-        }))
+        Ok(List { total_count, result: items.into_iter().map(plan_to_wire).collect() })
     }
 }
 
@@ -123,10 +120,10 @@ impl Endpoint for GetChannelPlan {
         vec![get("/api/v1/channel-plans/{id}", "One channel plan.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(name): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(name): Self) -> Handled<Self> {
         let found = cx.channel_plan(&name)?;
         let (updated_at, channel_plan) = (found.0.updated_at, plan_to_wire(found));
-        Ok(Action::Respond(wire::ChannelPlanDetails { channel_plan, updated_at }))
+        Ok(wire::ChannelPlanDetails { channel_plan, updated_at })
     }
 }
 
@@ -154,7 +151,7 @@ impl Endpoint for UpdateChannelPlan {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(mut one, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(mut one, version): Self) -> Handled<Self> {
         let old = cx.plan_to_change(&one.name)?;
         if Region::from_name(&one.region).is_ok_and(|region| region.name != old.region) {
             return Err(ApiError::invalid("region", format!("this plan stays in {}", old.region)));
@@ -164,7 +161,7 @@ impl Endpoint for UpdateChannelPlan {
             one.region = old.region;
         }
         let put = Put { must_exist: Some(true), value: plan_of_wire(*one)? };
-        Action::one(cx.update_command(Update::ChannelPlan(Box::new(put)), version)?)
+        cx.commit([cx.update_command(Update::ChannelPlan(Box::new(put)), version)?]).await
     }
 }
 
@@ -183,14 +180,14 @@ impl Endpoint for DeleteChannelPlan {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(name): Self) -> Handled<Self> {
-        Action::one(Command::DeleteChannelPlan(cx.plan_to_change(&name)?.name))
+    async fn handle(cx: RequestContext, Self(name): Self) -> Handled<Self> {
+        cx.commit([Command::DeleteChannelPlan(cx.plan_to_change(&name)?.name)]).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     fn channel_plans(&self) -> impl Iterator<Item = (ChannelPlan, PlanName)> {
-        let own = self.view.state.channel_plans().map(|one| (one.clone(), false));
+        let own = self.state.channel_plans().map(|one| (one.clone(), false));
         let all = own.chain(ChannelPlan::built_in().into_iter().map(|one| (one, true)));
         all.map(|(one, is_built_in)| {
             let name = PlanName { name: one.name.clone(), is_built_in };

@@ -13,11 +13,9 @@ use integration::url::{Url, encode};
 use store::Command;
 use store::integrations::OF_APPLICATION_MAX;
 
-use super::integrations::{CreateIntegration, UpdateIntegration};
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, Params, delete, get, post, put, schema};
 use crate::wire::{
     self, Empty, HttpIntegrationDetails, InfluxDbIntegrationDetails, IntegrationKind, List,
@@ -54,13 +52,13 @@ impl Endpoint for ListIntegrationKinds {
         vec![get("/api/applications/{id}/integrations", summary, |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         cx.application(&id)?;
         let kinds = KINDS.iter().filter(|one| cx.integrations_of_kind(&id, one.0).is_ok());
         let kinds = kinds.map(|one| one.2).chain(["MQTT_GLOBAL"]);
         let result: Vec<_> =
             kinds.map(|it| wire::IntegrationListItem { kind: it.into() }).collect();
-        Ok(Action::Respond(List { total_count: result.len().try_into().unwrap_or(0), result }))
+        Ok(List { total_count: result.len().try_into().unwrap_or(0), result })
     }
 }
 
@@ -153,7 +151,7 @@ impl Endpoint for SetIntegrationOfKind {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { integration, is_new }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { integration, is_new }: Self) -> Handled<Self> {
         let (given, mut names) = (&*integration, names_of(integration.kind));
         cx.application_to_change(&given.application_id)?;
         let mut olds = match (cx.integrations_of_kind(&given.application_id, given.kind), is_new) {
@@ -177,17 +175,14 @@ impl Endpoint for SetIntegrationOfKind {
                 || wire::Integration { name: names.remove(0), is_strict: true, ..given.clone() };
             let (headers, encoding) = (given.headers.clone(), given.encoding.clone());
             let old = at.map_or_else(new, |at| olds.remove(at));
-            let one = Box::new(wire::Integration { url: url.to_owned(), headers, encoding, ..old });
-            let action = match at {
-                Some(_) => UpdateIntegration::handle(cx, UpdateIntegration(one, None))?,
-                None => CreateIntegration::handle(cx, CreateIntegration(one))?.map(|_| Empty {}),
-            };
-            if let Action::Propose { commands: more, .. } = action {
-                commands.extend(more);
-            }
+            let one = wire::Integration { url: url.to_owned(), headers, encoding, ..old };
+            commands.push(match at {
+                Some(_) => cx.integration_update(one, None)?,
+                None => cx.integration_creation(cx.new_id(), one)?,
+            });
         }
         commands.extend(deletions(&olds));
-        Action::done(commands, Empty {})
+        cx.commit(commands).await
     }
 }
 
@@ -208,14 +203,14 @@ impl Endpoint for GetHttpIntegration {
         vec![get(HTTP, "The integration `http`.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let mut all = cx.integrations_of_kind(&id, IntegrationKind::Http)?;
         let event_endpoint_url =
             all.iter().map(|one| one.url.as_str()).collect::<Vec<_>>().join(",");
         let wire::Integration { application_id, headers, encoding, .. } = all.swap_remove(0);
         let integration =
             wire::HttpIntegration { application_id, headers, encoding, event_endpoint_url };
-        Ok(Action::Respond(HttpIntegrationDetails { integration }))
+        Ok(HttpIntegrationDetails { integration })
     }
 }
 
@@ -232,7 +227,7 @@ impl Endpoint for GetInfluxDbIntegration {
         vec![get(INFLUXDB, "The integration `influxdb`.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let one = cx.integrations_of_kind(&id, IntegrationKind::InfluxDb)?.swap_remove(0);
         let url = Url::parse(target::Kind::InfluxDb, &one.url).map_err(ApiError::Conflict)?;
         let parameter = |name: &str| url.query.get(name).cloned().unwrap_or_default();
@@ -259,7 +254,7 @@ impl Endpoint for GetInfluxDbIntegration {
             organization: parameter("org"),
             bucket: parameter("bucket"),
         };
-        Ok(Action::Respond(InfluxDbIntegrationDetails { integration }))
+        Ok(InfluxDbIntegrationDetails { integration })
     }
 }
 
@@ -276,11 +271,11 @@ impl Endpoint for GetThingsBoardIntegration {
         vec![get(THINGSBOARD, "The integration `thingsboard`.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let wire::Integration { application_id, url: server, .. } =
             cx.integrations_of_kind(&id, IntegrationKind::ThingsBoard)?.swap_remove(0);
         let integration = wire::ThingsBoardIntegration { application_id, server };
-        Ok(Action::Respond(ThingsBoardIntegrationDetails { integration }))
+        Ok(ThingsBoardIntegrationDetails { integration })
     }
 }
 
@@ -302,13 +297,13 @@ impl Endpoint for DeleteIntegrationOfKind {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, kind): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id, kind): Self) -> Handled<Self> {
         cx.application_to_change(&id)?;
-        Action::done(deletions(&cx.integrations_of_kind(&id, kind)?), Empty {})
+        cx.commit(deletions(&cx.integrations_of_kind(&id, kind)?)).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Returns at least one, in the order of their names.
     fn integrations_of_kind(
         &self,
@@ -317,7 +312,6 @@ impl RequestContext<'_> {
     ) -> Result<Vec<wire::Integration>, ApiError> {
         let (id, names) = (self.application(application)?.id, names_of(kind));
         let own = self
-            .view
             .state
             .integrations()
             .filter(|one| one.application_id == id && names.contains(&one.name));

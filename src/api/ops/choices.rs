@@ -4,10 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get};
 use crate::wire::{DeviceTag, DeviceTags, IdAndName, List, ProfilesInUse};
 
@@ -27,9 +26,9 @@ impl Endpoint for ListAdrAlgorithms {
         vec![get("/api/device-profiles/adr-algorithms", "List ADR algorithms.", |_| Ok(Self))]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
+    async fn handle(_: RequestContext, _: Self) -> Handled<Self> {
         let only = IdAndName { id: "default".into(), name: "Default ADR algorithm".into() };
-        Ok(Action::Respond(List { total_count: 1, result: vec![only] }))
+        Ok(List { total_count: 1, result: vec![only] })
     }
 }
 
@@ -47,15 +46,15 @@ impl Endpoint for ListProfilesInUse {
         vec![get("/api/applications/{id}/device-profiles", summary, |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(application): Self) -> Handled<Self> {
-        let state = cx.view.state;
+    async fn handle(cx: RequestContext, Self(application): Self) -> Handled<Self> {
+        let state = &cx.state;
         let devices = state.devices_of(cx.application(&application)?.id);
         let ids: BTreeSet<_> = devices.map(|device| device.device_profile_id).collect();
         let profiles = ids.into_iter().filter_map(|id| state.device_profile(id));
         let mut result: Vec<_> =
             profiles.map(|it| IdAndName { id: it.id.to_string(), name: it.name.clone() }).collect();
         result.sort_by(|one, other| one.name.cmp(&other.name));
-        Ok(Action::Respond(ProfilesInUse { result }))
+        Ok(ProfilesInUse { result })
     }
 }
 
@@ -73,8 +72,8 @@ impl Endpoint for ListDeviceTags {
         vec![get("/api/applications/{id}/device-tags", summary, |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(application): Self) -> Handled<Self> {
-        let devices = cx.view.state.devices_of(cx.application(&application)?.id);
+    async fn handle(cx: RequestContext, Self(application): Self) -> Handled<Self> {
+        let devices = cx.state.devices_of(cx.application(&application)?.id);
         let (mut tags, mut count) = (BTreeMap::<_, BTreeSet<_>>::new(), 0);
         for (key, value) in devices.flat_map(|device| &device.tags) {
             count += usize::from(tags.entry(key).or_default().insert(value));
@@ -87,6 +86,6 @@ impl Endpoint for ListDeviceTags {
             key: key.clone(),
             values: values.into_iter().cloned().collect(),
         };
-        Ok(Action::Respond(DeviceTags { result: tags.into_iter().map(tag).collect() }))
+        Ok(DeviceTags { result: tags.into_iter().map(tag).collect() })
     }
 }

@@ -3,11 +3,9 @@
 use store::limits::MEMBERS_MAX;
 use store::{Command, Feature, ShareStrategy};
 
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::context::{RequestContext, unfinished_upgrade};
-use crate::effect::ClusterRequest;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get, put, schema};
 use crate::wire::{self, ClusterSettings, Empty};
 
@@ -25,8 +23,8 @@ impl Endpoint for GetCluster {
         vec![get("/api/v1/cluster", "The cluster as this node sees it.", |_| Ok(Self))]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Describe)))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.describe().await
     }
 }
 
@@ -47,8 +45,8 @@ impl Endpoint for GetPartitions {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Respond(cx.view.node.partitions()))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.backend.with_node(|node, _| node.partitions()).await
     }
 }
 
@@ -69,20 +67,20 @@ impl Endpoint for GetClusterSettings {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        let rules = cx.view.node.clean_rules();
-        let late_max = clock::Duration::from_secs(cx.view.state.late_max_s().into());
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let rules = cx.backend.with_node(|node, _| node.autoclean_rules()).await?;
+        let late_max = clock::Duration::from_secs(cx.state.late_max_s().into());
         let mut settings = ClusterSettings {
             autoclean: Some(lenient::duration_text(rules.after)),
             min_members: u32::try_from(rules.min_members).ok(),
-            shared_strategy: Some(cx.view.state.share_strategy().name().to_owned()),
+            shared_strategy: Some(cx.state.share_strategy().name().to_owned()),
             late_max: Some(lenient::duration_text(late_max)),
             ..ClusterSettings::default()
         };
         for (limit, _, value) in settings.limits() {
-            *value = Some(cx.view.state.mqtt_limit(limit));
+            *value = Some(cx.state.mqtt_limit(limit));
         }
-        Ok(Action::Respond(settings))
+        Ok(settings)
     }
 }
 
@@ -107,9 +105,9 @@ impl Endpoint for SetClusterSettings {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(settings): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(settings): Self) -> Handled<Self> {
         let mut settings = *settings;
-        let mut now = cx.view.state.cluster_settings();
+        let mut now = cx.state.cluster_settings();
         if let Some(text) = &settings.autoclean {
             let after = cluster::autoclean::read_autoclean(text);
             let after = after.map_err(|why| ApiError::invalid("autoclean", why))?;
@@ -134,7 +132,7 @@ impl Endpoint for SetClusterSettings {
         if let Some(text) = &settings.late_max {
             let seconds = read_late_max(text).map_err(|why| ApiError::invalid("lateMax", why))?;
             // A client may write back what it has read, also during an upgrade.
-            if seconds != cx.view.state.late_max_s() {
+            if seconds != cx.state.late_max_s() {
                 now.late_max_s = Some(seconds);
             }
         }
@@ -153,10 +151,10 @@ impl Endpoint for SetClusterSettings {
             (None, Some(_)) => Feature::MqttLimits,
             (None, None) => Feature::ClusterSettings,
         };
-        if !cx.view.state.supports(needed) {
+        if !cx.state.supports(needed) {
             return Err(unfinished_upgrade());
         }
-        Action::one(Command::SetClusterSettings(now))
+        cx.commit([Command::SetClusterSettings(now)]).await
     }
 }
 

@@ -6,14 +6,12 @@ use clock::WallTime;
 use codec::{Object, Output, PAYLOAD_BYTES_MAX, Report, SCRIPT_BYTES_MAX, Scope, Task};
 use integration::payload_codec;
 use serde_json::Value;
-use store::Command;
 use store::model::{PayloadCodec, Tags};
 use store::redecode::CodecSubject;
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, check_text, denied};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, post, schema};
 use crate::wire::{self, CodecResult, CodecTrial};
 
@@ -35,8 +33,8 @@ impl Endpoint for TryCodec {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(trial): Self) -> Handled<Self> {
-        let state = cx.view.state;
+    async fn handle(cx: RequestContext, Self(trial): Self) -> Handled<Self> {
+        let state = &cx.state;
         if !cx.caller.is_writing_admin() && !state.tenants().any(|one| cx.rights(one.id).devices) {
             return Err(denied("a device administrator"));
         }
@@ -53,14 +51,9 @@ impl Endpoint for TryCodec {
         check_text("", &[("variables", &trial.variables)])?;
         let mut variables = device.map(|one| one.variables.clone()).unwrap_or_default();
         variables.extend(trial.variables.clone());
-        let step = payload_codec::begin(
-            codec,
-            Scope::Trial,
-            task_of(*trial)?,
-            &variables,
-            cx.view.now.wall,
-        );
-        Action::after_codec(step, |report| Ok((Vec::new(), result_of(report))))
+        let step =
+            payload_codec::begin(codec, Scope::Trial, task_of(*trial)?, &variables, cx.now.wall);
+        cx.run_codec(step).await.map(result_of)
     }
 }
 
@@ -83,19 +76,19 @@ impl Endpoint for RedecodeHistory {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(order): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(order): Self) -> Handled<Self> {
         let (subject, since) = (cx.codec_subject(&order.subject)?, cx.past_time(order.since)?);
-        cx.history(cx.redecode(subject, since, &order.cursor)?)
+        cx.redecode(subject, since, &order.cursor).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Errors: the caller may not manage these devices, or they have no codec.
     pub(super) fn codec_subject(
         &self,
         given: &wire::CodecSubject,
     ) -> Result<CodecSubject, ApiError> {
-        let state = self.view.state;
+        let state = &self.state;
         let (subject, profile) = match (&*given.device_profile_id, &*given.dev_eui) {
             ("", device) if !device.is_empty() => {
                 let device = self.device_to_change(device)?;
@@ -119,37 +112,34 @@ impl RequestContext<'_> {
     }
 
     pub(super) fn past_time(&self, since: Option<WallTime>) -> Result<WallTime, ApiError> {
-        let since = since.filter(|since| *since <= self.view.now.wall);
+        let since = since.filter(|since| *since <= self.now.wall);
         since.ok_or_else(|| ApiError::invalid("since", "a time in the past is needed"))
     }
 }
 
-/// Compiles the script of a profile unless the `old` one is the same, and goes on with the reason
-/// why it does not compile.
-pub(super) fn after_compiling<T: 'static>(
-    (new, old): (Option<&PayloadCodec>, Option<&PayloadCodec>),
-    then: impl FnOnce(Option<String>) -> Result<(Vec<Command>, T), ApiError> + Send + 'static,
-) -> Result<Action<T>, ApiError> {
-    let (variables, at) = (Tags::new(), WallTime::UNIX_EPOCH);
-    let compile = |codec| payload_codec::begin(codec, Scope::Trial, Task::Compile, &variables, at);
-    let compiled = || payload_codec::Step::Done(Ok(Output::Object(Object::new())).into());
-    let step = new.filter(|_| new != old).map_or_else(compiled, compile);
-    Action::after_codec(step, |report| match (report.is_busy, report.into_result().err()) {
-        (true, Some(why)) => Err(ApiError::ResourceExhausted(why)),
-        (_, why) => then(why.map(|why| format!("the script does not compile: {why}"))),
-    })
-}
+impl RequestContext {
+    /// Returns why the script of a codec does not compile, if it does not.
+    pub(super) async fn compile_error(
+        &self,
+        codec: Option<&PayloadCodec>,
+    ) -> Result<Option<String>, ApiError> {
+        let Some(codec) = codec else { return Ok(None) };
+        let at = WallTime::UNIX_EPOCH;
+        let step = payload_codec::begin(codec, Scope::Trial, Task::Compile, &Tags::new(), at);
+        let report = self.run_codec(step).await?;
+        match (report.is_busy, report.into_result().err()) {
+            (true, Some(why)) => Err(ApiError::ResourceExhausted(why)),
+            (_, why) => Ok(why.map(|why| format!("the script does not compile: {why}"))),
+        }
+    }
 
-/// Proposes the command that stores a profile, if its script compiles.
-pub(super) fn store_if_compiles<T: Send + 'static>(
-    codecs: (Option<&PayloadCodec>, Option<&PayloadCodec>),
-    command: Command,
-    outcome: T,
-) -> Result<Action<T>, ApiError> {
-    after_compiling(codecs, |why| match why {
-        Some(why) => Err(ApiError::invalid("payloadCodecScript", why)),
-        None => Ok((vec![command], outcome)),
-    })
+    /// Refuses a codec whose script does not compile.
+    pub(super) async fn check_codec(&self, codec: Option<&PayloadCodec>) -> Result<(), ApiError> {
+        match self.compile_error(codec).await? {
+            Some(why) => Err(ApiError::invalid("payloadCodecScript", why)),
+            None => Ok(()),
+        }
+    }
 }
 
 fn task_of(trial: CodecTrial) -> Result<Task, ApiError> {

@@ -1,12 +1,11 @@
 //! Operations on the copies of tables: where they lie, and how many there are.
 
+pub use backend::SetCopy;
 use store::{Command, Feature};
 
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::context::{RequestContext, unfinished_upgrade};
-use crate::effect::ClusterRequest;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get, put, schema};
 use crate::wire::{self, CopyRequest, CopyType, Empty, ReplicationRequest};
 
@@ -23,20 +22,9 @@ impl Endpoint for GetDbInfo {
         vec![get("/api/v1/tables", "All tables, and the copy that each member has.", |_| Ok(Self))]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::DbInfo)))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.db_info().await
     }
-}
-
-/// Change where a member keeps a table.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SetCopy {
-    /// Name of the table. With `*` at its end, all tables of the history that begin so.
-    pub table: String,
-    /// Name or raft id of the member; empty for this node.
-    pub member: String,
-    /// The kind of copy; `None` for the one with which the table began.
-    pub kind: Option<CopyType>,
 }
 
 impl Endpoint for SetCopy {
@@ -59,11 +47,11 @@ impl Endpoint for SetCopy {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, change: Self) -> Handled<Self> {
-        if !cx.view.state.supports(Feature::History) {
+    async fn handle(cx: RequestContext, change: Self) -> Handled<Self> {
+        if !cx.state.supports(Feature::History) {
             return Err(unfinished_upgrade());
         }
-        Ok(Action::Defer(Task::Host(ClusterRequest::SetCopy(change))))
+        cx.membership()?.set_copy(change).await
     }
 }
 
@@ -105,13 +93,13 @@ impl Endpoint for SetReplicationFactor {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(factor): Self) -> Handled<Self> {
-        if !cx.view.state.supports(Feature::History) {
+    async fn handle(cx: RequestContext, Self(factor): Self) -> Handled<Self> {
+        if !cx.state.supports(Feature::History) {
             return Err(unfinished_upgrade());
         }
-        let checked = cx.view.state.history_layout().check_factor(factor);
+        let checked = cx.state.history_layout().check_factor(factor);
         checked.map_err(|why| ApiError::invalid("factor", why.to_string()))?;
-        Action::one(Command::SetReplicationFactor(factor))
+        cx.commit([Command::SetReplicationFactor(factor)]).await
     }
 }
 

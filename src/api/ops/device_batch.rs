@@ -6,10 +6,9 @@ use store::limits::DEVICE_BATCH_MAX;
 use store::model::{Application, Device, DeviceProfile};
 use store::{Command, Feature, Id, State};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, counted, denied, unfinished_upgrade};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, post, schema};
 use crate::wire::{self, BatchReport};
 
@@ -36,9 +35,9 @@ impl Endpoint for MoveDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(request): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(request): Self) -> Handled<Self> {
         cx.check_batch(&request.dev_euis)?;
-        let state = cx.view.state;
+        let state = &cx.state;
         let application = match request.application_id.as_str() {
             "" => None,
             text => Some(cx.application(text)?),
@@ -59,7 +58,8 @@ impl Endpoint for MoveDevices {
         let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
         let (application_id, device_profile_id) =
             (application.map(|one| one.id), profile.map(|one| one.id));
-        Ok(finish(Command::MoveDevices { devices, application_id, device_profile_id }, report))
+        finish(&cx, Command::MoveDevices { devices, application_id, device_profile_id }, report)
+            .await
     }
 }
 
@@ -84,19 +84,19 @@ impl Endpoint for DeleteDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(request): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(request): Self) -> Handled<Self> {
         cx.check_batch(&request.dev_euis)?;
         let source = cx.source_of(&request.from_application_id)?;
         let changes = |one: &Device| is_in(one, source);
         let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
-        Ok(finish(Command::DeleteDeviceBatch(devices), report))
+        finish(&cx, Command::DeleteDeviceBatch(devices), report).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Checks what concerns the batch as a whole. A dry run fails here, too, if the batch would.
     fn check_batch(&self, names: &[String]) -> Result<(), ApiError> {
-        let state = self.view.state;
+        let state = &self.state;
         if !state.tenants().any(|one| self.rights(one.id).devices) {
             return Err(denied("a device administrator"));
         }
@@ -142,11 +142,15 @@ impl RequestContext<'_> {
     }
 }
 
-fn finish(command: Command, report: BatchReport) -> Action<BatchReport> {
-    if report.dry_run || report.changed == 0 {
-        return Action::Respond(report);
+async fn finish(
+    cx: &RequestContext,
+    command: Command,
+    report: BatchReport,
+) -> Result<BatchReport, ApiError> {
+    if !report.dry_run && report.changed > 0 {
+        cx.commit([command]).await?;
     }
-    Action::Propose { commands: vec![command], outcome: report }
+    Ok(report)
 }
 
 /// Refuses a device that is not in the application `source`.

@@ -7,10 +7,9 @@ use secrets::aad_root;
 use store::model::Device;
 use store::{Command, Feature, RootKeys, Update};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, Params, delete, get, post, put, wrapped};
 use crate::wire::{self, Empty};
 
@@ -35,9 +34,9 @@ impl Endpoint for CreateDeviceKeys {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(keys): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(keys): Self) -> Handled<Self> {
         let (dev_eui, keys) = cx.root_keys_of_wire(&keys)?;
-        Action::one(keys.into_command(dev_eui, Some(false)))
+        cx.commit([keys.into_command(dev_eui, Some(false))]).await
     }
 }
 
@@ -54,7 +53,7 @@ impl Endpoint for GetDeviceKeys {
         vec![get("/api/devices/{devEui}/keys", "The root keys.", |p| Ok(Self(p.path("devEui"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let device = cx.device_to_change(&id)?;
         let dev_eui = device.dev_eui;
         let keys = device
@@ -62,10 +61,10 @@ impl Endpoint for GetDeviceKeys {
             .as_ref()
             .ok_or_else(|| ApiError::NotFound(format!("device {dev_eui} has no root keys")))?;
         let open = |sealed: &Sealed| {
-            let opened = cx.view.vault.open(&aad_root(dev_eui), sealed);
+            let opened = cx.vault.open(&aad_root(dev_eui), sealed);
             opened.map_or_else(String::new, |bytes| hex::encode(&bytes))
         };
-        Ok(Action::Respond(wire::DeviceKeysDetails {
+        Ok(wire::DeviceKeysDetails {
             device_keys: wire::DeviceKeys {
                 dev_eui: dev_eui.to_string(),
                 nwk_key: open(&keys.nwk_key),
@@ -74,7 +73,7 @@ impl Endpoint for GetDeviceKeys {
             },
             created_at: Some(device.created_at),
             updated_at: device.keys_updated_at(),
-        }))
+        })
     }
 }
 
@@ -99,9 +98,9 @@ impl Endpoint for UpdateDeviceKeys {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(keys, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(keys, version): Self) -> Handled<Self> {
         let (dev_eui, keys) = cx.root_keys_of_wire(&keys)?;
-        Action::one(cx.update_command(Update::DeviceKeys(dev_eui, keys), version)?)
+        cx.commit([cx.update_command(Update::DeviceKeys(dev_eui, keys), version)?]).await
     }
 }
 
@@ -120,8 +119,8 @@ impl Endpoint for DeleteDeviceKeys {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        Action::one(Command::DeleteDeviceKeys(cx.device_to_change(&id)?.dev_eui))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::DeleteDeviceKeys(cx.device_to_change(&id)?.dev_eui)]).await
     }
 }
 
@@ -140,16 +139,13 @@ impl Endpoint for FlushDevNonces {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        Action::one(Command::FlushDevNonces(cx.device_to_change(&id)?.dev_eui))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::FlushDevNonces(cx.device_to_change(&id)?.dev_eui)]).await
     }
 }
 
-impl RequestContext<'_> {
-    fn root_keys_of_wire(
-        &mut self,
-        keys: &wire::DeviceKeys,
-    ) -> Result<(DevEui, RootKeys), ApiError> {
+impl RequestContext {
+    fn root_keys_of_wire(&self, keys: &wire::DeviceKeys) -> Result<(DevEui, RootKeys), ApiError> {
         let device = self.device_to_change(&keys.dev_eui)?;
         let (dev_eui, version) = (device.dev_eui, self.version_of(device));
         Ok((dev_eui, self.seal_root_keys(dev_eui, version, keys)?))
@@ -158,13 +154,13 @@ impl RequestContext<'_> {
     /// Returns the LoRaWAN version that a device's profile specifies. Falls back to LoRaWAN 1.0.0
     /// if the device's profile no longer exists.
     fn version_of(&self, device: &Device) -> MacVersion {
-        let profile = self.view.state.device_profile(device.device_profile_id);
+        let profile = self.state.device_profile(device.device_profile_id);
         profile.map_or(MacVersion::V1_0_0, |profile| profile.mac.mac_version)
     }
 
     /// Encrypts a device's root keys.
     pub(super) fn seal_root_keys(
-        &mut self,
+        &self,
         dev_eui: DevEui,
         version: MacVersion,
         keys: &wire::DeviceKeys,
@@ -193,10 +189,10 @@ impl RequestContext<'_> {
     }
 
     /// Clients that do not know the GenAppKey leave it out, which must not delete it.
-    fn gen_app_key(&mut self, dev_eui: DevEui, text: &str) -> Result<Option<Sealed>, ApiError> {
+    fn gen_app_key(&self, dev_eui: DevEui, text: &str) -> Result<Option<Sealed>, ApiError> {
         // Released versions ignore the field, and their clients must work during an upgrade.
-        if text.is_empty() || !self.view.state.supports(Feature::Fuota) {
-            let stored = self.view.state.device(dev_eui).and_then(|one| one.keys.as_ref());
+        if text.is_empty() || !self.state.supports(Feature::Fuota) {
+            let stored = self.state.device(dev_eui).and_then(|one| one.keys.as_ref());
             return Ok(stored.and_then(|keys| keys.gen_app_key.clone()));
         }
         let key = parse_key("genAppKey", text)?;
@@ -207,9 +203,9 @@ impl RequestContext<'_> {
         Ok(Some(self.seal_root(dev_eui, &key)))
     }
 
-    fn seal_root(&mut self, dev_eui: DevEui, key: &Key) -> Sealed {
+    fn seal_root(&self, dev_eui: DevEui, key: &Key) -> Sealed {
         let nonce = self.random_bytes();
-        self.view.vault.seal(&aad_root(dev_eui), nonce, key.expose())
+        self.vault.seal(&aad_root(dev_eui), nonce, key.expose())
     }
 }
 

@@ -10,10 +10,9 @@ use store::model::Device;
 use store::{Id, State};
 
 use super::devices::status_to_wire;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{LIST_MAX, RequestContext, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get};
 use crate::search::{Search, has_tags};
 use crate::wire::{self, List, ListQuery, Tags};
@@ -42,8 +41,8 @@ impl Endpoint for ListDevices {
         ])]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
-        let state = cx.view.state;
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
+        let state = &cx.state;
         let wanted = cx.wanted_devices(&query)?;
         let (total_count, items) = wanted.sorted(state, &query);
         let item = |one: &Device| wire::DeviceListItem {
@@ -61,16 +60,16 @@ impl Endpoint for ListDevices {
         };
         let items = items.into_iter().filter_map(|dev_eui| state.device(dev_eui));
         let result = items.map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     pub(super) fn wanted_devices<'q>(
         &self,
         query: &'q ListQuery,
     ) -> Result<DeviceFilter<'q>, ApiError> {
-        let state = self.view.state;
+        let state = &self.state;
         let application = match query.application_id.as_str() {
             "" => None,
             text => Some(self.application(text)?),

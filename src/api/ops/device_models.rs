@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use store::model::{DeviceModel, DeviceProfile};
 use store::{Feature, Id};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, checked_name, missing, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get};
 use crate::wire::{self, List, ListQuery};
 
@@ -28,12 +27,12 @@ impl Endpoint for ListVendors {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
         let all: BTreeMap<_, _> =
             cx.models().map(|one| ((&one.vendor_name, one.vendor_id), one)).collect();
         let (total_count, result) =
             page(query.limit, query.offset, all.into_values().map(vendor_of));
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -50,11 +49,11 @@ impl Endpoint for GetVendor {
         vec![get("/api/device-profiles/vendors/{id}", "One maker.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let found =
             cx.models().find(|one| id.parse() == Ok(one.vendor_id) || one.vendor_name == id);
         let vendor = vendor_of(found.ok_or_else(|| missing("maker", &id))?);
-        Ok(Action::Respond(wire::VendorDetails { vendor }))
+        Ok(wire::VendorDetails { vendor })
     }
 }
 
@@ -76,13 +75,13 @@ impl Endpoint for ListDeviceModels {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query, vendor): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query, vendor): Self) -> Handled<Self> {
         let all =
             cx.models().filter(|one| vendor.is_empty() || vendor.parse() == Ok(one.vendor_id));
         let all: BTreeMap<_, _> = all.map(|one| ((&one.name, one.id), one)).collect();
         let (total_count, result) =
             page(query.limit, query.offset, all.into_values().map(model_to_wire));
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -99,10 +98,10 @@ impl Endpoint for GetDeviceModel {
         vec![get("/api/device-profiles/devices/{id}", "One model.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let found = cx.models().find(|one| id.parse() == Ok(one.id) || one.name == id);
         let device = model_to_wire(found.ok_or_else(|| missing("model", &id))?);
-        Ok(Action::Respond(wire::DeviceModelDetails { device }))
+        Ok(wire::DeviceModelDetails { device })
     }
 }
 
@@ -125,10 +124,10 @@ fn model_to_wire(model: &DeviceModel) -> wire::DeviceModel {
     wire::DeviceModel { id, vendor_id, name: model.name.clone() }
 }
 
-impl<'a> RequestContext<'a> {
+impl RequestContext {
     /// Those of global profiles come first, so that a tenant cannot rename them for others.
-    fn models(&self) -> impl Iterator<Item = &'a DeviceModel> {
-        let state = self.view.state;
+    fn models(&self) -> impl Iterator<Item = &DeviceModel> {
+        let state = &self.state;
         let tenants = state.tenants().filter(|one| self.rights(one.id).read);
         let own = tenants.flat_map(|tenant| state.profiles_of(tenant.id));
         state.global_profiles().chain(own).filter_map(model_of)
@@ -141,7 +140,7 @@ impl<'a> RequestContext<'a> {
         old: Option<&DeviceProfile>,
     ) -> Result<Option<DeviceModel>, ApiError> {
         let id = one.device_id.parse().ok();
-        let Some(id) = id.filter(|_| self.view.state.supports(Feature::DeviceModels)) else {
+        let Some(id) = id.filter(|_| self.state.supports(Feature::DeviceModels)) else {
             return Ok(None);
         };
         let firmware_version = match one.firmware_version.trim() {

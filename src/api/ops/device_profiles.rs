@@ -8,16 +8,15 @@ use mac::{ChannelSet, MacProfile, MacVersion};
 use store::model::{DeviceModel, DeviceProfile, PayloadCodec, UnusedSettings};
 use store::{Command, Feature, Id, Put, Update};
 
-use super::codecs::{codec_of_wire, codec_to_wire, store_if_compiles};
+use super::codecs::{codec_of_wire, codec_to_wire};
 use super::device_models::{id_text, model_of, vendor_of};
 use super::profile_packages::{packages_of_wire, packages_to_wire};
 use super::profile_radio::revision_text;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{
     RequestContext, check_text, checked_name, contains, created, denied, page, small,
 };
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
 use crate::rx_windows;
 use crate::wire::{self, Created, Empty, List, ListQuery};
@@ -57,7 +56,7 @@ impl Endpoint for CreateDeviceProfile {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(profile): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(profile): Self) -> Handled<Self> {
         let profile = *profile;
         // If the request specifies no tenant and the caller is a global administrator, the profile
         // is shared by all tenants. If the caller belongs to exactly one tenant, the profile is
@@ -69,9 +68,9 @@ impl Endpoint for CreateDeviceProfile {
         cx.need_profile_right(tenant_id)?;
         let id = cx.new_id();
         let value = cx.profile_of_wire(id, tenant_id, profile, None)?;
-        let codec = value.codec.clone();
-        let command = Command::PutDeviceProfile(Put { must_exist: Some(false), value });
-        store_if_compiles((codec.as_ref(), None), command, created(id))
+        cx.check_codec(value.codec.as_ref()).await?;
+        cx.commit([Command::PutDeviceProfile(Put { must_exist: Some(false), value })]).await?;
+        Ok(created(id))
     }
 }
 
@@ -103,12 +102,12 @@ impl Endpoint for ListDeviceProfiles {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query, model): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query, model): Self) -> Handled<Self> {
         let of = match query.tenant_id.as_str() {
             "" => None,
             tenant => Some(cx.tenant(tenant)?.id),
         };
-        let state = cx.view.state;
+        let state = &cx.state;
         let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
         let tenants = tenants.filter(|one| cx.rights(one.id).read);
         let own = tenants.flat_map(|tenant| state.profiles_of(tenant.id));
@@ -140,7 +139,7 @@ impl Endpoint for ListDeviceProfiles {
         };
         let items = items.into_iter().map(|one| (one, model_of(one).cloned().unwrap_or_default()));
         let result = items.map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -157,13 +156,13 @@ impl Endpoint for GetDeviceProfile {
         vec![get("/api/device-profiles/{id}", "One device profile.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let one = cx.profile(&id, None)?;
-        Ok(Action::Respond(wire::DeviceProfileDetails {
+        Ok(wire::DeviceProfileDetails {
             device_profile: profile_to_wire(one),
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
-        }))
+        })
     }
 }
 
@@ -192,15 +191,16 @@ impl Endpoint for UpdateDeviceProfile {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(profile, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(profile, version): Self) -> Handled<Self> {
         let mut profile = *profile;
         let old = cx.profile_to_change(&profile.id)?;
         reconcile_channels(&mut profile, &profile_to_wire(old));
         let value = cx.profile_of_wire(old.id, old.tenant_id, profile, Some(old))?;
-        let codec = value.codec.clone();
+        let new_codec = value.codec.clone().filter(|_| value.codec != old.codec);
         let update = Update::DeviceProfile(Box::new(Put { must_exist: Some(true), value }));
         let command = cx.update_command(update, version)?;
-        store_if_compiles((codec.as_ref(), old.codec.as_ref()), command, Empty {})
+        cx.check_codec(new_codec.as_ref()).await?;
+        cx.commit([command]).await
     }
 }
 
@@ -219,12 +219,12 @@ impl Endpoint for DeleteDeviceProfile {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        Action::one(Command::DeleteDeviceProfile(cx.profile_to_change(&id)?.id))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::DeleteDeviceProfile(cx.profile_to_change(&id)?.id)]).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     fn need_profile_right(&self, tenant: Option<Id>) -> Result<(), ApiError> {
         match tenant {
             None => self.need_admin(),
@@ -253,13 +253,13 @@ impl RequestContext<'_> {
             one.region_config_id.clear();
         }
         let codec = codec_of_wire(&one.payload_codec_runtime, &one.payload_codec_script)?;
-        if codec.is_some() && !self.view.state.supports(Feature::Codecs) {
+        if codec.is_some() && !self.state.supports(Feature::Codecs) {
             return Err(crate::context::unfinished_upgrade());
         }
         if let Some(PayloadCodec::JavaScript(_)) = codec {
             one.payload_codec_script.clear();
         }
-        let unused = if self.view.state.supports(Feature::ExtendedMetadata) {
+        let unused = if self.state.supports(Feature::ExtendedMetadata) {
             unused_of_wire(&one, self.model_of_wire(&one, old)?)?
         } else {
             None
@@ -269,7 +269,7 @@ impl RequestContext<'_> {
             None => old.and_then(|old| old.app_layer),
         };
         // Released versions ignore the field, and their clients must work during an upgrade.
-        let app_layer = app_layer.filter(|_| self.view.state.supports(Feature::Fuota));
+        let app_layer = app_layer.filter(|_| self.state.supports(Feature::Fuota));
         let revision = revision_text(&one, &mac).to_owned();
         if !REVISIONS.contains(&revision.as_str()) {
             let why = format!("one of {}", REVISIONS.join(", "));
@@ -345,7 +345,7 @@ impl RequestContext<'_> {
         };
         let boots_apart = abp
             && ![0, delay].contains(&one.abp_rx1_delay)
-            && self.view.state.supports(Feature::AbpRestart);
+            && self.state.supports(Feature::AbpRestart);
         let boot_delay_s = boots_apart.then(|| small("abpRx1Delay", one.abp_rx1_delay, 15));
         let offset = if abp { one.abp_rx1_dr_offset } else { 0 };
         let mac = MacProfile {

@@ -1,29 +1,20 @@
 //! Operations that show what devices are doing: a list across applications, and the MAC state of
 //! one device. Every reader of a tenant may call them, so they never touch a key.
 
-use std::collections::BTreeMap;
-
-use clock::{Duration, WallTime};
 use mac::{DeviceSession, MacProfile};
-use store::model::{Device, DeviceProfile};
-use store::{Id, State};
+use reports::device_activity::{Activity, SILENT_DEFAULT_S, battery_of, silent_after_s, state_of};
+use store::State;
+use store::model::Device;
 
 use super::device_class::{class_name, class_status, ping_slots, queue_status};
 use super::devices::status_to_wire;
 use super::link_state::{adr_decisions, adr_status, rejoin_status, tx_params};
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, counted};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get};
 use crate::wire::{self, BatteryState, DeviceState, List, ListQuery};
 
-/// A device is silent after this many of its uplink intervals. Two lost frames in a row are common.
-const SILENT_INTERVALS: u32 = 3;
-/// Seconds after which a device is silent if its profile has no uplink interval.
-const SILENT_DEFAULT_S: u32 = 24 * 3_600;
-/// The lowest level of a DevStatusAns, 1..=254, that is 20 percent or more.
-const BATTERY_OK_MIN: u8 = 51;
 const ORDERS: [&str; 5] = ["NAME", "DEV_EUI", "LAST_SEEN_AT", "DEVICE_PROFILE_NAME", "BATTERY"];
 
 /// List devices with their state, across all applications that the caller can see.
@@ -72,14 +63,14 @@ impl Endpoint for FindDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, find: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, find: Self) -> Handled<Self> {
         let Self { query, state: wanted, battery, silent_for_s } = find;
         let order = query.order_by.as_str();
         if !order.is_empty() && !ORDERS.contains(&order) {
             return Err(ApiError::invalid("orderBy", format!("one of {}", ORDERS.join(", "))));
         }
-        let state = cx.view.state;
-        let activity = Activity::new(state, cx.view.now.wall);
+        let state = &cx.state;
+        let activity = Activity::new(state, cx.now.wall);
         let fits = |one: &Device| {
             let is_as_old = |seconds| activity.silence(one).is_some_and(|s| s.as_secs() >= seconds);
             wanted.is_none_or(|wanted| wanted == activity.state(one))
@@ -97,7 +88,7 @@ impl Endpoint for FindDevices {
         };
         let found = found.into_iter().filter_map(|dev_eui| state.device(dev_eui));
         let result = found.map(|one| summary_of(state, one, activity.state(one))).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -118,15 +109,15 @@ impl Endpoint for GetDeviceState {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let (one, rights) = cx.device(&id)?;
-        let state = cx.view.state;
+        let state = &cx.state;
         let profile = state.device_profile(one.device_profile_id);
         let silent_after = profile.map_or(SILENT_DEFAULT_S, silent_after_s);
         let mac = profile.map(|profile| &profile.mac);
         let nonces = one.keys.iter().flat_map(|keys| &keys.dev_nonces);
-        Ok(Action::Respond(wire::DeviceStateDetails {
-            device: summary_of(state, one, state_of(one, cx.view.now.wall, silent_after)),
+        Ok(wire::DeviceStateDetails {
+            device: summary_of(state, one, state_of(one, cx.now.wall, silent_after)),
             region: profile.map_or_else(String::new, |profile| profile.mac.region.clone()),
             supports_otaa: profile.is_some_and(|profile| profile.mac.supports_otaa),
             silent_after,
@@ -140,80 +131,7 @@ impl Endpoint for GetDeviceState {
                 .map(|session| mac_state(state, session, mac)),
             queue_status: mac.map(|profile| queue_status(one, profile)).unwrap_or_default(),
             can_change: rights.devices,
-        }))
-    }
-}
-
-/// Tells the states of many devices at one moment.
-#[derive(Debug)]
-pub struct Activity {
-    now: WallTime,
-    /// [`silent_after_s`] of each device profile.
-    limits_s: BTreeMap<Id, u32>,
-}
-
-impl Activity {
-    /// Reads the uplink intervals of all device profiles.
-    pub fn new(state: &State, now: WallTime) -> Self {
-        let own = state.tenants().flat_map(|tenant| state.profiles_of(tenant.id));
-        let profiles = own.chain(state.global_profiles());
-        Self { now, limits_s: profiles.map(|one| (one.id, silent_after_s(one))).collect() }
-    }
-
-    /// Returns the state of a device.
-    pub fn state(&self, device: &Device) -> DeviceState {
-        state_of(device, self.now, self.limit_s(device))
-    }
-
-    /// Returns how long after its last frame a device is silent.
-    pub fn limit(&self, device: &Device) -> Duration {
-        Duration::from_secs(self.limit_s(device).into())
-    }
-
-    fn limit_s(&self, device: &Device) -> u32 {
-        self.limits_s.get(&device.device_profile_id).copied().unwrap_or(SILENT_DEFAULT_S)
-    }
-
-    /// The age of the device's last frame; `None` if it has never sent one.
-    pub(super) fn silence(&self, device: &Device) -> Option<Duration> {
-        device.last_seen_at.map(|at| self.now.since(at))
-    }
-}
-
-const fn silent_after_s(profile: &DeviceProfile) -> u32 {
-    match profile.uplink_interval_s {
-        0 => SILENT_DEFAULT_S,
-        interval => interval.saturating_mul(SILENT_INTERVALS),
-    }
-}
-
-fn state_of(device: &Device, now: WallTime, limit_s: u32) -> DeviceState {
-    if device.is_disabled {
-        return DeviceState::Disabled;
-    }
-    if device.keys.is_none() && device.session.is_none() && device.pending_session.is_none() {
-        return DeviceState::NoKeys;
-    }
-    let Some(seen_at) = device.last_seen_at else { return DeviceState::NeverSeen };
-    if now.since(seen_at) > Duration::from_secs(limit_s.into()) {
-        return DeviceState::Silent;
-    }
-    // A device that missed its join-accept can go on in the old session, and the new one stays
-    // pending.
-    let goes_on = |session: &DeviceSession| {
-        device.pending_session.is_none() || session.uplink.at >= Some(seen_at)
-    };
-    let is_active = device.session.as_ref().is_some_and(goes_on);
-    if is_active { DeviceState::Active } else { DeviceState::Joining }
-}
-
-/// Source: LoRaWAN 1.0.4 §5.5 (DevStatusAns).
-pub fn battery_of(device: &Device) -> BatteryState {
-    match device.status.map(|status| status.battery) {
-        None | Some(255) => BatteryState::Unknown,
-        Some(0) => BatteryState::External,
-        Some(level) if level < BATTERY_OK_MIN => BatteryState::Low,
-        Some(_) => BatteryState::Ok,
+        })
     }
 }
 

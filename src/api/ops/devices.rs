@@ -6,10 +6,9 @@ use store::model::{Device, DeviceStatus};
 use store::{Command, Put, Update};
 
 use super::device_class::class_name;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, check_text, checked_name, denied, parse_eui};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
 use crate::wire::{self, Empty};
 
@@ -35,14 +34,14 @@ impl Endpoint for CreateDevice {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(device): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(device): Self) -> Handled<Self> {
         let dev_eui: DevEui = parse_eui("devEui", &device.dev_eui)?;
-        if cx.view.state.device(dev_eui).is_some() {
+        if cx.state.device(dev_eui).is_some() {
             let text = format!("device {dev_eui} is registered already");
             return Err(ApiError::AlreadyExists(text));
         }
         let value = cx.device_of_wire(dev_eui, device)?;
-        Action::one(Command::PutDevice(Box::new(Put { must_exist: Some(false), value })))
+        cx.commit([Command::PutDevice(Box::new(Put { must_exist: Some(false), value }))]).await
     }
 }
 
@@ -59,10 +58,10 @@ impl Endpoint for GetDevice {
         vec![get("/api/devices/{devEui}", "One device.", |p| Ok(Self(p.path("devEui"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let (one, _) = cx.device(&id)?;
         let profile = &cx.profile_of(one)?.mac;
-        Ok(Action::Respond(wire::DeviceDetails {
+        Ok(wire::DeviceDetails {
             device: wire::Device {
                 dev_eui: one.dev_eui.to_string(),
                 name: one.name.clone(),
@@ -80,7 +79,7 @@ impl Endpoint for GetDevice {
             last_seen_at: one.last_seen_at,
             device_status: one.status.map(status_to_wire),
             class_enabled: class_name(one.session.as_ref(), profile),
-        }))
+        })
     }
 }
 
@@ -104,7 +103,7 @@ impl Endpoint for UpdateDevice {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(device, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(device, version): Self) -> Handled<Self> {
         let old = cx.device_to_change(&device.dev_eui)?;
         let mut value = cx.device_of_wire(old.dev_eui, device)?;
         // If a device is registered without a JoinEUI, the API reports the JoinEUI that the device
@@ -115,7 +114,7 @@ impl Endpoint for UpdateDevice {
             value.join_eui = None;
         }
         let update = Update::Device(Box::new(Put { must_exist: Some(true), value }));
-        Action::one(cx.update_command(update, version)?)
+        cx.commit([cx.update_command(update, version)?]).await
     }
 }
 
@@ -132,12 +131,12 @@ impl Endpoint for DeleteDevice {
         vec![delete("/api/devices/{devEui}", "Delete a device.", |p| Ok(Self(p.path("devEui"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        Action::one(Command::DeleteDevice(cx.device_to_change(&id)?.dev_eui))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::DeleteDevice(cx.device_to_change(&id)?.dev_eui)]).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Builds a device record from the fields of an API request. Resolves application and device
     /// profile names to IDs, and checks the caller's permissions.
     pub(super) fn device_of_wire(

@@ -38,22 +38,22 @@ impl Endpoint for GetDutyCycleMetrics {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(gateway, range): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(gateway, range): Self) -> Handled<Self> {
         let gateway = cx.gateway(&gateway)?;
-        let region =
-            crate::radio_plan(cx.view.state, cx.settings, gateway).ok().map(|it| it.region);
+        let region = node::radio_plan(&cx.state, &cx.settings, gateway).ok().map(|it| it.region);
         // Without a plan, only the sub-bands in which it has sent lately are known.
-        let recent = cx.view.node.airtime_used(gateway.gateway_id);
+        let id = gateway.gateway_id;
+        let recent = cx.backend.with_node(move |node, now| node.airtime_used(now, id)).await?;
         let sub_band_of = move |hertz| {
             let mut recent = recent.iter().map(|one| one.sub_band);
             let known = recent.find(|one| (one.from_hz..=one.to_hz).contains(&hertz));
             known.or_else(|| region?.duty_cycle(hertz))
         };
         let range =
-            range.begun_earlier(cx.view.now.wall, WINDOW.saturating_sub(Duration::from_mins(1)))?;
+            range.begun_earlier(cx.now.wall, WINDOW.saturating_sub(Duration::from_mins(1)))?;
         let query = GraphQuery { range, resolution: Some(Resolution::Minute) };
-        let of = (cx.gateway_owner(gateway)?, SENT_AIRTIME_BY_FREQUENCY);
-        cx.history(cx.graph_of(of, query, move |graph| metrics(graph, sub_band_of).into())?)
+        let graph = cx.graph_of(cx.gateway_owner(gateway)?, SENT_AIRTIME_BY_FREQUENCY, query);
+        Ok(metrics(graph.await?, sub_band_of))
     }
 }
 

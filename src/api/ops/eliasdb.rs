@@ -3,18 +3,16 @@
 //!
 //! Source: `api/v1/cluster.go` in the krotik/eliasdb repository.
 
-use crate::action::{Action, Task};
+use std::sync::atomic::Ordering;
+
+use backend::JoinRequest;
+
+use super::elias_answers::{eject, forbidden, log_line, member_info, reach, state};
+use crate::ApiError;
 use crate::context::RequestContext;
-use crate::effect::{ClusterRequest, EliasRequest};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, put, schema};
 use crate::wire::{self, EliasMember, EliasPeer, Empty};
-
-#[expect(clippy::unnecessary_wraps, reason = "ends a handler, which may fail")]
-fn ask_host<T>(request: EliasRequest) -> Result<Action<T>, ApiError> {
-    Ok(Action::Defer(Task::Host(ClusterRequest::Elias(request))))
-}
 
 fn required(field: &str, value: &str) -> Result<(), ApiError> {
     if value.trim().is_empty() {
@@ -36,8 +34,8 @@ impl Endpoint for GetEliasState {
         vec![get("/db/v1/cluster/", "The members, and those that have failed.", |_| Ok(Self))]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        ask_host(EliasRequest::State)
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        state(&cx).await
     }
 }
 
@@ -58,8 +56,9 @@ impl Endpoint for GetEliasMemberInfos {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        ask_host(EliasRequest::MemberInfos)
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let members = cx.membership()?.members().await?.members;
+        Ok(members.into_iter().map(member_info).collect())
     }
 }
 
@@ -76,8 +75,10 @@ impl Endpoint for GetEliasLog {
         vec![get("/db/v1/cluster/log", "The recent log of this node.", |_| Ok(Self))]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        ask_host(EliasRequest::Log)
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let cleared = cx.memory.log_cleared.load(Ordering::Relaxed);
+        let log = cx.membership()?.log(String::new(), cleared).await?;
+        Ok(wire::EliasLog(log.lines.into_iter().map(log_line).collect()))
     }
 }
 
@@ -98,8 +99,10 @@ impl Endpoint for ClearEliasLog {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        ask_host(EliasRequest::ClearLog)
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let log = cx.membership()?.log(String::new(), 0).await?;
+        cx.memory.log_cleared.store(log.next, Ordering::Relaxed);
+        Ok(Empty {})
     }
 }
 
@@ -128,8 +131,15 @@ impl Endpoint for EliasPing {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(peer): Self) -> Handled<Self> {
-        ask_host(EliasRequest::Ping(peer))
+    async fn handle(cx: RequestContext, Self(peer): Self) -> Handled<Self> {
+        let reached = reach(&cx, &peer).await;
+        let reached = reached.map_err(|why| forbidden("Ping returned an error", why))?;
+        let mut pong = vec!["Pong".to_owned()];
+        if reached.is_member {
+            let wire::EliasState { ts, tsold, .. } = state(&cx).await?;
+            pong.extend(ts.into_iter().chain(tsold));
+        }
+        Ok(wire::EliasPong(pong))
     }
 }
 
@@ -159,8 +169,11 @@ impl Endpoint for EliasJoin {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(peer): Self) -> Handled<Self> {
-        ask_host(EliasRequest::Join(peer))
+    async fn handle(cx: RequestContext, Self(peer): Self) -> Handled<Self> {
+        let refused = |why| forbidden("Could not join the cluster", why);
+        reach(&cx, &peer).await.map_err(refused)?;
+        let request = JoinRequest { target: peer.netaddr, discard_local: false, attach: false };
+        cx.membership()?.join(request).await.map_err(refused)
     }
 }
 
@@ -189,7 +202,8 @@ impl Endpoint for EliasEject {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(member): Self) -> Handled<Self> {
-        ask_host(EliasRequest::Eject(member))
+    async fn handle(cx: RequestContext, Self(member): Self) -> Handled<Self> {
+        let ejected = eject(&cx, &member).await;
+        ejected.map_err(|why| forbidden(&format!("Could not eject {member}"), why))
     }
 }

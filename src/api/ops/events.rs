@@ -1,18 +1,17 @@
 //! Operations that read a feed: the event log, the live view, and the events of cluster members.
 
 use lorawan::{DevEui, GatewayEui};
+use node::{EventSelection, LineSelection};
 use serde_json::{Value, json};
 
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::call::{EventFilter, MemberFilter, WatchFilter};
 use crate::context::{RequestContext, parse_eui};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
-use crate::feed::{EventReader, Watcher};
-use crate::gather::TenantScope;
+use crate::event_pages::EventSearch;
 use crate::http::{Binding, Params, ResponseFormat, get};
-use crate::newest_events::Backwards;
 use crate::wire::{self, Empty, WatchLine};
+use reports::question::TenantScope;
 
 /// Default number of events per page.
 const EVENTS_DEFAULT: u32 = 100;
@@ -62,36 +61,35 @@ impl Endpoint for ReadEvents {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
-        let state = cx.view.state;
+    async fn handle(cx: RequestContext, Self(filter): Self) -> Handled<Self> {
         let application = match filter.application_id.as_str() {
             "" => None,
             text => Some(cx.application(text)?.id),
         };
         let device = cx.device_filter(&filter.dev_eui)?;
-        let from = filter.after.map_or(state.next_event(), |after| after.saturating_add(1));
-        let limit = if filter.limit == 0 { EVENTS_DEFAULT } else { filter.limit.min(EVENTS_MAX) };
-        let mut reader = EventReader::new(
-            from.max(1),
-            limit,
-            application,
-            device,
-            cx.filter_scope(&filter.tenant_id)?,
-        );
-        reader.kind = EVENT_KINDS.into_iter().find(|kind| *kind == filter.event);
-        if reader.kind.is_none() && !filter.event.is_empty() {
+        let scope = cx.filter_scope(&filter.tenant_id)?;
+        let kind = EVENT_KINDS.into_iter().find(|kind| *kind == filter.event);
+        if kind.is_none() && !filter.event.is_empty() {
             let why = format!("one of {} is needed", EVENT_KINDS.join(", "));
             return Err(ApiError::invalid("event", why));
         }
         if filter.newest_first && filter.wait {
             return Err(ApiError::invalid("newestFirst", "this cannot wait for new events"));
-        } else if filter.newest_first {
-            let before = filter.before.unwrap_or(u64::MAX).min(state.next_event());
-            reader.backwards = Some(Backwards::below(before));
-        } else if filter.before.is_some() {
+        }
+        if !filter.newest_first && filter.before.is_some() {
             return Err(ApiError::invalid("before", "this needs newestFirst=true"));
         }
-        Ok(Action::Defer(Task::Read { reader, wait: filter.wait }))
+        let next = cx.state.next_event();
+        let from = filter.after.map_or(next, |after| after.saturating_add(1)).max(1);
+        let limit = if filter.limit == 0 { EVENTS_DEFAULT } else { filter.limit.min(EVENTS_MAX) };
+        let backend = cx.into_backend();
+        let selection = EventSelection { scope, application, device, kind };
+        let search = EventSearch { backend: &*backend, selection, limit: limit as usize };
+        if filter.newest_first {
+            search.newest(from, filter.before.map_or(next, |before| before.min(next))).await
+        } else {
+            search.oldest(from, filter.wait).await
+        }
     }
 
     fn timeout_response(&self) -> Option<Value> {
@@ -127,8 +125,9 @@ impl Endpoint for WatchMembers {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::WatchMembers { after: filter.after, wait: filter.wait }))
+    async fn handle(cx: RequestContext, Self(filter): Self) -> Handled<Self> {
+        let MemberFilter { after, wait } = filter;
+        cx.into_backend().ask_node(move |node, _| node.member_events(after, wait)).await
     }
 
     fn timeout_response(&self) -> Option<Value> {
@@ -163,15 +162,15 @@ impl Endpoint for Watch {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(filter): Self) -> Handled<Self> {
         let device = cx.device_filter(&filter.dev_eui)?;
         let gateway = match filter.gateway_id.as_str() {
             "" => None,
             text => Some(parse_eui::<GatewayEui>("gatewayId", text)?),
         };
-        let watcher =
-            Watcher { after: filter.after, device, gateway, tenant_scope: cx.tenant_scope() };
-        Ok(Action::Defer(Task::Watch { watcher, wait: filter.wait }))
+        let selection = LineSelection { scope: cx.tenant_scope(), device, gateway };
+        let WatchFilter { after, wait, .. } = filter;
+        cx.into_backend().ask_node(move |node, _| node.watch_lines(selection, after, wait)).await
     }
 
     fn timeout_response(&self) -> Option<Value> {
@@ -198,20 +197,18 @@ impl Endpoint for NoteRefusals {
         Vec::new()
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { reason, count }: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Report(WatchLine {
-            time: cx.view.now.wall,
-            kind: "http".to_owned(),
-            verdict: match count {
-                1 => format!("request refused: {reason}"),
-                count => format!("{count} requests refused: {reason}"),
-            },
-            ..WatchLine::default()
-        })))
+    async fn handle(cx: RequestContext, Self { reason, count }: Self) -> Handled<Self> {
+        let verdict = match count {
+            1 => format!("request refused: {reason}"),
+            count => format!("{count} requests refused: {reason}"),
+        };
+        let line = WatchLine { kind: "http".to_owned(), verdict, ..WatchLine::default() };
+        cx.backend.with_node(|node, now| node.add_line(now, line)).await?;
+        Ok(Empty {})
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Returns the device that a filter names. Any well-formed DevEUI is accepted without looking
     /// it up, because its device may be deleted or not registered yet.
     pub(super) fn device_filter(&self, text: &str) -> Result<Option<DevEui>, ApiError> {
@@ -235,7 +232,7 @@ impl RequestContext<'_> {
         if self.caller.is_admin {
             return TenantScope::All;
         }
-        let state = self.view.state;
+        let state = &self.state;
         let tenants = state.tenants().map(|one| one.id);
         TenantScope::Tenants(tenants.filter(|id| self.rights(*id).read).map(|id| id.0).collect())
     }

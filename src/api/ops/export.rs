@@ -9,10 +9,9 @@ use secrets::aad_root;
 use store::model::Device;
 
 use super::activation::newest_session;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{PAGE_MAX, RequestContext, denied, parse_eui};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, Params, ResponseFormat, get};
 use crate::wire::{
     DeviceKeys, DeviceToImport, DevicesExport, ExportQuery, GivenDevice, ImportedSession,
@@ -61,8 +60,8 @@ impl Endpoint for ExportDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
-        let state = cx.view.state;
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
+        let state = &cx.state;
         let scope = cx.filter_scope(&query.tenant_id)?;
         let application = match query.application_id.as_str() {
             "" => None,
@@ -80,11 +79,11 @@ impl Endpoint for ExportDevices {
         let page = all.by_ref().take(usize::try_from(PAGE_MAX).unwrap_or(usize::MAX));
         let devices = page.map(|one| cx.exported(one, &query)).collect::<Result<_, _>>()?;
         let next_from = all.next().map_or_else(String::new, |one| one.dev_eui.to_string());
-        Ok(Action::Respond(DevicesExport { devices, next_from }))
+        Ok(DevicesExport { devices, next_from })
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     fn exported(&self, one: &Device, query: &ExportQuery) -> Result<DeviceToImport, ApiError> {
         let application = self.application(&one.application_id.to_string())?;
         let tenant = application.tenant_id;
@@ -126,7 +125,7 @@ impl RequestContext<'_> {
     fn exported_keys(&self, one: &Device, profile: &MacProfile) -> Option<DeviceKeys> {
         let keys = one.keys.as_ref()?;
         let open = |sealed: &Sealed| {
-            let opened = self.view.vault.open(&aad_root(one.dev_eui), sealed);
+            let opened = self.vault.open(&aad_root(one.dev_eui), sealed);
             opened.map_or_else(String::new, |bytes| hex::encode(&bytes))
         };
         let app_key = keys.app_key.as_ref().filter(|_| profile.mac_version.is_1_1());

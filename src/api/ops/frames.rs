@@ -4,15 +4,14 @@
 use lorawan::DevAddr;
 use serde::de::DeserializeOwned;
 
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::call::FrameFilter;
 use crate::context::{RequestContext, denied};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
-use crate::gather::{ITEMS_MAX, Question, Selection, Subject};
 use crate::http::{Binding, Params, ResponseFormat, get};
 use crate::past;
 use crate::wire::{self, List};
+use reports::question::{CursorError, ITEMS_MAX, Selection, Subject};
 
 /// Number of recent records or lines for a caller who names no limit.
 const ITEMS_DEFAULT: usize = 100;
@@ -59,8 +58,10 @@ impl Endpoint for ListFrames {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
-        cx.gather(&filter.tenant_id, Subject::Frames(cx.selection(&filter)?))
+    async fn handle(cx: RequestContext, Self(filter): Self) -> Handled<Self> {
+        let selection = cx.selection(&filter)?;
+        let answers = cx.ask_members(&filter.tenant_id, Subject::Frames(selection.clone())).await?;
+        Ok(answers.frames(&selection))
     }
 }
 
@@ -78,13 +79,13 @@ impl Endpoint for GetFrame {
         vec![get("/api/v1/frames/{id}", summary, |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         if id.starts_with(past::frames::ID_PREFIX) {
-            return cx.history(cx.past_frame(&id)?);
+            return cx.past_frame(&id).await;
         }
         let unknown = || ApiError::NotFound("there is no such frame: IDs are like 1-3-4711".into());
         let records = id.parse().ok().filter(|_| !id.is_empty());
-        cx.gather("", Subject::Frame(records.ok_or_else(unknown)?))
+        cx.ask_members("", Subject::Frame(records.ok_or_else(unknown)?)).await?.frame()
     }
 }
 
@@ -109,8 +110,9 @@ impl Endpoint for WatchCluster {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(filter): Self) -> Handled<Self> {
-        cx.gather("", Subject::Lines(cx.selection(&filter)?))
+    async fn handle(cx: RequestContext, Self(filter): Self) -> Handled<Self> {
+        let selection = cx.selection(&filter)?;
+        Ok(cx.ask_members("", Subject::Lines(selection.clone())).await?.lines(&selection))
     }
 }
 
@@ -132,8 +134,8 @@ impl Endpoint for GetTraffic {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(tenant): Self) -> Handled<Self> {
-        cx.gather(&tenant, Subject::Traffic)
+    async fn handle(cx: RequestContext, Self(tenant): Self) -> Handled<Self> {
+        Ok(cx.ask_members(&tenant, Subject::Traffic).await?.traffic(cx.now.wall))
     }
 }
 
@@ -157,8 +159,8 @@ impl Endpoint for ListUnknownDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(tenant): Self) -> Handled<Self> {
-        cx.gather(&tenant, Subject::UnknownDevices)
+    async fn handle(cx: RequestContext, Self(tenant): Self) -> Handled<Self> {
+        Ok(cx.ask_members(&tenant, Subject::UnknownDevices).await?.unknown_devices())
     }
 }
 
@@ -179,12 +181,12 @@ impl Endpoint for ListUnknownGatewaysOfCluster {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        let mut tenants = cx.view.state.tenants();
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let mut tenants = cx.state.tenants();
         if !cx.caller.is_admin && !tenants.any(|one| cx.rights(one.id).gateways) {
             return Err(denied("a gateway administrator"));
         }
-        cx.gather("", Subject::UnknownGateways)
+        Ok(cx.ask_members("", Subject::UnknownGateways).await?.unknown_gateways())
     }
 }
 
@@ -205,8 +207,9 @@ impl Endpoint for GetGatewayStats {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        cx.gather("", Subject::GatewayStats(cx.gateway(&id)?.gateway_id))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        let subject = Subject::GatewayStats(cx.gateway(&id)?.gateway_id);
+        Ok(cx.ask_members("", subject).await?.gateway_stats())
     }
 }
 
@@ -239,12 +242,7 @@ pub(super) fn one_of<T: DeserializeOwned>(
     value.map_err(|_| ApiError::invalid(name, format!("{values} is needed")))
 }
 
-impl RequestContext<'_> {
-    fn gather<T>(&self, tenant: &str, subject: Subject) -> Result<Action<T>, ApiError> {
-        let question = Question { scope: self.filter_scope(tenant)?, subject };
-        Ok(Action::Defer(Task::Gather(Box::new(question))))
-    }
-
+impl RequestContext {
     pub(crate) fn selection(&self, filter: &FrameFilter) -> Result<Selection, ApiError> {
         let application = match filter.application_id.as_str() {
             "" => None,
@@ -262,7 +260,10 @@ impl RequestContext<'_> {
         };
         let limit = filter.limit.map(|limit| usize::try_from(limit).unwrap_or(ITEMS_MAX));
         Ok(Selection {
-            cursor: filter.cursor.parse()?,
+            cursor: filter
+                .cursor
+                .parse()
+                .map_err(|why: CursorError| ApiError::invalid("cursor", why.to_string()))?,
             limit: limit.unwrap_or(ITEMS_DEFAULT).min(ITEMS_MAX),
             device: self.device_filter(&filter.dev_eui)?,
             gateway,

@@ -9,10 +9,9 @@ use store::{Command, Feature, Update};
 
 use super::fuota_progress::progress_of;
 use super::fuota_settings::{deployment_to_wire, settings_of_wire};
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, contains, counted, created, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, schema, wrapped_as};
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
@@ -42,7 +41,7 @@ impl Endpoint for CreateFuotaDeployment {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
         let application = cx.application_to_change(&one.application_id)?;
         cx.need_feature(Feature::Fuota)?;
         let blank = Settings {
@@ -52,7 +51,8 @@ impl Endpoint for CreateFuotaDeployment {
         };
         let (id, settings) = (cx.new_id(), settings_of_wire(*one, &blank)?);
         let command = Command::Fuota(Box::new(FuotaCommand::Create { id, settings }));
-        Action::done(vec![command], created(id))
+        cx.commit([command]).await?;
+        Ok(created(id))
     }
 }
 
@@ -75,8 +75,8 @@ impl Endpoint for ListFuotaDeployments {
         ])]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
-        let (state, applications) = (cx.view.state, cx.wanted_applications(&query)?);
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
+        let (state, applications) = (&cx.state, cx.wanted_applications(&query)?);
         let is_wanted = |one: &&Deployment| {
             applications.contains_key(&one.settings.application_id)
                 && contains(&query.search, &[&one.settings.name])
@@ -96,7 +96,7 @@ impl Endpoint for ListFuotaDeployments {
             application_name: applications[&one.settings.application_id].name.clone(),
             progress: progress_of(state, one),
         };
-        Ok(Action::Respond(List { total_count, result: items.into_iter().map(item).collect() }))
+        Ok(List { total_count, result: items.into_iter().map(item).collect() })
     }
 }
 
@@ -123,10 +123,10 @@ impl Endpoint for GetFuotaDeployment {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { id, without_payload }: Self) -> Handled<Self> {
-        let (state, one) = (cx.view.state, cx.deployment(&id)?);
+    async fn handle(cx: RequestContext, Self { id, without_payload }: Self) -> Handled<Self> {
+        let (state, one) = (&cx.state, cx.deployment(&id)?);
         let can_change = cx.rights_in(one.settings.application_id).devices;
-        Ok(Action::Respond(wire::FuotaDeploymentDetails {
+        Ok(wire::FuotaDeploymentDetails {
             deployment: deployment_to_wire(state, one, can_change && !without_payload),
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
@@ -136,7 +136,7 @@ impl Endpoint for GetFuotaDeployment {
             payload_size: counted(one.settings.payload.len()),
             payload_sha256: hex::encode(Sha256::digest(&one.settings.payload)),
             can_change,
-        }))
+        })
     }
 }
 
@@ -165,16 +165,17 @@ impl Endpoint for UpdateFuotaDeployment {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
         let old = cx.deployment_to_change(&one.id)?;
         let Settings { application_id, device_profile_id, .. } = old.settings;
         cx.check_same_application(&one.application_id, application_id)?;
-        let (profile, tenant) = (&one.device_profile_id, cx.view.state.tenant_of(application_id));
+        let (profile, tenant) = (&one.device_profile_id, cx.state.tenant_of(application_id));
         if !profile.is_empty() && cx.profile(profile, tenant)?.id != device_profile_id {
             return Err(ApiError::invalid("deviceProfileId", "this cannot be changed"));
         }
         let settings = settings_of_wire(*one, &old.settings)?;
-        Action::one(cx.update_command(Update::Deployment(old.id, Box::new(settings)), version)?)
+        cx.commit([cx.update_command(Update::Deployment(old.id, Box::new(settings)), version)?])
+            .await
     }
 }
 
@@ -193,8 +194,8 @@ impl Endpoint for DeleteFuotaDeployment {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        propose(FuotaCommand::Delete(cx.deployment_to_change(&id)?.id))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        commit(&cx, FuotaCommand::Delete(cx.deployment_to_change(&id)?.id)).await
     }
 }
 
@@ -216,11 +217,11 @@ impl Endpoint for StartFuotaDeployment {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        propose(FuotaCommand::Start(cx.deployment_to_change(&id)?.id))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        commit(&cx, FuotaCommand::Start(cx.deployment_to_change(&id)?.id)).await
     }
 }
 
-pub(super) fn propose(command: FuotaCommand) -> Result<Action<Empty>, ApiError> {
-    Action::one(Command::Fuota(Box::new(command)))
+pub(super) async fn commit(cx: &RequestContext, command: FuotaCommand) -> Result<Empty, ApiError> {
+    cx.commit([Command::Fuota(Box::new(command))]).await
 }

@@ -2,9 +2,8 @@
 
 use store::fuota::FuotaCommand;
 
-use super::fuota_deployments::propose;
+use super::fuota_deployments::commit;
 use super::fuota_progress::device_to_wire;
-use crate::action::Action;
 use crate::context::{RequestContext, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::http::{Binding, get, post, schema};
@@ -36,9 +35,9 @@ impl Endpoint for AddFuotaDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { deployment, devices }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { deployment, devices }: Self) -> Handled<Self> {
         let id = cx.deployment_to_change(&deployment)?.id;
-        propose(FuotaCommand::AddDevices { id, dev_euis: cx.dev_euis(&devices)? })
+        commit(&cx, FuotaCommand::AddDevices { id, dev_euis: cx.dev_euis(&devices)? }).await
     }
 }
 
@@ -65,9 +64,9 @@ impl Endpoint for RemoveFuotaDevices {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { deployment, devices }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { deployment, devices }: Self) -> Handled<Self> {
         let id = cx.deployment_to_change(&deployment)?.id;
-        propose(FuotaCommand::RemoveDevices { id, dev_euis: cx.dev_euis(&devices)? })
+        commit(&cx, FuotaCommand::RemoveDevices { id, dev_euis: cx.dev_euis(&devices)? }).await
     }
 }
 
@@ -89,11 +88,11 @@ impl Endpoint for ListFuotaDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, query): Self) -> Handled<Self> {
-        let (state, one) = (cx.view.state, cx.deployment(&id)?);
+    async fn handle(cx: RequestContext, Self(id, query): Self) -> Handled<Self> {
+        let (state, one) = (&cx.state, cx.deployment(&id)?);
         let (total_count, items) = page(query.limit, query.offset, state.fuota_devices(one.id));
         let result = items.into_iter().map(|device| device_to_wire(state, one, device)).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -123,9 +122,9 @@ impl Endpoint for AddFuotaGateways {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { deployment, gateways }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { deployment, gateways }: Self) -> Handled<Self> {
         let id = cx.deployment_to_change(&deployment)?.id;
-        propose(FuotaCommand::AddGateways { id, gateway_ids: cx.gateway_ids(&gateways)? })
+        commit(&cx, FuotaCommand::AddGateways { id, gateway_ids: cx.gateway_ids(&gateways)? }).await
     }
 }
 
@@ -152,9 +151,10 @@ impl Endpoint for RemoveFuotaGateways {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { deployment, gateways }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { deployment, gateways }: Self) -> Handled<Self> {
         let id = cx.deployment_to_change(&deployment)?.id;
-        propose(FuotaCommand::RemoveGateways { id, gateway_ids: cx.gateway_ids(&gateways)? })
+        commit(&cx, FuotaCommand::RemoveGateways { id, gateway_ids: cx.gateway_ids(&gateways)? })
+            .await
     }
 }
 
@@ -176,7 +176,7 @@ impl Endpoint for ListFuotaGateways {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id, query): Self) -> Handled<Self> {
         let one = cx.deployment(&id)?;
         let all = one.gateways.iter().map(|(gateway, added_at)| wire::FuotaGateway {
             fuota_deployment_id: one.id.to_string(),
@@ -184,6 +184,6 @@ impl Endpoint for ListFuotaGateways {
             created_at: Some(*added_at),
         });
         let (total_count, result) = page(query.limit, query.offset, all);
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }

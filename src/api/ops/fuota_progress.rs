@@ -5,10 +5,9 @@ use store::State;
 use store::fuota::{Deployment, DeploymentDevice, DeviceState, Job, StatusRequest};
 use store::model::DeviceKeys;
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::refused;
 use crate::http::{Binding, get};
 use crate::wire;
 
@@ -29,10 +28,12 @@ impl Endpoint for GetFuotaEstimate {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        let (state, deployment) = (cx.view.state, cx.deployment(&id)?);
-        let one = state.fuota_estimate(deployment.id).map_err(|refusal| refused(&refusal, 0))?;
-        Ok(Action::Respond(wire::FuotaEstimate {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        let (state, deployment) = (&cx.state, cx.deployment(&id)?);
+        let one = state
+            .fuota_estimate(deployment.id)
+            .map_err(|refusal| ApiError::refused(&refusal, 0))?;
+        Ok(wire::FuotaEstimate {
             fragment_size: one.fragment_size.into(),
             fragments: one.fragments.into(),
             parity_fragments: one.parity_fragments.into(),
@@ -45,7 +46,7 @@ impl Endpoint for GetFuotaEstimate {
             transfer_seconds: one.transfer.as_secs(),
             total_seconds: one.total().as_secs(),
             warnings: warnings(state, deployment),
-        }))
+        })
     }
 }
 
@@ -64,7 +65,7 @@ impl Endpoint for ListFuotaJobs {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let job = |one: &Job| wire::FuotaJob {
             job: one.kind.name().to_owned(),
             created_at: Some(one.created_at),
@@ -76,7 +77,7 @@ impl Endpoint for ListFuotaJobs {
             error_msg: one.error.clone(),
         };
         let jobs = cx.deployment(&id)?.jobs.iter().map(job).collect();
-        Ok(Action::Respond(wire::FuotaJobs { jobs }))
+        Ok(wire::FuotaJobs { jobs })
     }
 }
 

@@ -8,8 +8,8 @@ use store::State;
 use store::fuota::{Deployment, PAYLOAD_BYTES_MAX, Settings, StatusRequest};
 
 use super::multicast_groups::{GROUP_TYPE, SCHEDULING_TYPE};
+use crate::ApiError;
 use crate::context::{check_text, checked_name, small};
-use crate::error::ApiError;
 use crate::wire;
 
 /// Returns the settings `old` after a change. Application and profile stay.

@@ -5,13 +5,13 @@ use sha2::{Digest as _, Sha256};
 use store::model::{Credential, CredentialChange, CredentialKind, Gateway, GatewayCredentials};
 use store::{Command, Feature};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, text_of_secret, unfinished_upgrade};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
-use crate::gateway_setup::{Secret, Setups, radio_plan, station_trust};
+use crate::gateway_setup::{Secret, Setups};
 use crate::http::{Binding, delete, get, post, schema};
 use crate::wire::{self, Empty, GatewayCredential};
+use node::{radio_plan, station_trust};
 
 const CREDENTIALS: &str = "/api/v1/gateways/{gatewayId}/credentials";
 const UDP_PORT: u16 = 1_700;
@@ -35,8 +35,8 @@ impl Endpoint for GetGatewayConfig {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, host): Self) -> Handled<Self> {
-        Ok(Action::Respond(cx.gateway_config(cx.gateway(&id)?, &host, None)?))
+    async fn handle(cx: RequestContext, Self(id, host): Self) -> Handled<Self> {
+        cx.gateway_config(cx.gateway(&id)?, &host, None).await
     }
 }
 
@@ -59,15 +59,15 @@ impl Endpoint for CreateGatewayCredentials {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, request): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id, request): Self) -> Handled<Self> {
         let mut gateway = cx.gateway_with_credentials(&id)?;
         if request.by_cups && request.replace {
             return Err(ApiError::invalid("replace", "with byCups the old credentials must go on"));
         }
         let (id, seed) = (gateway.gateway_id, cx.random_bytes());
         let (kind, shown, identity, secret) = if request.certificate {
-            let issued = Authority::new(cx.view.vault.authority_secret())
-                .issue_client(&id.to_string(), &seed);
+            let issued =
+                Authority::new(cx.vault.authority_secret()).issue_client(&id.to_string(), &seed);
             let identity = gateway::station::identity(Some(&issued.certificate), &issued.sec1_key);
             let (certificate, key) =
                 (pem("CERTIFICATE", &issued.certificate), pem("PRIVATE KEY", &issued.key));
@@ -83,17 +83,16 @@ impl Endpoint for CreateGatewayCredentials {
             (CredentialKind::Token, token.clone().into(), identity, Secret::Token(token))
         };
         let new =
-            Credential { kind, digest: Sha256::digest(shown).into(), created_at: cx.view.now.wall };
+            Credential { kind, digest: Sha256::digest(shown).into(), created_at: cx.now.wall };
         let credentials = gateway.credentials.get_or_insert_default();
         let (change, secret) = if request.by_cups {
-            if station_trust(cx.settings, cx.view.vault).is_none() {
+            if station_trust(&cx.settings, &cx.vault).is_none() {
                 return Err(ApiError::invalid(
                     "byCups",
                     "CUPS needs listen.station_tls or station.trust",
                 ));
             }
-            let sealed =
-                cx.view.vault.seal(&secrets::aad_gateway(id), cx.random_bytes(), &identity);
+            let sealed = cx.vault.seal(&secrets::aad_gateway(id), cx.random_bytes(), &identity);
             credentials.next = Some((new, sealed.clone()));
             (CredentialChange::Offer(new, sealed), None)
         } else {
@@ -102,14 +101,15 @@ impl Endpoint for CreateGatewayCredentials {
                 if request.replace { CredentialChange::Replace } else { CredentialChange::Create };
             (change(new), Some(secret))
         };
-        let config = cx.gateway_config(&gateway, &request.host, secret)?;
+        let config = cx.gateway_config(&gateway, &request.host, secret).await?;
         // Its key is in these files alone, so it would be lost with them.
         let station =
             config.setups.iter().find(|one| one.protocol == wire::GatewayProtocol::Station);
         if let Some(setup) = station.filter(|one| request.certificate && !one.obstacle.is_empty()) {
             return Err(ApiError::invalid("certificate", setup.obstacle.clone()));
         }
-        Action::done(vec![Command::SetGatewayCredentials(id, Box::new(change))], config)
+        cx.commit([Command::SetGatewayCredentials(id, Box::new(change))]).await?;
+        Ok(config)
     }
 }
 
@@ -130,10 +130,10 @@ impl Endpoint for RevokeGatewayCredentials {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, is_open): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id, is_open): Self) -> Handled<Self> {
         let id = cx.gateway_with_credentials(&id)?.gateway_id;
         let change = if is_open { CredentialChange::Remove } else { CredentialChange::Revoke };
-        Action::one(Command::SetGatewayCredentials(id, Box::new(change)))
+        cx.commit([Command::SetGatewayCredentials(id, Box::new(change))]).await
     }
 }
 
@@ -146,23 +146,22 @@ pub(super) fn credential_of(gateway: &Gateway) -> GatewayCredential {
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     fn gateway_with_credentials(&self, id: &str) -> Result<Gateway, ApiError> {
         let gateway = self.gateway_to_change(id)?.clone();
-        self.view
-            .state
+        self.state
             .supports(Feature::GatewayCredentials)
             .then_some(gateway)
             .ok_or_else(unfinished_upgrade)
     }
 
-    fn gateway_config(
+    async fn gateway_config(
         &self,
         gateway: &Gateway,
         host: &str,
         secret: Option<Secret>,
     ) -> Result<wire::GatewayConfig, ApiError> {
-        let (settings, state) = (self.settings, self.view.state);
+        let (settings, state) = (&self.settings, &self.state);
         let public = settings
             .stations
             .public_address(true)
@@ -186,14 +185,8 @@ impl RequestContext<'_> {
                 "a host name or an IP address is needed, without a port",
             ));
         }
-        let udp = self
-            .view
-            .node
-            .info()
-            .listen
-            .gateways
-            .first()
-            .and_then(|it| it.rsplit(':').next()?.parse().ok());
+        let listen = self.backend.with_node(|node, now| node.info(now).listen).await?;
+        let udp = listen.gateways.first().and_then(|it| it.rsplit(':').next()?.parse().ok());
         let credentials = gateway.credentials.as_deref();
         let token =
             if let Some(Secret::Token(token)) = &secret { token.clone() } else { String::new() };
@@ -204,7 +197,7 @@ impl RequestContext<'_> {
             host: &host,
             udp_port: udp.unwrap_or(UDP_PORT),
             plan: radio_plan(state, settings, gateway),
-            trust: station_trust(settings, self.view.vault),
+            trust: station_trust(settings, &self.vault),
             credential: credentials.map(|all| all.current.map(|one| one.kind)),
             secret,
         };

@@ -5,12 +5,11 @@ use lorawan::GatewayEui;
 use store::model::{Gateway, GatewayPlan, Location};
 use store::{Command, Feature, Put, Update};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{
     RequestContext, check_text, checked_name, denied, page, parse_eui, unfinished_upgrade,
 };
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
 use crate::search::{Search, has_tags};
 use crate::wire::{self, Empty, GatewayState, List, ListQuery};
@@ -40,18 +39,18 @@ impl Endpoint for CreateGateway {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
         let tenant = cx.tenant(&one.tenant_id)?;
         if !cx.rights(tenant.id).gateways {
             return Err(denied("a gateway administrator"));
         }
         let old = new_gateway(&one.gateway_id, tenant.id)?;
-        if let Some(other) = cx.view.state.gateway(old.gateway_id) {
+        if let Some(other) = cx.state.gateway(old.gateway_id) {
             let text = format!("gateway {} is registered already", other.gateway_id);
             return Err(ApiError::AlreadyExists(text));
         }
         let value = cx.gateway_with_plan(one, old)?;
-        Action::one(Command::PutGateway(Box::new(Put { must_exist: Some(false), value })))
+        cx.commit([Command::PutGateway(Box::new(Put { must_exist: Some(false), value }))]).await
     }
 }
 
@@ -99,7 +98,7 @@ impl Endpoint for ListGateways {
         ])]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
         let of = match query.tenant_id.as_str() {
             "" => None,
             tenant => Some(cx.tenant(tenant)?.id),
@@ -113,7 +112,7 @@ impl Endpoint for ListGateways {
                 && search.finds(&one.name, one.gateway_id.to_be_bytes())
                 && has_tags(&one.tags, &query.tags)
         };
-        let mut all: Vec<_> = cx.view.state.gateways().filter(visible).collect();
+        let mut all: Vec<_> = cx.state.gateways().filter(visible).collect();
         match query.order_by.as_str() {
             "GATEWAY_ID" | "DEV_EUI" => {}
             "LAST_SEEN_AT" => all.sort_by_cached_key(|one| cx.connectivity_of(one).0),
@@ -139,7 +138,7 @@ impl Endpoint for ListGateways {
             }
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -156,11 +155,15 @@ impl Endpoint for GetGateway {
         vec![get("/api/gateways/{gatewayId}", "One gateway.", |p| Ok(Self(p.path("gatewayId"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let one = cx.gateway(&id)?;
-        let (last_seen_at, state, pull_age) = cx.connectivity_of(one);
-        let airtime = cx.view.node.airtime_used(one.gateway_id);
-        Ok(Action::Respond(wire::GatewayDetails {
+        let id = one.gateway_id;
+        let live = cx
+            .backend
+            .with_node(move |node, now| (node.gateway_path(now, id), node.airtime_used(now, id)));
+        let (path, airtime) = live.await?;
+        let (last_seen_at, state, pull_age) = connectivity(one, path);
+        Ok(wire::GatewayDetails {
             gateway: wire::Gateway {
                 gateway_id: one.gateway_id.to_string(),
                 name: one.name.clone(),
@@ -186,7 +189,7 @@ impl Endpoint for GetGateway {
             pull_age,
             credential: super::gateway_credentials::credential_of(one),
             sub_bands: airtime.into_iter().map(Into::into).collect(),
-        }))
+        })
     }
 }
 
@@ -210,11 +213,11 @@ impl Endpoint for UpdateGateway {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
         let old = cx.gateway_to_change(&one.gateway_id)?.clone();
         let value = cx.gateway_with_plan(one, old)?;
         let update = Update::Gateway(Box::new(Put { must_exist: Some(true), value }));
-        Action::one(cx.update_command(update, version)?)
+        cx.commit([cx.update_command(update, version)?]).await
     }
 }
 
@@ -233,8 +236,8 @@ impl Endpoint for DeleteGateway {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        Action::one(Command::DeleteGateway(cx.gateway_to_change(&id)?.gateway_id))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::DeleteGateway(cx.gateway_to_change(&id)?.gateway_id)]).await
     }
 }
 
@@ -252,19 +255,19 @@ impl Endpoint for ListUnknownGateways {
         Vec::new()
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        let state = cx.view.state;
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let state = &cx.state;
         let may = cx.caller.is_admin || state.tenants().any(|one| cx.rights(one.id).gateways);
         if !may {
             return Err(denied("a gateway administrator"));
         }
-        let result = cx.view.node.unknown_gateways();
+        let result = cx.backend.with_node(|node, now| node.unknown_gateways(now)).await?;
         let total_count = u32::try_from(result.len()).unwrap_or(u32::MAX);
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     pub(super) fn gateway_with_plan(
         &self,
         one: wire::Gateway,
@@ -273,7 +276,7 @@ impl RequestContext<'_> {
         let channel_plan = match one.channel_plan.as_deref().map(str::trim) {
             None => old.channel_plan.clone(),
             Some("") => None,
-            Some(_) if !self.view.state.supports(Feature::ChannelPlans) => {
+            Some(_) if !self.state.supports(Feature::ChannelPlans) => {
                 return Err(unfinished_upgrade());
             }
             Some(name) => {
@@ -282,11 +285,11 @@ impl RequestContext<'_> {
             }
         };
         let enforce_duty_cycle = one.enforce_duty_cycle.or(old.enforce_duty_cycle).filter(|is| !is);
-        if enforce_duty_cycle.is_some() && !self.view.state.supports(Feature::ChannelPlans) {
+        if enforce_duty_cycle.is_some() && !self.state.supports(Feature::ChannelPlans) {
             return Err(unfinished_upgrade());
         }
         let is_location_locked = one.is_location_locked.or(old.is_location_locked).filter(|is| *is);
-        if is_location_locked.is_some() && !self.view.state.supports(Feature::GatewayReports) {
+        if is_location_locked.is_some() && !self.state.supports(Feature::GatewayReports) {
             return Err(unfinished_upgrade());
         }
         gateway_of_wire(
@@ -301,24 +304,30 @@ impl RequestContext<'_> {
         if may { Ok(one) } else { Err(denied("a gateway administrator")) }
     }
 
-    /// Returns the gateway's last-seen time, its online state, and the age of its last PULL_DATA in
-    /// seconds.
+    /// Returns [`connectivity`] for a list.
     pub(super) fn connectivity_of(
         &self,
         one: &Gateway,
     ) -> (Option<WallTime>, GatewayState, Option<f64>) {
-        let path = self.view.node.gateway_path(one.gateway_id);
-        let Some(path) = path.filter(|path| path.is_of(one)) else {
-            return (None, GatewayState::NeverSeen, None);
-        };
-        let online = path.is_present(one.stats_interval_s);
-        let state = if online { GatewayState::Online } else { GatewayState::Offline };
-        let pull = path.pull_age_ms.map(|age| {
-            let age = u32::try_from(age).unwrap_or(u32::MAX);
-            f64::from(age) / 1_000.0
-        });
-        (Some(path.last_seen_at), state, pull)
+        connectivity(one, self.gateway_paths.get(&one.gateway_id).copied())
     }
+}
+
+/// Returns when a gateway was last seen, its state, and the age of its last PULL_DATA in seconds.
+fn connectivity(
+    one: &Gateway,
+    path: Option<node::GatewayPath>,
+) -> (Option<WallTime>, GatewayState, Option<f64>) {
+    let Some(path) = path.filter(|path| path.is_of(one)) else {
+        return (None, GatewayState::NeverSeen, None);
+    };
+    let online = path.is_present(one.stats_interval_s);
+    let state = if online { GatewayState::Online } else { GatewayState::Offline };
+    let pull = path.pull_age_ms.map(|age| {
+        let age = u32::try_from(age).unwrap_or(u32::MAX);
+        f64::from(age) / 1_000.0
+    });
+    (Some(path.last_seen_at), state, pull)
 }
 
 fn location_to_wire(location: Location) -> wire::Location {

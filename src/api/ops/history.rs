@@ -5,10 +5,10 @@ use clock::WallTime;
 use history::Owner;
 
 use super::frames::{filter, one_of};
+use crate::ApiError;
 use crate::call::FrameFilter;
 use crate::context::{RequestContext, missing};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, Params, ResponseFormat, get};
 use crate::past::graph::{GraphQuery, TimeRange};
 use crate::wire;
@@ -54,12 +54,12 @@ impl Endpoint for GetTrafficGraph {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(tenant, query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(tenant, query): Self) -> Handled<Self> {
         let owner = match tenant.is_empty() && cx.caller.is_admin {
             true => Owner::Network,
             false => Owner::Tenant(cx.tenant(&tenant)?.id.0),
         };
-        cx.history(cx.graph(owner, query, Into::into)?)
+        cx.graph(owner, query).await
     }
 }
 
@@ -83,9 +83,9 @@ impl Endpoint for GetDeviceGraph {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(device, query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(device, query): Self) -> Handled<Self> {
         let owner = cx.device_owner(cx.device(&device)?.0)?;
-        cx.history(cx.graph(owner, query, Into::into)?)
+        cx.graph(owner, query).await
     }
 }
 
@@ -109,9 +109,9 @@ impl Endpoint for GetGatewayGraph {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(gateway, query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(gateway, query): Self) -> Handled<Self> {
         let owner = cx.gateway_owner(cx.gateway(&gateway)?)?;
-        cx.history(cx.graph(owner, query, Into::into)?)
+        cx.graph(owner, query).await
     }
 }
 
@@ -136,17 +136,20 @@ impl Endpoint for GetNodeGraph {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(member, query): Self) -> Handled<Self> {
-        let id =
-            if member.is_empty() { cx.view.node.info().node_id } else { raft_id(cx, &member)? };
-        let owner = Owner::node(&cx.view.state.member_name(store::NodeId(id)));
-        cx.history(cx.graph(owner, query, Into::into)?)
+    async fn handle(cx: RequestContext, Self(member, query): Self) -> Handled<Self> {
+        let id = if member.is_empty() {
+            cx.backend.with_node(|node, now| node.info(now).node_id).await?
+        } else {
+            raft_id(&cx, &member)?
+        };
+        let owner = Owner::node(&cx.state.member_name(store::NodeId(id)));
+        cx.graph(owner, query).await
     }
 }
 
 /// Finds a member. One that has left is found only by its raft id.
-fn raft_id(cx: &RequestContext<'_>, text: &str) -> Result<u64, ApiError> {
-    let state = cx.view.state;
+fn raft_id(cx: &RequestContext, text: &str) -> Result<u64, ApiError> {
+    let state = &cx.state;
     if let Some((id, _)) = state.members().find(|(id, _)| text.parse() == Ok(id.0)) {
         return Ok(id.0);
     }
@@ -183,8 +186,8 @@ impl Endpoint for ListPastFrames {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(filter, range): Self) -> Handled<Self> {
-        cx.history(cx.past_frames(&filter, range)?)
+    async fn handle(cx: RequestContext, Self(filter, range): Self) -> Handled<Self> {
+        cx.past_frames(&filter, range).await
     }
 }
 

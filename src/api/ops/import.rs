@@ -20,10 +20,9 @@ use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put
 use super::activation::{activated, parse_dev_addr, session_keys, session_version};
 use super::device_batch::{check_region, is_activated};
 use super::device_profiles::parse_channels;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, denied, parse_eui, unfinished_upgrade};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::frequency_plan;
 use crate::http::{Binding, post, schema};
 use crate::wire::{
@@ -68,7 +67,7 @@ impl Endpoint for ImportDevice {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(import): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(import): Self) -> Handled<Self> {
         let import = *import;
         let wire::DeviceImport { device, device_keys, session, queue, .. } = import;
         let options = DevicesImport {
@@ -79,8 +78,8 @@ impl Endpoint for ImportDevice {
         let given = wire::DeviceToImport { device, device_keys, session, queue, region: None };
         let mut verdict = DeviceVerdict::default();
         match cx.import_of(given, &options, &mut verdict)? {
-            Some(one) => Action::done(cx.import_commands(vec![one]), verdict),
-            None => Ok(Action::Respond(verdict)),
+            Some(one) => cx.commit(cx.import_commands(vec![one])).await.map(|_| verdict),
+            None => Ok(verdict),
         }
     }
 }
@@ -111,7 +110,7 @@ impl Endpoint for ImportDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(mut import): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(mut import): Self) -> Handled<Self> {
         let count = import.devices.len();
         if count > IMPORT_DEVICES_MAX {
             let why = format!("{count} devices, at most {IMPORT_DEVICES_MAX} in one request");
@@ -120,7 +119,7 @@ impl Endpoint for ImportDevices {
         if let Some(nonce) = import.join_nonce {
             // That of a deleted device becomes the lowest for all new ones.
             cx.need_admin()?;
-            if !cx.view.state.supports(Feature::ImportedJoinNonce) {
+            if !cx.state.supports(Feature::ImportedJoinNonce) {
                 return Err(unfinished_upgrade());
             } else if nonce > JOIN_NONCE_MAX {
                 return Err(ApiError::invalid("joinNonce", format!("at most {JOIN_NONCE_MAX}")));
@@ -150,16 +149,17 @@ impl Endpoint for ImportDevices {
             report.count(verdict);
         }
         if dry_run || wanted.is_empty() {
-            return Ok(Action::Respond(report));
+            return Ok(report);
         }
-        Action::done(cx.import_commands(wanted), report)
+        cx.commit(cx.import_commands(wanted)).await?;
+        Ok(report)
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Converts an imported device from its API representation to its Raft command representation.
     fn imported(
-        &mut self,
+        &self,
         new: Device,
         import: wire::DeviceToImport,
     ) -> Result<ImportedDevice, ApiError> {
@@ -182,7 +182,7 @@ impl RequestContext<'_> {
         };
         let queue = import.queue.into_iter().map(|item| self.imported_item(item));
         let queue = queue.collect::<Result<_, _>>()?;
-        let state = self.view.state;
+        let state = &self.state;
         let read = state.device(dev_eui).map(|old| old.updated_at);
         let put = Put { must_exist: Some(read.is_some()), value: new };
         let updated_at = read.filter(|_| state.supports(Feature::ConditionalUpdates));
@@ -193,7 +193,7 @@ impl RequestContext<'_> {
     /// devices. The `ImportDevices` command requires a minimum feature level. If the cluster's
     /// feature level is too low, each device is written with several separate Raft commands.
     fn import_commands(&self, devices: Vec<ImportedDevice>) -> Vec<Command> {
-        let state = self.view.state;
+        let state = &self.state;
         if state.supports(Feature::BulkDevices) {
             return vec![Command::ImportDevices(devices)];
         }
@@ -209,7 +209,7 @@ impl RequestContext<'_> {
     }
 
     fn imported_keys(
-        &mut self,
+        &self,
         dev_eui: DevEui,
         profile: &MacProfile,
         keys: &wire::DeviceKeys,
@@ -220,7 +220,7 @@ impl RequestContext<'_> {
     }
 
     fn imported_session(
-        &mut self,
+        &self,
         new: &Device,
         profile: &MacProfile,
         given: &ImportedSession,
@@ -252,7 +252,7 @@ impl RequestContext<'_> {
             text => Some(parse_channels(text, region)?),
         };
         let windows = crate::rx_windows::imported(given, profile, region)?;
-        let holder = self.view.state.device(new.dev_eui).unwrap_or(new);
+        let holder = self.state.device(new.dev_eui).unwrap_or(new);
         let activation = AbpActivation {
             dev_addr: parse_dev_addr(&given.dev_addr)?,
             mac_version,
@@ -269,7 +269,7 @@ impl RequestContext<'_> {
         let mut session = activated(activation, profile)?;
         let has_keys = joins || holder.keys.is_some();
         session.abp = given.abp.unwrap_or(!has_keys);
-        if session.abp && self.view.state.supports(Feature::AbpRestart) {
+        if session.abp && self.state.supports(Feature::AbpRestart) {
             let boot = profile.boot_windows(region);
             session.boot_windows = (boot != session.windows()).then_some(boot);
         }
@@ -280,9 +280,9 @@ impl RequestContext<'_> {
         Ok(session)
     }
 
-    fn imported_item(&mut self, given: ImportedItem) -> Result<QueueItem, ApiError> {
+    fn imported_item(&self, given: ImportedItem) -> Result<QueueItem, ApiError> {
         let (is_pending, f_cnt_down) = (given.item.is_pending, given.item.f_cnt_down);
-        let since: WallTime = given.sent_at.unwrap_or(self.view.now.wall);
+        let since: WallTime = given.sent_at.unwrap_or(self.now.wall);
         let mut item = self.item_of_wire(given.item)?;
         // The device's previous server has already sent this downlink. A downlink stays queued
         // after transmission only while it awaits the device's ACK. A pending downlink must
@@ -295,7 +295,7 @@ impl RequestContext<'_> {
 
     /// Returns the data to write for one imported device, or `None` if nothing would change.
     fn import_of(
-        &mut self,
+        &self,
         mut given: wire::DeviceToImport,
         options: &DevicesImport,
         verdict: &mut DeviceVerdict,
@@ -307,7 +307,7 @@ impl RequestContext<'_> {
         if given.session.is_some() || !given.queue.is_empty() {
             self.need_admin()?;
         }
-        let state = self.view.state;
+        let state = &self.state;
         let old = state.device(dev_eui);
         let owner = old.and_then(|old| state.tenant_of(old.application_id));
         if owner.is_some_and(|owner| !self.rights(owner).devices) {
@@ -364,7 +364,7 @@ impl RequestContext<'_> {
         defaults: &DevicesImport,
         verdict: &mut DeviceVerdict,
     ) -> wire::Device {
-        let state = self.view.state;
+        let state = &self.state;
         let mut place = |text: Option<String>, old: Option<Id>, default: &String, known: bool| {
             let fallback = old.map(|id| id.to_string()).or(Some(default.clone()));
             let fallback = fallback.filter(|text| !text.is_empty());
@@ -462,7 +462,7 @@ impl RequestContext<'_> {
         let relies_on_state = (one.keys.is_some() && old.keys.is_some() && !options.replace_keys)
             || ((one.session.is_some() || !one.queue.is_empty())
                 && (same.is_some() || !options.replace_session));
-        if relies_on_state && self.view.state.supports(Feature::ImportGuard) {
+        if relies_on_state && self.state.supports(Feature::ImportGuard) {
             one.guard = Some(ImportGuard::of(old));
         }
         kept.into_iter().map(str::to_owned).collect()
@@ -472,7 +472,7 @@ impl RequestContext<'_> {
     /// first GenAppKey changes none.
     fn retain_new_keys(&self, old: &Device, keys: &mut Option<ImportedKeys>) -> bool {
         let (Some(ours), Some(given)) = (&old.keys, keys.as_mut()) else { return false };
-        let open = |sealed: &mac::Sealed| self.view.vault.open(&aad_root(old.dev_eui), sealed);
+        let open = |sealed: &mac::Sealed| self.vault.open(&aad_root(old.dev_eui), sealed);
         let differ = |a: &Option<_>, b: &Option<_>| a.as_ref().map(open) != b.as_ref().map(open);
         given.gen_app_key = given.gen_app_key.take().or_else(|| ours.gen_app_key.clone());
         if open(&ours.nwk_key) != open(&given.nwk_key)
@@ -490,7 +490,7 @@ impl RequestContext<'_> {
 
     /// Lists the changes that the import would make to an existing device.
     fn changes(&self, old: &Device, one: &ImportedDevice) -> Vec<DeviceChange> {
-        let state = self.view.state;
+        let state = &self.state;
         let new = &one.put.value;
         let mut changes = Vec::new();
         let mut compare = |field: &str, from: String, to: String| {

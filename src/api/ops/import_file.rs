@@ -5,10 +5,9 @@
 
 use schemars::json_schema;
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, denied};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, Params, ResponseFormat, post};
 use crate::wire::{Empty, FileImportOptions};
 
@@ -84,14 +83,14 @@ impl Endpoint for ImportFile {
         routes.map(|route| route.query(OPTIONS).form(ResponseFormat::ImportProgress)).into()
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(options): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(options): Self) -> Handled<Self> {
         let tenant = match options.default_application_id.as_str() {
             "" => None,
             text => Some(cx.application(text)?.tenant_id),
         };
         let is_allowed = match tenant {
             Some(tenant) => cx.rights(tenant).devices,
-            None => cx.view.state.tenants().any(|tenant| cx.rights(tenant.id).devices),
+            None => cx.state.tenants().any(|tenant| cx.rights(tenant.id).devices),
         };
         if !is_allowed {
             return Err(denied("a device administrator"));
@@ -99,6 +98,6 @@ impl Endpoint for ImportFile {
         if !options.default_device_profile_id.is_empty() {
             cx.profile(&options.default_device_profile_id, tenant)?;
         }
-        Ok(Action::Respond(Empty {}))
+        Ok(Empty {})
     }
 }

@@ -1,23 +1,17 @@
 //! Operations on integrations. Who may manage an application's devices may manage these, and only
 //! they see the secrets.
 
-use std::sync::Arc;
-
 use clock::WallTime;
-use integration::http_request::THINGSBOARD_TOKEN;
 use integration::target::{self, Target};
+use integration::test_event::IntegrationTest;
 use store::integrations::{DeliveryStep, Integration, Progress};
-use store::{
-    Command, DeviceInfo, Event, EventRecord, Feature, Id, LogCode, LogLevel, Put, State, Update,
-};
+use store::{Command, Feature, Id, Put, Update};
 
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::context::{
     RequestContext, checked_name, contains, created, denied, missing, page, unfinished_upgrade,
 };
-use crate::effect::{ClusterRequest, IntegrationTest};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, schema, wrapped};
 use crate::wire::{self, Created, Empty, IntegrationKind, List, ListQuery};
 
@@ -45,15 +39,10 @@ impl Endpoint for CreateIntegration {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
-        let application = cx.application_to_change(&one.application_id)?.id;
-        if !cx.view.state.supports(Feature::Integrations) {
-            return Err(unfinished_upgrade());
-        }
+    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
         let id = cx.new_id();
-        let value = cx.integration_of_wire((id, application), *one)?;
-        let put = Put { must_exist: Some(false), value };
-        Action::done(vec![Command::PutIntegration(Box::new(put))], created(id))
+        cx.commit([cx.integration_creation(id, *one)?]).await?;
+        Ok(created(id))
     }
 }
 
@@ -75,7 +64,7 @@ impl Endpoint for ListIntegrations {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query, application): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query, application): Self) -> Handled<Self> {
         let only = Some(application).filter(|text| !text.is_empty());
         let only = only.map(|text| cx.application(&text).map(|one| one.id)).transpose()?;
         let mut all: Vec<_> = cx.integrations().collect();
@@ -85,7 +74,7 @@ impl Endpoint for ListIntegrations {
         all.sort_by_key(|one| &one.name);
         let (total_count, items) = page(query.limit, query.offset, all.into_iter());
         let result = items.into_iter().map(|one| cx.integration_to_wire(one));
-        Ok(Action::Respond(List { total_count, result: result.collect::<Result<_, _>>()? }))
+        Ok(List { total_count, result: result.collect::<Result<_, _>>()? })
     }
 }
 
@@ -102,8 +91,8 @@ impl Endpoint for GetIntegration {
         vec![get("/api/v1/integrations/{id}", "One integration.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        cx.integration_to_wire(cx.integration(&id)?).map(Action::Respond)
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.integration_to_wire(cx.integration(&id)?)
     }
 }
 
@@ -127,16 +116,8 @@ impl Endpoint for UpdateIntegration {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
-        let old = cx.integration_to_change(&one.id)?;
-        let is_same_place = cx.target(old)?.has_place_of(&target_of_wire(&one)?);
-        let mut value = cx.integration_of_wire((old.id, old.application_id), *one)?;
-        // An administrator who only pauses a tenant's integration does not vouch for its address.
-        if is_same_place {
-            value.is_trusted = old.is_trusted;
-        }
-        let update = Update::Integration(Box::new(Put { must_exist: Some(true), value }));
-        Action::one(cx.update_command(update, version)?)
+    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
+        cx.commit([cx.integration_update(*one, version)?]).await
     }
 }
 
@@ -155,8 +136,8 @@ impl Endpoint for DeleteIntegration {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        Action::one(Command::DeleteIntegration(cx.integration_to_change(&id)?.id))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::DeleteIntegration(cx.integration_to_change(&id)?.id)]).await
     }
 }
 
@@ -179,16 +160,16 @@ impl Endpoint for ReplayIntegration {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, replay): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id, replay): Self) -> Handled<Self> {
         let (id, since) = (cx.integration_to_change(&id)?.id, cx.past_time(replay.since)?);
         let step = match &replay.redecode {
             None => DeliveryStep::Replay(since),
-            Some(_) if !cx.view.state.supports(Feature::Redecode) => {
+            Some(_) if !cx.state.supports(Feature::Redecode) => {
                 return Err(unfinished_upgrade());
             }
             Some(subject) => DeliveryStep::Redecode(cx.codec_subject(subject)?, since),
         };
-        Action::one(Command::StepDelivery(id, step))
+        cx.commit([Command::StepDelivery(id, step)]).await
     }
 }
 
@@ -211,12 +192,12 @@ impl Endpoint for SkipEvent {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, skip): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id, skip): Self) -> Handled<Self> {
         let one = cx.integration_to_change(&id)?;
         if one.progress.error.is_empty() || one.progress.waiting_since.is_none() {
             return Err(ApiError::Conflict("this integration is not stuck at an event".into()));
         }
-        Action::one(Command::StepDelivery(one.id, DeliveryStep::Skip(skip.position)))
+        cx.commit([Command::StepDelivery(one.id, DeliveryStep::Skip(skip.position))]).await
     }
 }
 
@@ -239,45 +220,12 @@ impl Endpoint for TestIntegration {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let one = cx.integration_to_change(&id)?;
-        let event = (cx.new_id(), cx.view.now.wall);
-        let test = IntegrationTest::new(cx.view.state, one, cx.target(one)?, event);
-        Ok(Action::Defer(Task::Host(ClusterRequest::TestIntegration(Box::new(test)))))
+        let target = cx.target(one)?;
+        let test = IntegrationTest::new(&cx.state, one, target, cx.new_id(), cx.now.wall);
+        cx.backend.outbound()?.test_integration(test).await
     }
-}
-
-impl IntegrationTest {
-    /// Makes a test whose event has this id and time.
-    pub fn new(
-        state: &State,
-        one: &Integration,
-        target: Target,
-        (id, time): (Id, WallTime),
-    ) -> Self {
-        let event = EventRecord {
-            sequence: state.next_event(),
-            id,
-            time,
-            device: Arc::new(device_for_test(state, one.application_id)),
-            event: Event::Log {
-                level: LogLevel::Info,
-                code: LogCode::Unknown,
-                description: format!("a test of the integration {}", one.name),
-                context: wire::Tags::new(),
-            },
-            history: None,
-        };
-        Self { integration: one.clone(), target, event, state: state.clone() }
-    }
-}
-
-/// Returns one of the application's first devices, if possible with a token of ThingsBoard.
-fn device_for_test(state: &State, application_id: Id) -> DeviceInfo {
-    let devices = state.devices_of(application_id).take(1_000);
-    let device = devices.min_by_key(|one| !one.variables.contains_key(THINGSBOARD_TOKEN));
-    let none = || DeviceInfo { application_id, ..DeviceInfo::default() };
-    device.map_or_else(none, |device| state.device_info(device))
 }
 
 const KINDS: [(IntegrationKind, target::Kind); 7] = [
@@ -313,13 +261,40 @@ fn target_of_wire(one: &wire::Integration) -> Result<Target, ApiError> {
     Ok(target)
 }
 
-impl<'a> RequestContext<'a> {
-    fn integrations(&self) -> impl Iterator<Item = &'a Integration> {
-        let all = self.view.state.integrations();
+impl RequestContext {
+    pub(super) fn integration_creation(
+        &self,
+        id: Id,
+        given: wire::Integration,
+    ) -> Result<Command, ApiError> {
+        let application = self.application_to_change(&given.application_id)?.id;
+        self.need_feature(Feature::Integrations)?;
+        let value = self.integration_of_wire(id, application, given)?;
+        Ok(Command::PutIntegration(Box::new(Put { must_exist: Some(false), value })))
+    }
+
+    pub(super) fn integration_update(
+        &self,
+        given: wire::Integration,
+        if_updated_at: Option<WallTime>,
+    ) -> Result<Command, ApiError> {
+        let old = self.integration_to_change(&given.id)?;
+        let is_same_place = self.target(old)?.has_place_of(&target_of_wire(&given)?);
+        let mut value = self.integration_of_wire(old.id, old.application_id, given)?;
+        // An administrator who only pauses a tenant's integration does not vouch for its address.
+        if is_same_place {
+            value.is_trusted = old.is_trusted;
+        }
+        let update = Update::Integration(Box::new(Put { must_exist: Some(true), value }));
+        self.update_command(update, if_updated_at)
+    }
+
+    fn integrations(&self) -> impl Iterator<Item = &Integration> {
+        let all = self.state.integrations();
         all.filter(|one| self.application(&one.application_id.to_string()).is_ok())
     }
 
-    pub(super) fn integration(&self, text: &str) -> Result<&'a Integration, ApiError> {
+    pub(super) fn integration(&self, text: &str) -> Result<&Integration, ApiError> {
         let is_named = |one: &&Integration| one.name == text || one.id.to_string() == text;
         match self.integrations().filter(is_named).collect::<Vec<_>>()[..] {
             [] => Err(missing("integration", text)),
@@ -329,22 +304,23 @@ impl<'a> RequestContext<'a> {
     }
 
     fn may_change_integration(&self, one: &Integration) -> bool {
-        self.view.state.tenant_of(one.application_id).is_some_and(|id| self.rights(id).devices)
+        self.state.tenant_of(one.application_id).is_some_and(|id| self.rights(id).devices)
     }
 
-    pub(super) fn integration_to_change(&self, text: &str) -> Result<&'a Integration, ApiError> {
+    pub(super) fn integration_to_change(&self, text: &str) -> Result<&Integration, ApiError> {
         let one = Some(self.integration(text)?).filter(|one| self.may_change_integration(one));
         one.ok_or_else(|| denied("a device administrator"))
     }
 
     fn target(&self, one: &Integration) -> Result<Target, ApiError> {
         let why = || ApiError::Conflict(format!("the data key does not open `{}`", one.name));
-        Target::open(self.view.vault, one).ok_or_else(why)
+        Target::open(&self.vault, one).ok_or_else(why)
     }
 
     pub(super) fn integration_of_wire(
-        &mut self,
-        (id, application_id): (Id, Id),
+        &self,
+        id: Id,
+        application_id: Id,
         one: wire::Integration,
     ) -> Result<Integration, ApiError> {
         let target = target_of_wire(&one)?;
@@ -353,7 +329,7 @@ impl<'a> RequestContext<'a> {
             id,
             application_id,
             name: checked_name("name", &one.name)?,
-            target: target.seal(self.view.vault, id, nonce),
+            target: target.seal(&self.vault, id, nonce),
             is_trusted: self.caller.is_writing_admin(),
             is_paused: one.is_paused,
             updated_at: WallTime::UNIX_EPOCH,
@@ -401,9 +377,9 @@ impl<'a> RequestContext<'a> {
         Ok(wire::IntegrationDetails {
             integration,
             updated_at: Some(one.updated_at),
-            served_by: owner.map(|node| self.view.state.member_name(node)).unwrap_or_default(),
+            served_by: owner.map(|node| self.state.member_name(node)).unwrap_or_default(),
             position: next,
-            lag_seconds: waiting_since.map_or(0, |at| self.view.now.wall.since(at).as_secs()),
+            lag_seconds: waiting_since.map_or(0, |at| self.now.wall.since(at).as_secs()),
             last_error: one.progress.error.clone(),
             delivered,
             skipped,

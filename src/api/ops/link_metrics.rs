@@ -4,9 +4,9 @@
 //! `chirpstack/src/api/gateway.rs` of the chirpstack/chirpstack repository, for titles and labels.
 
 use super::history::time_range;
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, Params, get};
 use crate::past::graph::GraphQuery;
 use crate::wire::{
@@ -36,9 +36,9 @@ impl Endpoint for GetLinkMetrics {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(device, query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(device, query): Self) -> Handled<Self> {
         let owner = cx.device_owner(cx.device(&device)?.0)?;
-        cx.history(cx.graph(owner, query, |graph| of_device(graph).into())?)
+        cx.graph(owner, query).await.map(of_device)
     }
 }
 
@@ -60,9 +60,9 @@ impl Endpoint for GetDeviceMetrics {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(device, query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(device, query): Self) -> Handled<Self> {
         let owner = cx.device_owner(cx.device(&device)?.0)?;
-        cx.history(cx.graph(owner, query, |graph| measurements(graph).into())?)
+        cx.graph(owner, query).await.map(measurements)
     }
 }
 
@@ -84,9 +84,9 @@ impl Endpoint for GetGatewayMetrics {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(gateway, query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(gateway, query): Self) -> Handled<Self> {
         let owner = cx.gateway_owner(cx.gateway(&gateway)?)?;
-        cx.history(cx.graph(owner, query, |graph| of_gateway(graph).into())?)
+        cx.graph(owner, query).await.map(of_gateway)
     }
 }
 

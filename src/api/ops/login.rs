@@ -3,17 +3,17 @@
 use sabotage::Bug;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use secrets::Secret;
-use store::model::TenantUser;
+use store::model::{PasswordHash, TenantUser};
 use store::{Command, Id};
 
 use super::users::user_to_wire;
-use crate::action::{Action, Task};
-use crate::auth::Rights;
+use crate::ApiError;
+use crate::auth::{Rights, verify_generated_secret};
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, Params, ResponseFormat, delete, get, post, schema};
-use crate::login::login_id;
+use crate::login::{LOGIN_LIFETIME, login_id};
+use crate::login_throttle::LoginAttempt;
 use crate::wire::{self, Empty};
 
 /// Log in with the name and the password of a user. A login counts as a read, because it changes no
@@ -60,8 +60,34 @@ impl Endpoint for Login {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, login: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Login(login)))
+    async fn handle(cx: RequestContext, Self { email, password }: Self) -> Handled<Self> {
+        let attempt = LoginAttempt::new(cx.client_ip, &email);
+        if let Some(wait) = cx.memory.failed_logins().must_wait(&attempt, cx.now.instant) {
+            return Err(ApiError::ResourceExhausted(format!(
+                "too many failed logins from this address: wait {} s, or use the command line on \
+                 the server's own host",
+                wait.as_secs().max(1)
+            )));
+        }
+        if password.expose().len() > 1_024 {
+            return Err(ApiError::invalid("password", "at most 1,024 bytes"));
+        }
+        let user = cx.state.user_named(email.trim()).filter(|user| user.is_active);
+        let fits = match user.map(|user| &user.password) {
+            Some(PasswordHash::Phc(phc)) => cx.verify_password(password, Some(phc.clone())).await?,
+            Some(generated) if verify_generated_secret(generated, password.expose().as_bytes()) => {
+                true
+            }
+            Some(PasswordHash::Sha256(_)) | None => cx.verify_password(password, None).await?,
+        };
+        let Some(user) = user.filter(|_| fits) else {
+            cx.memory.failed_logins().failed(attempt, cx.now.instant);
+            return Err(ApiError::Unauthenticated("wrong name or password".to_owned()));
+        };
+        let ends = cx.now.wall.saturating_add(LOGIN_LIFETIME);
+        let login = crate::login::Login { user: user.id, generation: user.generation, ends };
+        let jwt = login.token(&cx.vault, cx.random_bytes());
+        Ok(wire::LoginToken { jwt, expires_at: Some(ends) })
     }
 }
 
@@ -78,8 +104,8 @@ impl Endpoint for GetProfile {
         vec![get("/api/internal/profile", "The user who asks.", |_| Ok(Self))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        let user = match cx.caller.user.and_then(|id| cx.view.state.user(id)) {
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let user = match cx.caller.user.and_then(|id| cx.state.user(id)) {
             Some(user) => user_to_wire(user),
             None => wire::User {
                 email: if cx.caller.key_tenant.is_some() { "api-key" } else { "local" }.into(),
@@ -89,7 +115,7 @@ impl Endpoint for GetProfile {
             },
         };
         let tenants = cx.profile_tenants();
-        Ok(Action::Respond(wire::Profile { user, tenants }))
+        Ok(wire::Profile { user, tenants })
     }
 }
 
@@ -110,22 +136,23 @@ impl Endpoint for Logout {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
         let Some((user_id, (hash, ends))) = cx.caller.user.zip(cx.caller.login) else {
-            return Ok(Action::Respond(Empty {}));
+            return Ok(Empty {});
         };
         let command = Command::LogOut { user_id, login: login_id(&hash), ends };
-        if !cx.view.state.may_propose(&command) || sabotage::planted(Bug::LogoutOnOneNode) {
-            return Ok(Action::Defer(Task::Logout(hash, ends)));
+        if !cx.state.may_propose(&command) || sabotage::planted(Bug::LogoutOnOneNode) {
+            cx.memory.revoked_logins().end(hash, ends, cx.now.wall);
+            return Ok(Empty {});
         }
-        Action::one(command)
+        cx.commit([command]).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Returns the caller's rights in each tenant.
     fn profile_tenants(&self) -> Vec<wire::ProfileTenant> {
-        let state = self.view.state;
+        let state = &self.state;
         if let Some(tenant) = self.caller.key_tenant {
             let Rights { admin, devices, gateways, .. } = self.rights(tenant);
             return vec![wire::ProfileTenant {

@@ -67,16 +67,14 @@ macro_rules! operations {
                 }
             }
 
-            /// Checks the caller's rights and runs the handler.
-            pub(crate) fn handle(
-                self,
-                cx: &mut RequestContext<'_>,
-            ) -> Result<Action<Outcome>, ApiError> {
+            /// Runs the handler.
+            pub(crate) fn handle(self, mut cx: RequestContext) -> BoxFuture<'static, CallResult> {
                 match self {
-                    $($(Self::$name(operation) => cx.dispatch(operation),)+)+
+                    $($(Self::$name(operation) => boxed(cx, operation),)+)+
                     Self::Locally(operation) => operation.handle(cx),
                     Self::AllowingEqualName(operation) => {
-                        Ok(operation.handle(cx)?.allowing_equal_name(cx.view.state))
+                        cx.allows_equal_name = true;
+                        operation.handle(cx)
                     }
                 }
             }

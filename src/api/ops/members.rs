@@ -4,18 +4,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::membership::named_node;
-use crate::action::{Action, Task};
 use crate::context::RequestContext;
-use crate::effect::{ClusterRequest, MemberRequest};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, schema};
 use crate::wire::{self, Empty};
-
-#[expect(clippy::unnecessary_wraps, reason = "ends a handler, which may fail")]
-fn ask_host<T>(request: MemberRequest) -> Result<Action<T>, ApiError> {
-    Ok(Action::Defer(Task::Host(ClusterRequest::Members(request))))
-}
 
 /// Show all members with the figures that they report themselves.
 #[derive(Clone, Debug)]
@@ -34,8 +26,8 @@ impl Endpoint for ListMembers {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        ask_host(MemberRequest::List)
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.members().await
     }
 }
 
@@ -62,8 +54,8 @@ impl Endpoint for GetMemberLog {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self { member, after }: Self) -> Handled<Self> {
-        ask_host(MemberRequest::Log { member, after })
+    async fn handle(cx: RequestContext, Self { member, after }: Self) -> Handled<Self> {
+        cx.membership()?.log(member, after).await
     }
 }
 
@@ -84,8 +76,8 @@ impl Endpoint for PreviewMember {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(member): Self) -> Handled<Self> {
-        ask_host(MemberRequest::Preview { member })
+    async fn handle(cx: RequestContext, Self(member): Self) -> Handled<Self> {
+        cx.membership()?.preview(member).await
     }
 }
 
@@ -115,8 +107,9 @@ impl Endpoint for DrainMember {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self { member, undo }: Self) -> Handled<Self> {
-        ask_host(MemberRequest::Drain { member, undo })
+    async fn handle(cx: RequestContext, Self { member, undo }: Self) -> Handled<Self> {
+        cx.membership()?.drain(member, undo).await?;
+        Ok(Empty {})
     }
 }
 
@@ -142,8 +135,8 @@ impl Endpoint for PingNode {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(target): Self) -> Handled<Self> {
-        ask_host(MemberRequest::Ping { target })
+    async fn handle(cx: RequestContext, Self(target): Self) -> Handled<Self> {
+        cx.membership()?.ping(target).await
     }
 }
 

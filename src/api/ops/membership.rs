@@ -1,13 +1,12 @@
 //! Operations that change which nodes form the cluster, and on node discovery.
 
+use backend::JoinRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::context::RequestContext;
-use crate::effect::ClusterRequest;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get, post, schema};
 use crate::wire::{self, Empty};
 
@@ -40,8 +39,8 @@ impl Endpoint for JoinCluster {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self { target, discard_local }: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Join { target, discard_local, attach: false })))
+    async fn handle(cx: RequestContext, Self { target, discard_local }: Self) -> Handled<Self> {
+        cx.membership()?.join(JoinRequest { target, discard_local, attach: false }).await
     }
 
     /// A node that gives up its data needs no quorum of the cluster that it leaves.
@@ -68,8 +67,8 @@ impl Endpoint for LeaveCluster {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Leave)))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.leave().await
     }
 }
 
@@ -91,8 +90,8 @@ impl Endpoint for StandAlone {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::StandAlone)))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.stand_alone().await
     }
 }
 
@@ -120,8 +119,8 @@ impl Endpoint for RemoveMember {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self { member }: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Remove { member })))
+    async fn handle(cx: RequestContext, Self { member }: Self) -> Handled<Self> {
+        cx.membership()?.remove(member).await
     }
 }
 
@@ -157,8 +156,8 @@ impl Endpoint for RecoverCluster {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self { end_sessions }: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Recover { end_sessions })))
+    async fn handle(cx: RequestContext, Self { end_sessions }: Self) -> Handled<Self> {
+        cx.membership()?.recover(end_sessions).await
     }
 }
 
@@ -179,8 +178,8 @@ impl Endpoint for GetDiscovery {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::DescribeDiscovery)))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.describe_discovery().await
     }
 }
 
@@ -202,8 +201,8 @@ impl Endpoint for EnableDiscovery {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::EnableDiscovery)))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.enable_discovery().await
     }
 }
 

@@ -3,6 +3,7 @@
 //! lists the operations and the response types.
 
 mod activation;
+mod alert_lists;
 mod alerts;
 mod api_keys;
 mod applications;
@@ -22,6 +23,7 @@ mod device_profiles;
 mod device_status;
 mod devices;
 mod duty_cycle_metrics;
+mod elias_answers;
 mod eliasdb;
 mod events;
 mod export;
@@ -42,6 +44,7 @@ mod login;
 mod macros;
 mod members;
 mod membership;
+mod mqtt_answers;
 mod mqtt_clients;
 mod mqtt_users;
 mod multicast_groups;
@@ -64,15 +67,19 @@ mod users;
 mod web;
 
 pub use self::backup::Omissions;
-pub use self::device_status::{Activity, battery_of};
+use backend::BoxFuture;
+
 use self::macros::{operations, outcomes};
 pub use self::notes::NoteSubject;
-use crate::action::Action;
 use crate::context::RequestContext;
+use crate::dispatch::CallResult;
 use crate::endpoint::{Access, Endpoint, Kind};
-use crate::error::ApiError;
 use crate::http::Route;
 use crate::wire::{self, List};
+
+fn boxed<E: Endpoint>(cx: RequestContext, operation: E) -> BoxFuture<'static, CallResult> {
+    Box::pin(async move { E::handle(cx, operation).await.map(Into::into) })
+}
 
 // The manual shows the routes in this order.
 operations! {

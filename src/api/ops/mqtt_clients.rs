@@ -3,11 +3,10 @@
 
 use store::{ClientSession, Command, client_id_in};
 
-use crate::action::{Action, Task};
+use super::mqtt_answers;
+use crate::ApiError;
 use crate::context::{PAGE_MAX, RequestContext, contains, missing, page};
-use crate::effect::Query;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, PAGE, delete, get};
 use crate::wire::{self, Empty, List, ListQuery, MqttSession};
 
@@ -34,14 +33,14 @@ impl Endpoint for ListMqttClients {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
         if query.offset > OFFSET_MAX {
             let why = format!("at most {OFFSET_MAX}: narrow the list with `search`");
             return Err(ApiError::invalid("offset", why));
         }
         let (search, limit) = (query.search.trim().to_lowercase(), query.limit.min(PAGE_MAX));
         cx.require(Access::AdminRead)?;
-        Ok(Action::Defer(Task::Broker(Query::Clients { search, offset: query.offset, limit })))
+        mqtt_answers::clients(&cx, search, query.offset, limit).await
     }
 }
 
@@ -62,8 +61,8 @@ impl Endpoint for KickMqttClient {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(user, client_id): Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Broker(Query::Kick(user, client_id))))
+    async fn handle(cx: RequestContext, Self(user, client_id): Self) -> Handled<Self> {
+        mqtt_answers::kick(&cx, user, client_id).await
     }
 }
 
@@ -85,8 +84,8 @@ impl Endpoint for ListMqttSessions {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
-        let state = cx.view.state;
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
+        let state = &cx.state;
         let all = state.client_sessions().filter(|one| contains(&query.search, &[&one.client_id]));
         let (total_count, items) = page(query.limit, query.offset, all);
         let item = |one: &ClientSession| MqttSession {
@@ -99,7 +98,7 @@ impl Endpoint for ListMqttSessions {
             dropped: one.dropped,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -120,11 +119,12 @@ impl Endpoint for EndMqttSession {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(user, client_id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(user, client_id): Self) -> Handled<Self> {
         let client_id = format!("{user}/{client_id}");
-        let session = cx.view.state.client_session(&client_id);
+        let session = cx.state.client_session(&client_id);
         let fence = session.ok_or_else(|| missing("MQTT session", &client_id))?.fence;
-        Action::one(Command::CloseClientSession { client_id, fence, end: true, expiry_s: None })
+        cx.commit([Command::CloseClientSession { client_id, fence, end: true, expiry_s: None }])
+            .await
     }
 }
 
@@ -148,8 +148,8 @@ impl Endpoint for ListRoutes {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(after): Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Broker(Query::Routes(after))))
+    async fn handle(cx: RequestContext, Self(after): Self) -> Handled<Self> {
+        mqtt_answers::routes(&cx, after).await
     }
 }
 
@@ -168,7 +168,7 @@ impl Endpoint for CheckRoutes {
         })]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Broker(Query::Check)))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        mqtt_answers::check_routes(&cx).await
     }
 }

@@ -7,15 +7,14 @@ use store::limits::MQTT_RULES_MAX;
 use store::model::{MqttAccount, MqttScope, PasswordHash};
 use store::{Command, Feature, MqttRule, Put, State, Update};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::auth::digest;
 use crate::context::{
     RequestContext, checked_name, contains, denied, missing, page, text_of_password,
 };
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, PAGE, delete, get, post, put, wrapped};
-use crate::machine::checked_password;
+use crate::passwords::checked_password;
 use crate::wire::{Empty, List, ListQuery, MqttUser, MqttUserCreated};
 
 /// Maximum length of an MQTT user name, in bytes.
@@ -45,14 +44,14 @@ impl Endpoint for CreateMqttUser {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(user): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(user): Self) -> Handled<Self> {
         let rules = cx.read_rules(user.rules.as_deref().unwrap_or_default())?;
         let scope = cx.scope_of(&user, rules.is_some())?;
         let name = checked_name("name", &user.name)?;
         if name.len() > MQTT_NAME_MAX {
             return Err(ApiError::invalid("name", format!("at most {MQTT_NAME_MAX} bytes")));
         }
-        if cx.view.state.mqtt_account(&name).is_some() {
+        if cx.state.mqtt_account(&name).is_some() {
             return Err(ApiError::AlreadyExists(format!("there is an MQTT user `{name}` already")));
         }
         let topic = match scope {
@@ -66,28 +65,24 @@ impl Endpoint for CreateMqttUser {
             can_publish: user.can_publish,
             password: PasswordHash::Sha256([0; 32]),
             rules,
-            created_at: cx.view.now.wall,
+            created_at: cx.now.wall,
             updated_at: None,
             is_strict: cx.strictness(user.is_strict)?,
         };
         let mut made =
             MqttUserCreated { name, password: String::new(), topic, port: cx.settings.mqtt_port };
         let imported = cx.imported_hash(&user)?;
-        if user.password.is_empty() {
-            let password = imported.unwrap_or_else(|| {
+        let password = if user.password.is_empty() {
+            imported.unwrap_or_else(|| {
                 made.password = text_of_password(cx.random_bytes());
                 PasswordHash::Sha256(digest(made.password.as_bytes()))
-            });
-            let value = MqttAccount { password, ..account };
-            let command = Command::PutMqttAccount(Put { must_exist: Some(false), value });
-            return Action::done(vec![command], made);
-        }
-        let password = checked_password(user.password)?;
-        let then = Box::new(move |password| {
-            let value = MqttAccount { password, ..account };
-            vec![Command::PutMqttAccount(Put { must_exist: Some(false), value })]
-        });
-        Ok(Action::Hash { password, then, outcome: made })
+            })
+        } else {
+            cx.hash_password(checked_password(user.password)?).await?
+        };
+        let value = MqttAccount { password, ..account };
+        cx.commit([Command::PutMqttAccount(Put { must_exist: Some(false), value })]).await?;
+        Ok(made)
     }
 }
 
@@ -107,14 +102,14 @@ impl Endpoint for ListMqttUsers {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
-        let all =
-            cx.view.state.mqtt_accounts().filter(|account| {
-                contains(&query.search, &[&account.name]) && cx.may_manage(account)
-            });
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
+        let all = cx
+            .state
+            .mqtt_accounts()
+            .filter(|account| contains(&query.search, &[&account.name]) && cx.may_manage(account));
         let (total_count, items) = page(query.limit, query.offset, all);
-        let result = items.into_iter().map(|one| mqtt_to_wire(cx.view.state, one)).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        let result = items.into_iter().map(|one| mqtt_to_wire(&cx.state, one)).collect();
+        Ok(List { total_count, result })
     }
 }
 
@@ -133,9 +128,9 @@ impl Endpoint for GetMqttUser {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(name): Self) -> Handled<Self> {
-        let user = mqtt_to_wire(cx.view.state, cx.mqtt_account(&name)?);
-        Ok(Action::Respond(user))
+    async fn handle(cx: RequestContext, Self(name): Self) -> Handled<Self> {
+        let user = mqtt_to_wire(&cx.state, cx.mqtt_account(&name)?);
+        Ok(user)
     }
 }
 
@@ -159,34 +154,28 @@ impl Endpoint for UpdateMqttUser {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(user, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(user, version): Self) -> Handled<Self> {
         let old = cx.mqtt_account(&user.name)?.clone();
         let rules = user.rules.as_ref().map_or(Ok(old.rules.clone()), |new| cx.read_rules(new))?;
         let scope = cx.scope_of(&user, rules.is_some() || old.scope == MqttScope::Nothing)?;
         let ends_sessions = (scope, &rules) != (old.scope, &old.rules);
-        let mut commands =
-            cx.view.state.session_batches(|one| ends_sessions && one.name == old.name);
+        let mut commands = cx.state.session_batches(|one| ends_sessions && one.name == old.name);
         let imported = cx.imported_hash(&user)?;
         // What the caller leaves out is written back, and must not undo another change.
         let writes_back = user.rules.is_none() || (imported.is_none() && user.password.is_empty());
-        let is_guarded = writes_back && cx.view.state.supports(Feature::ConditionalUpdates);
+        let is_guarded = writes_back && cx.state.supports(Feature::ConditionalUpdates);
         let version = version.or(is_guarded.then_some(old.changed_at()));
         let password = imported.unwrap_or(old.password);
         let (can_publish, is_strict) =
             (user.can_publish, cx.strictness(user.is_strict.or(old.is_strict))?);
-        let account = MqttAccount { scope, rules, password, can_publish, is_strict, ..old };
+        let mut account = MqttAccount { scope, rules, password, can_publish, is_strict, ..old };
         let update = |value| Update::MqttAccount(Put { must_exist: Some(true), value });
         let version = cx.check_version(&update(account.clone()), version)?;
-        if user.password.is_empty() {
-            commands.push(update(account).into_command(version));
-            return Action::done(commands, Empty {});
+        if !user.password.is_empty() {
+            account.password = cx.hash_password(checked_password(user.password)?).await?;
         }
-        let password = checked_password(user.password)?;
-        let then = Box::new(move |password| {
-            commands.push(update(MqttAccount { password, ..account }).into_command(version));
-            commands
-        });
-        Ok(Action::Hash { password, then, outcome: Empty {} })
+        commands.push(update(account).into_command(version));
+        cx.commit(commands).await
     }
 }
 
@@ -205,21 +194,21 @@ impl Endpoint for DeleteMqttUser {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(name): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(name): Self) -> Handled<Self> {
         cx.mqtt_account(&name)?;
-        let mut commands = cx.view.state.session_batches(|account| account.name == name);
+        let mut commands = cx.state.session_batches(|account| account.name == name);
         commands.push(Command::DeleteMqttAccount(name));
-        Action::done(commands, Empty {})
+        cx.commit(commands).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     fn may_administer_scope(&self, scope: MqttScope) -> bool {
         match scope {
             MqttScope::All | MqttScope::Nothing => self.caller.is_writing_admin(),
             MqttScope::Tenant(tenant) => self.rights(tenant).admin,
             MqttScope::Application(id) => {
-                self.view.state.tenant_of(id).is_some_and(|tenant| self.rights(tenant).devices)
+                self.state.tenant_of(id).is_some_and(|tenant| self.rights(tenant).devices)
             }
         }
     }
@@ -264,7 +253,7 @@ impl RequestContext<'_> {
     }
 
     fn mqtt_account(&self, name: &str) -> Result<&MqttAccount, ApiError> {
-        let account = self.view.state.mqtt_account(name);
+        let account = self.state.mqtt_account(name);
         let account = account.filter(|account| self.may_manage(account));
         account.ok_or_else(|| missing("MQTT user", name))
     }
@@ -289,7 +278,7 @@ impl RequestContext<'_> {
     /// Returns the stored form of `isStrict`.
     fn strictness(&self, is_strict: Option<bool>) -> Result<Option<bool>, ApiError> {
         let stored = is_strict.filter(|is| *is);
-        let is_known = stored.is_none() || self.view.state.supports(Feature::StrictMqttAccounts);
+        let is_known = stored.is_none() || self.state.supports(Feature::StrictMqttAccounts);
         if is_known { Ok(stored) } else { Err(crate::context::unfinished_upgrade()) }
     }
 

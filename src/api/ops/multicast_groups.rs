@@ -10,10 +10,9 @@ use store::multicast::{MulticastCommand, MulticastGroup};
 use store::{Command, Feature, Id, Put, Update};
 
 use super::device_keys::parse_key;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, checked_name, contains, counted, created, page, small};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
 use crate::rx_windows::check_channel;
 use crate::wire::{self, Created, Empty, List, ListQuery};
@@ -43,11 +42,12 @@ impl Endpoint for CreateMulticastGroup {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
         let application = cx.application_to_change(&one.application_id)?.id;
         let id = cx.new_id();
         let group = cx.group_of_wire(id, application, &one)?;
-        Action::done(vec![put_group(group, false)], created(id))
+        cx.commit([put_group(group, false)]).await?;
+        Ok(created(id))
     }
 }
 
@@ -76,8 +76,8 @@ impl Endpoint for ListMulticastGroups {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query, member): Self) -> Handled<Self> {
-        let state = cx.view.state;
+    async fn handle(cx: RequestContext, Self(query, member): Self) -> Handled<Self> {
+        let state = &cx.state;
         let applications = cx.wanted_applications(&query)?;
         let member = match member.as_str() {
             "" => None,
@@ -104,7 +104,7 @@ impl Endpoint for ListMulticastGroups {
             device_count: counted(state.multicast_members(one.id).count()),
             queued: one.queue.len,
         };
-        Ok(Action::Respond(List { total_count, result: items.into_iter().map(item).collect() }))
+        Ok(List { total_count, result: items.into_iter().map(item).collect() })
     }
 }
 
@@ -121,13 +121,13 @@ impl Endpoint for GetMulticastGroup {
         vec![get("/api/multicast-groups/{id}", "One multicast group.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let one = cx.multicast_group(&id)?;
         let keys = cx.keys_of_group(one).filter(|_| cx.rights_in(one.application_id).devices);
         let keys = keys.map(|it| [it.nwk_s_key, it.app_s_key].map(|key| hex::encode(key.expose())));
         let [mc_nwk_s_key, mc_app_s_key] = keys.unwrap_or_default();
         let periodicity = one.channel.ping_slot_periodicity;
-        Ok(Action::Respond(wire::MulticastGroupDetails {
+        Ok(wire::MulticastGroupDetails {
             multicast_group: wire::MulticastGroup {
                 id: one.id.to_string(),
                 name: one.name.clone(),
@@ -145,7 +145,7 @@ impl Endpoint for GetMulticastGroup {
             },
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
-        }))
+        })
     }
 }
 
@@ -173,12 +173,12 @@ impl Endpoint for UpdateMulticastGroup {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(one, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
         let old = cx.group_to_change(&one.id)?;
         cx.check_same_application(&one.application_id, old.application_id)?;
         let value = cx.group_of_wire(old.id, old.application_id, &one)?;
         let update = Update::MulticastGroup(Box::new(Put { must_exist: Some(true), value }));
-        Action::one(cx.update_command(update, version)?)
+        cx.commit([cx.update_command(update, version)?]).await
     }
 }
 
@@ -197,26 +197,26 @@ impl Endpoint for DeleteMulticastGroup {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        propose(MulticastCommand::Delete(cx.group_to_change(&id)?.id))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        commit(&cx, MulticastCommand::Delete(cx.group_to_change(&id)?.id)).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     fn keys_of_group(&self, group: &MulticastGroup) -> Option<MulticastKeys> {
-        MulticastKeys::from_bytes(&self.view.vault.open(&aad_multicast(group.id.0), &group.keys)?)
+        MulticastKeys::from_bytes(&self.vault.open(&aad_multicast(group.id.0), &group.keys)?)
     }
 
     /// Returns a new group, or the stored one after a change.
     pub(super) fn group_of_wire(
-        &mut self,
+        &self,
         id: Id,
         application_id: Id,
         one: &wire::MulticastGroup,
     ) -> Result<MulticastGroup, ApiError> {
         self.need_feature(Feature::Multicast)?;
         let name = checked_name("name", &one.name)?;
-        let old = self.view.state.multicast_group(id);
+        let old = self.state.multicast_group(id);
         let old_keys = old.and_then(|old| self.keys_of_group(old));
         let key = |field, text: &str, of: fn(&MulticastKeys) -> &Key| match &old_keys {
             Some(keys) if text.is_empty() => Ok(of(keys).clone()),
@@ -234,7 +234,7 @@ impl RequestContext<'_> {
             None => {
                 let (nonce, secret) =
                     (self.random_bytes(), zeroize::Zeroizing::new(keys.to_bytes()));
-                self.view.vault.seal(&aad_multicast(id.0), nonce, &secret)
+                self.vault.seal(&aad_multicast(id.0), nonce, &secret)
             }
         };
         let scheduling = &one.class_c_scheduling_type;
@@ -279,8 +279,11 @@ pub(super) fn put_group(value: MulticastGroup, exists: bool) -> Command {
     Command::Multicast(Box::new(MulticastCommand::Put(put)))
 }
 
-pub(super) fn propose(command: MulticastCommand) -> Result<Action<Empty>, ApiError> {
-    Action::one(Command::Multicast(Box::new(command)))
+pub(super) async fn commit(
+    cx: &RequestContext,
+    command: MulticastCommand,
+) -> Result<Empty, ApiError> {
+    cx.commit([Command::Multicast(Box::new(command))]).await
 }
 
 /// An enum of two values that is stored as a flag. The first is the default, and stands for false.

@@ -3,8 +3,7 @@
 use lorawan::{DevEui, GatewayEui};
 use store::multicast::{MulticastCommand, Unreached};
 
-use super::multicast_groups::propose;
-use crate::action::Action;
+use super::multicast_groups::commit;
 use crate::context::{RequestContext, counted};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::http::{Binding, delete, get, post, schema};
@@ -46,9 +45,9 @@ impl Endpoint for AddMulticastDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { group, devices }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { group, devices }: Self) -> Handled<Self> {
         let id = cx.group_to_change(&group)?.id;
-        propose(MulticastCommand::AddDevices(id, cx.dev_euis(&devices)?))
+        commit(&cx, MulticastCommand::AddDevices(id, cx.dev_euis(&devices)?)).await
     }
 }
 
@@ -80,9 +79,9 @@ impl Endpoint for RemoveMulticastDevices {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { group, devices }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { group, devices }: Self) -> Handled<Self> {
         let id = cx.group_to_change(&group)?.id;
-        propose(MulticastCommand::RemoveDevices(id, cx.dev_euis(&devices)?))
+        commit(&cx, MulticastCommand::RemoveDevices(id, cx.dev_euis(&devices)?)).await
     }
 }
 
@@ -112,9 +111,9 @@ impl Endpoint for AddMulticastGateway {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { group, gateway }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { group, gateway }: Self) -> Handled<Self> {
         let id = cx.group_to_change(&group)?.id;
-        propose(MulticastCommand::AddGateways(id, cx.gateway_ids(&[gateway])?))
+        commit(&cx, MulticastCommand::AddGateways(id, cx.gateway_ids(&[gateway])?)).await
     }
 }
 
@@ -138,9 +137,9 @@ impl Endpoint for RemoveMulticastGateway {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { group, gateway }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { group, gateway }: Self) -> Handled<Self> {
         let id = cx.group_to_change(&group)?.id;
-        propose(MulticastCommand::RemoveGateways(id, cx.gateway_ids(&[gateway])?))
+        commit(&cx, MulticastCommand::RemoveGateways(id, cx.gateway_ids(&[gateway])?)).await
     }
 }
 
@@ -161,8 +160,8 @@ impl Endpoint for GetMulticastStatus {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        let (state, group) = (cx.view.state, cx.multicast_group(&id)?);
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        let (state, group) = (&cx.state, cx.multicast_group(&id)?);
         let (coverage, queue) = (state.multicast_coverage(group), &group.queue);
         let gateway = |(id, device_count): (GatewayEui, u32)| {
             let visible = state.gateway(id).filter(|one| cx.rights(one.tenant_id).read);
@@ -173,7 +172,7 @@ impl Endpoint for GetMulticastStatus {
         let (uncovered, uncovered_reasons) =
             coverage.unreached.iter().take(UNCOVERED_MAX).map(texts).unzip();
         let (last_error_at, last_error) = queue.last_error.clone().unzip();
-        Ok(Action::Respond(wire::MulticastStatus {
+        Ok(wire::MulticastStatus {
             device_count: counted(state.multicast_members(group.id).count()),
             queued: queue.len,
             sent: queue.sent + queue.partly_sent,
@@ -190,6 +189,6 @@ impl Endpoint for GetMulticastStatus {
             max_payload_size: state.multicast_payload_max(group).into(),
             fuota_deployment_id: group.deployment.map(|id| id.to_string()).unwrap_or_default(),
             can_change: group.deployment.is_none() && cx.rights_in(group.application_id).devices,
-        }))
+        })
     }
 }

@@ -3,10 +3,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use store::Command;
+use store::Reply;
 use store::multicast::{MulticastCommand, MulticastItem};
 
-use super::multicast_groups::propose;
-use crate::action::Action;
+use super::multicast_groups::commit;
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::http::{Binding, delete, get, post, wrapped_as};
@@ -36,14 +37,16 @@ impl Endpoint for EnqueueMulticast {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(item): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(item): Self) -> Handled<Self> {
         let id = cx.group_to_change(&item.multicast_group_id)?.id;
         let wire::MulticastQueueItem { f_port, data, expires_at, .. } = item;
         let checked = cx.item_of_wire(wire::QueueItem { f_port, data, ..Default::default() })?;
         let item = MulticastItem { f_port: checked.f_port, data: checked.data, expires_at };
         let command = Command::Multicast(Box::new(MulticastCommand::Enqueue(id, item)));
-        // `Api::handle_reply` fills in the counter that the log has assigned.
-        Action::done(vec![command], wire::MulticastEnqueued::default())
+        let Reply::FCnt(f_cnt) = cx.commit_with_reply(vec![command]).await? else {
+            return Err(ApiError::UnknownOutcome);
+        };
+        Ok(wire::MulticastEnqueued { f_cnt })
     }
 }
 
@@ -60,7 +63,7 @@ impl Endpoint for GetMulticastQueue {
         vec![get("/api/multicast-groups/{id}/queue", "The queue.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let group = cx.multicast_group(&id)?;
         // The items of a deployment are its firmware image.
         let shows_data = group.deployment.is_none() || cx.rights_in(group.application_id).devices;
@@ -71,8 +74,8 @@ impl Endpoint for GetMulticastQueue {
             data: if shows_data { STANDARD.encode(&item.data) } else { String::new() },
             expires_at: item.expires_at,
         };
-        let items = cx.view.state.multicast_queue(group.id).map(item).collect();
-        Ok(Action::Respond(wire::MulticastQueue { items }))
+        let items = cx.state.multicast_queue(group.id).map(item).collect();
+        Ok(wire::MulticastQueue { items })
     }
 }
 
@@ -91,7 +94,7 @@ impl Endpoint for FlushMulticastQueue {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        propose(MulticastCommand::FlushQueue(cx.group_to_change(&id)?.id))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        commit(&cx, MulticastCommand::FlushQueue(cx.group_to_change(&id)?.id)).await
     }
 }

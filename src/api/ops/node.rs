@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, ResponseFormat, delete, get, metrics, post, schema};
 use crate::wire::{self, Empty};
 
@@ -33,11 +32,8 @@ impl Endpoint for GetHealth {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        let state = cx.view.node.state();
-        let ready = state == wire::NodeState::Ready;
-        let overloaded = cx.view.node.is_overloaded();
-        Ok(Action::Respond(wire::Health { ready, state, overloaded, ..wire::Health::default() }))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.backend.health().await
     }
 }
 
@@ -54,8 +50,8 @@ impl Endpoint for GetMetrics {
         vec![metrics("/metrics", "The node's metrics, for Prometheus.", |_| Ok(Self))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Respond(cx.view.node.metrics()))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.backend.metrics().await
     }
 }
 
@@ -72,7 +68,7 @@ impl Endpoint for GetOpenApi {
         vec![get("/openapi.json", "This description.", |_| Ok(Self)).form(ResponseFormat::OpenApi)]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
+    async fn handle(_: RequestContext, _: Self) -> Handled<Self> {
         Err(ApiError::Unimplemented("only the HTTP server has this description".to_owned()))
     }
 }
@@ -90,12 +86,12 @@ impl Endpoint for GetNode {
         vec![get("/api/v1/node", "The state of the node.", |_| Ok(Self))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        let state = cx.view.state;
-        let mut info = cx.view.node.info();
-        info.state = cx.view.node.state();
-        info.applied = state.applied_index();
-        info.events = (state.first_event(), state.next_event());
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let state = &cx.state;
+        let mut info = cx.backend.with_node(|node, now| node.info(now)).await?;
+        let health = cx.backend.health().await?;
+        info.state = health.state;
+        info.reason = health.reason;
         info.counts = BTreeMap::new();
         for (kind, count) in [
             ("tenants", state.tenants().count()),
@@ -110,7 +106,7 @@ impl Endpoint for GetNode {
             info.data = String::new();
             info.counts.clear();
         }
-        Ok(Action::Respond(info))
+        Ok(info)
     }
 }
 
@@ -134,8 +130,9 @@ impl Endpoint for Drain {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Drain))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.backend.with_node(node::Node::begin_drain).await?;
+        Ok(Empty {})
     }
 }
 
@@ -156,11 +153,9 @@ impl Endpoint for EndDrain {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        if cx.view.node.is_ending() {
-            let why = "this node is stopping: start it again when its process has ended";
-            return Err(ApiError::Conflict(why.to_owned()));
-        }
-        Ok(Action::Defer(Task::EndDrain))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        let undone = cx.backend.with_node(node::Node::undo_drain).await?;
+        undone.map_err(|stopping| ApiError::Conflict(stopping.to_string()))?;
+        Ok(Empty {})
     }
 }

@@ -4,12 +4,11 @@
 use eventual::{Query, Span};
 use history::Owner;
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, denied};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, Params, delete, get, put, schema};
-use crate::past::{Gaps, HistoryStep};
+use crate::past::Gaps;
 use crate::wire::{self, NoteDetails, NoteText};
 
 /// Maximum size of a note's text. With the longest name of an author it fits a row.
@@ -51,12 +50,12 @@ impl Endpoint for GetNote {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(subject): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(subject): Self) -> Handled<Self> {
         let owner = match &subject {
             NoteSubject::Device(text) => cx.device_owner(cx.device(text)?.0)?,
             NoteSubject::Gateway(text) => cx.gateway_owner(cx.gateway(text)?)?,
         };
-        let ((table, key), state) = (history::Note::key(owner), cx.view.state.clone());
+        let (table, key) = history::Note::key(owner);
         let query = Query {
             table,
             subject: Some(key.subject),
@@ -65,11 +64,9 @@ impl Endpoint for GetNote {
             limit: 1,
             filter: Vec::new(),
         };
-        cx.history(HistoryStep::read(query, move |answer| {
-            let note = answer.rows.first().and_then(history::Note::from_row).map(shown);
-            let coverage = Gaps::of_read(&answer).coverage(&state);
-            HistoryStep::respond(NoteDetails { note, coverage })
-        }))
+        let answer = cx.history()?.read(query).await?;
+        let note = answer.rows.first().and_then(history::Note::from_row).map(shown);
+        Ok(NoteDetails { note, coverage: Gaps::of_read(&answer).coverage(&cx.state) })
     }
 }
 
@@ -95,14 +92,14 @@ impl Endpoint for SetNote {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(subject, text): Self) -> Handled<Self> {
-        let owner = owner_to_change(cx, &subject)?;
+    async fn handle(cx: RequestContext, Self(subject, text): Self) -> Handled<Self> {
+        let owner = owner_to_change(&cx, &subject)?;
         if text.trim().is_empty() || text.len() > TEXT_BYTES_MAX {
             let why = format!("a text of 1 to {TEXT_BYTES_MAX} bytes is needed");
             return Err(ApiError::invalid("text", why));
         }
-        let note = history::Note { text, author: cx.author(), written_at: cx.view.now.wall };
-        write(cx, owner, Some(note))
+        let note = history::Note { text, author: cx.author(), written_at: cx.now.wall };
+        write(&cx, owner, Some(note)).await
     }
 }
 
@@ -122,12 +119,12 @@ impl Endpoint for DeleteNote {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(subject): Self) -> Handled<Self> {
-        write(cx, owner_to_change(cx, &subject)?, None)
+    async fn handle(cx: RequestContext, Self(subject): Self) -> Handled<Self> {
+        write(&cx, owner_to_change(&cx, &subject)?, None).await
     }
 }
 
-fn owner_to_change(cx: &RequestContext<'_>, subject: &NoteSubject) -> Result<Owner, ApiError> {
+fn owner_to_change(cx: &RequestContext, subject: &NoteSubject) -> Result<Owner, ApiError> {
     match subject {
         NoteSubject::Device(text) => cx.device_owner(cx.device_to_change(text)?),
         NoteSubject::Gateway(text) => {
@@ -140,18 +137,16 @@ fn owner_to_change(cx: &RequestContext<'_>, subject: &NoteSubject) -> Result<Own
     }
 }
 
-fn write(
-    cx: &RequestContext<'_>,
+async fn write(
+    cx: &RequestContext,
     owner: Owner,
     note: Option<history::Note>,
-) -> Result<Action<NoteDetails>, ApiError> {
+) -> Result<NoteDetails, ApiError> {
     let value = note.as_ref().map(history::Note::to_bytes).transpose();
     let value = value.map_err(|error| ApiError::invalid("text", error.to_string()))?;
-    let state = cx.view.state.clone();
-    cx.history(HistoryStep::write(history::Note::key(owner), value, move |receipt| {
-        let coverage = Gaps::of_write(receipt).coverage(&state);
-        HistoryStep::respond(NoteDetails { note: note.map(shown), coverage })
-    }))
+    let (table, key) = history::Note::key(owner);
+    let receipt = cx.history()?.write(table, key, value).await?;
+    Ok(NoteDetails { note: note.map(shown), coverage: Gaps::of_write(receipt).coverage(&cx.state) })
 }
 
 fn shown(history::Note { text, author, written_at }: history::Note) -> wire::Note {

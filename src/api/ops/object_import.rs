@@ -10,10 +10,9 @@ use super::device_profiles::{profile_to_wire, reconcile_channels};
 use super::gateways::new_gateway;
 use super::multicast_groups::put_group;
 use super::tenants::tenant_of_wire;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, check_text, checked_name, unfinished_upgrade};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, post, schema};
 use crate::wire::{self, ImportAction, ObjectImport, ObjectVerdict};
 
@@ -43,8 +42,8 @@ impl Endpoint for ImportObject {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(import): Self) -> Handled<Self> {
-        if !cx.view.state.supports(Feature::EqualNames) {
+    async fn handle(cx: RequestContext, Self(import): Self) -> Handled<Self> {
+        if !cx.state.supports(Feature::EqualNames) {
             return Err(unfinished_upgrade());
         }
         let ObjectImport {
@@ -62,7 +61,7 @@ impl Endpoint for ImportObject {
             (None, None, Some(one), None, None) => cx.compare_profile(one),
             (None, None, None, Some(one), None) => cx.compare_gateway(one),
             (None, None, None, None, Some(one)) => {
-                return cx.import_group(&one, updated_at, dry_run);
+                return cx.import_group(&one, updated_at, dry_run).await;
             }
             _ => Err(ApiError::invalid(
                 "body",
@@ -76,10 +75,9 @@ impl Endpoint for ImportObject {
         let command =
             (is_taken && !dry_run).then(|| update.into_command(None).allowing_equal_name());
         // The profile's devices must move, even if its script is broken there.
-        super::codecs::after_compiling((codec.as_ref().filter(|_| is_taken), None), move |why| {
-            let verdict = ObjectVerdict { action, warning: why.unwrap_or_default() };
-            Ok((command.into_iter().collect(), verdict))
-        })
+        let warning = cx.compile_error(codec.as_ref().filter(|_| is_taken)).await?;
+        cx.commit(Vec::from_iter(command)).await?;
+        Ok(ObjectVerdict { action, warning: warning.unwrap_or_default() })
     }
 }
 
@@ -108,9 +106,9 @@ macro_rules! compared {
     }};
 }
 
-impl RequestContext<'_> {
-    fn import_group(
-        &mut self,
+impl RequestContext {
+    async fn import_group(
+        &self,
         one: &wire::MulticastGroup,
         updated_at: Option<WallTime>,
         dry_run: bool,
@@ -118,7 +116,7 @@ impl RequestContext<'_> {
         let (id, application) =
             (id_of("id", &one.id)?, id_of("applicationId", &one.application_id)?);
         let (old, new) =
-            (self.view.state.multicast_group(id), self.group_of_wire(id, application, one)?);
+            (self.state.multicast_group(id), self.group_of_wire(id, application, one)?);
         let is_same =
             |old: &MulticastGroup| *old == MulticastGroup { f_cnt: old.f_cnt, ..new.clone() };
         let mut action = action_of(old.map(|old| (old.updated_at, is_same(old))), updated_at);
@@ -132,15 +130,13 @@ impl RequestContext<'_> {
             false => Some(new),
         };
         let command = value.filter(|_| !dry_run).map(|value| put_group(value, old.is_some()));
-        Action::done(
-            command.into_iter().collect(),
-            ObjectVerdict { action, warning: String::new() },
-        )
+        self.commit(Vec::from_iter(command)).await?;
+        Ok(ObjectVerdict { action, warning: String::new() })
     }
 
     fn compare_tenant(&self, one: wire::Tenant) -> Compared {
         let id = id_of("id", &one.id)?;
-        compared!(Tenant, self.view.state.tenant(id), tenant_of_wire(id, one)?, Update::Tenant)
+        compared!(Tenant, self.state.tenant(id), tenant_of_wire(id, one)?, Update::Tenant)
     }
 
     fn compare_application(&self, one: wire::Application) -> Compared {
@@ -153,13 +149,13 @@ impl RequestContext<'_> {
             tags: one.tags,
             ..Application::default()
         };
-        compared!(Application, self.view.state.application(value.id), value, Update::Application)
+        compared!(Application, self.state.application(value.id), value, Update::Application)
     }
 
     fn compare_profile(&self, mut one: wire::DeviceProfile) -> Compared {
         let id = id_of("id", &one.id)?;
         let tenant = (!one.tenant_id.is_empty()).then(|| id_of("tenantId", &one.tenant_id));
-        let old = self.view.state.device_profile(id);
+        let old = self.state.device_profile(id);
         old.iter().for_each(|old| reconcile_channels(&mut one, &profile_to_wire(old)));
         let value = self.profile_of_wire(id, tenant.transpose()?, one, old)?;
         compared!(DeviceProfile, old, value, Update::DeviceProfile)
@@ -167,7 +163,7 @@ impl RequestContext<'_> {
 
     fn compare_gateway(&self, one: wire::Gateway) -> Compared {
         let new = new_gateway(&one.gateway_id, id_of("tenantId", &one.tenant_id)?)?;
-        let old = self.view.state.gateway(new.gateway_id);
+        let old = self.state.gateway(new.gateway_id);
         if old.is_some_and(|old| old.tenant_id != new.tenant_id) {
             return Err(ApiError::Conflict("another tenant has this gateway here".into()));
         }

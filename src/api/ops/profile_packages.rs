@@ -4,8 +4,8 @@
 
 use store::model::{AppLayerParams, Package};
 
+use crate::ApiError;
 use crate::context::small;
-use crate::error::ApiError;
 use crate::wire;
 
 /// How the API names a package.

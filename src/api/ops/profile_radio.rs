@@ -12,8 +12,8 @@ use mac::{
 use store::Feature;
 use store::model::DeviceProfile;
 
+use crate::ApiError;
 use crate::context::{RequestContext, small, unfinished_upgrade};
-use crate::error::ApiError;
 use crate::rx_windows::{check_channel, is_downlink_dr};
 use crate::wire;
 
@@ -30,7 +30,7 @@ enum Choice {
 
 type Chosen = (ChannelPlan, PlanName, Choice);
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Returns the LoRaWAN settings of a new profile, or of the profile `old` after a change.
     pub(super) fn mac_with_radio(
         &self,
@@ -43,7 +43,7 @@ impl RequestContext<'_> {
         if one.rejoin.is_some_and(|rejoin| rejoin != wire::RejoinSettings::default()) {
             self.need_feature(Feature::LoRaWan1_1)?;
         }
-        if !self.view.state.supports(Feature::ChannelPlans) {
+        if !self.state.supports(Feature::ChannelPlans) {
             let has_plan = one.channel_plan.as_ref().is_some_and(|name| !name.is_empty());
             let has_adr = one.adr.is_some_and(|adr| adr.enabled);
             if has_plan || has_adr || one.max_duty_cycle > Some(0) || one.supports_class_c {

@@ -3,7 +3,6 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use integration::command_down::{DownCommand, Payload};
 use integration::payload_codec::{self, NO_CODEC};
 use schemars::{Schema, SchemaGenerator, json_schema};
 
@@ -11,10 +10,9 @@ use store::model::{ItemState, QueueItem};
 use store::{Command, Id};
 
 use super::codecs::object_of_wire;
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, created, missing};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, schema};
 use crate::wire::{self, Created, Empty, QueueItems};
 
@@ -50,38 +48,17 @@ impl Endpoint for Enqueue {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { mut item, flush }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { mut item, flush }: Self) -> Handled<Self> {
         let device = cx.device_to_change(&item.dev_eui)?;
-        let dev_eui = device.dev_eui;
-        let enqueue = move |item: QueueItem| {
-            let (created, flush) =
-                (created(item.id), flush.then_some(Command::FlushQueue(dev_eui)));
-            (flush.into_iter().chain([Command::Enqueue { dev_eui, item }]).collect(), created)
+        let item = match object_of_wire(item.object.take())? {
+            Some(object) => cx.encoded_item(device, item, object).await?,
+            None => cx.item_of_wire(item)?,
         };
-        let Some(object) = object_of_wire(item.object.take())? else {
-            let (commands, created) = enqueue(cx.item_of_wire(item)?);
-            return Action::done(commands, created);
-        };
-        if item.is_encrypted {
-            return Err(ApiError::invalid("isEncrypted", "a codec makes plaintext: give data"));
-        }
-        let is_named = item.f_port != 0;
-        let item = cx.item_of_wire(wire::QueueItem {
-            f_port: item.f_port.max(1),
-            data: String::new(),
-            ..item
-        })?;
-        let f_port = is_named.then_some(item.f_port);
-        let task = codec::Task::Encode { object, f_port };
-        let step = payload_codec::begin_for(cx.view.state, device, task, cx.view.now.wall);
-        Action::after_codec(
-            step.ok_or_else(|| ApiError::invalid("object", NO_CODEC))?,
-            move |report| {
-                let encoded = payload_codec::downlink_of(report, f_port);
-                let (f_port, data) = encoded.map_err(|why| ApiError::invalid("object", why))?;
-                Ok(enqueue(QueueItem { f_port, data, ..item }))
-            },
-        )
+        let (dev_eui, id) = (device.dev_eui, item.id);
+        let mut commands = Vec::from_iter(flush.then_some(Command::FlushQueue(dev_eui)));
+        commands.push(Command::Enqueue { dev_eui, item });
+        cx.commit(commands).await?;
+        Ok(created(id))
     }
 }
 
@@ -109,7 +86,7 @@ impl Endpoint for GetQueue {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { device, count_only }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { device, count_only }: Self) -> Handled<Self> {
         let (device, _) = cx.device(&device)?;
         let total_count = u32::try_from(device.queue.len()).unwrap_or(u32::MAX);
         let item = |item: &QueueItem| wire::QueueItem {
@@ -128,7 +105,7 @@ impl Endpoint for GetQueue {
             expires_at: item.expires_at,
         };
         let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
-        Ok(Action::Respond(QueueItems { total_count, result }))
+        Ok(QueueItems { total_count, result })
     }
 }
 
@@ -147,8 +124,8 @@ impl Endpoint for FlushQueue {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
-        Action::one(Command::FlushQueue(cx.device_to_change(&id)?.dev_eui))
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::FlushQueue(cx.device_to_change(&id)?.dev_eui)]).await
     }
 }
 
@@ -175,16 +152,38 @@ impl Endpoint for CancelItem {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { device, item }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { device, item }: Self) -> Handled<Self> {
         let dev_eui = cx.device_to_change(&device)?.dev_eui;
         let item_id: Id = item.parse().map_err(|_| missing("queue item", &item))?;
-        Action::one(Command::CancelItem { dev_eui, item_id })
+        cx.commit([Command::CancelItem { dev_eui, item_id }]).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
+    /// Makes an item whose payload the device's codec encodes from an object.
+    async fn encoded_item(
+        &self,
+        device: &store::model::Device,
+        item: wire::QueueItem,
+        object: codec::Object,
+    ) -> Result<QueueItem, ApiError> {
+        if item.is_encrypted {
+            return Err(ApiError::invalid("isEncrypted", "a codec makes plaintext: give data"));
+        }
+        let is_named = item.f_port != 0;
+        let f_port = item.f_port.max(1);
+        let item = self.item_of_wire(wire::QueueItem { f_port, data: String::new(), ..item })?;
+        let f_port = is_named.then_some(item.f_port);
+        let task = codec::Task::Encode { object, f_port };
+        let step = payload_codec::begin_for(&self.state, device, task, self.now.wall);
+        let report = self.run_codec(step.ok_or_else(|| ApiError::invalid("object", NO_CODEC))?);
+        let encoded = payload_codec::downlink_of(report.await?, f_port);
+        let (f_port, data) = encoded.map_err(|why| ApiError::invalid("object", why))?;
+        Ok(QueueItem { f_port, data, ..item })
+    }
+
     /// Validates a downlink from an API request, and converts it into a `QueueItem`.
-    pub(super) fn item_of_wire(&mut self, item: wire::QueueItem) -> Result<QueueItem, ApiError> {
+    pub(super) fn item_of_wire(&self, item: wire::QueueItem) -> Result<QueueItem, ApiError> {
         let f_port = u8::try_from(item.f_port).ok().filter(|port| (1..=223).contains(port));
         let f_port = f_port
             .ok_or_else(|| ApiError::invalid("fPort", format!("1 to 223, not {}", item.f_port)))?;
@@ -215,31 +214,9 @@ impl RequestContext<'_> {
             encrypted_f_cnt: item.is_encrypted.then_some(item.f_cnt_down),
             expires_at: item.expires_at,
             state: ItemState::Queued,
-            created_at: self.view.now.wall,
+            created_at: self.now.wall,
             timeouts: None,
         })
-    }
-}
-
-impl From<DownCommand> for wire::QueueItem {
-    fn from(DownCommand { dev_eui, id, confirmed, payload, expires_at }: DownCommand) -> Self {
-        let (f_port, data, object) = match payload {
-            Payload::Data { f_port, data } => (f_port, STANDARD.encode(data), None),
-            Payload::Object { f_port, object } => {
-                (f_port.unwrap_or(0), String::new(), Some(object.into()))
-            }
-        };
-        let (id, dev_eui) = (id.map(|id| id.to_string()).unwrap_or_default(), dev_eui.to_string());
-        Self {
-            id,
-            dev_eui,
-            confirmed,
-            f_port: f_port.into(),
-            data,
-            object,
-            expires_at,
-            ..Self::default()
-        }
     }
 }
 

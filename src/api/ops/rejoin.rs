@@ -4,10 +4,9 @@
 
 use store::Command;
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, small};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, post, schema};
 use crate::wire::{self, Empty};
 
@@ -37,7 +36,7 @@ impl Endpoint for ForceRejoin {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { device, request }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { device, request }: Self) -> Handled<Self> {
         let device = cx.device_to_change(&device)?;
         let (dev_eui, rejoin_type) = (device.dev_eui, request.rejoin_type);
         if ![0, 2].contains(&rejoin_type) {
@@ -48,7 +47,7 @@ impl Endpoint for ForceRejoin {
             ApiError::Conflict(format!("device {dev_eui} has no session of LoRaWAN 1.1"))
         })?;
         let app_key = device.keys.as_ref().and_then(|keys| keys.app_key.as_ref());
-        let app_key = app_key.and_then(|key| cx.view.vault.open(&secrets::aad_root(dev_eui), key));
+        let app_key = app_key.and_then(|key| cx.vault.open(&secrets::aad_root(dev_eui), key));
         if app_key.is_some_and(|key| key.iter().all(|byte| *byte == 0)) {
             return Err(ApiError::Conflict(format!(
                 "a rejoin needs the AppKey of device {dev_eui}"
@@ -63,6 +62,6 @@ impl Endpoint for ForceRejoin {
         let period = small("period", request.period.into(), 7)?;
         let max_retries = small("maxRetries", request.max_retries.into(), 7)?;
         let force = mac::ForceRejoin { rejoin_type, dr, period, max_retries };
-        Action::one(Command::ForceRejoin(dev_eui, force))
+        cx.commit([Command::ForceRejoin(dev_eui, force)]).await
     }
 }

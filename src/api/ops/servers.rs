@@ -1,14 +1,13 @@
 //! The members of the cluster in the API of the lorawan-server project.
 
+use backend::JoinRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::membership::named_node;
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::context::RequestContext;
-use crate::effect::{ClusterRequest, MemberRequest};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, ResponseFormat, delete, get, post, schema};
 use crate::wire;
 
@@ -35,8 +34,8 @@ impl Endpoint for ListServers {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Members(MemberRequest::List))))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.members().await
     }
 }
 
@@ -68,12 +67,8 @@ impl Endpoint for AttachServer {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(target): Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Join {
-            target,
-            discard_local: false,
-            attach: true,
-        })))
+    async fn handle(cx: RequestContext, Self(target): Self) -> Handled<Self> {
+        cx.membership()?.join(JoinRequest { target, discard_local: false, attach: true }).await
     }
 }
 
@@ -94,8 +89,8 @@ impl Endpoint for RemoveServer {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(member): Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Remove { member })))
+    async fn handle(cx: RequestContext, Self(member): Self) -> Handled<Self> {
+        cx.membership()?.remove(member).await
     }
 }
 

@@ -4,10 +4,9 @@ use store::integrations::DeliveryStep;
 use store::set_aside::SetAsideEvent;
 use store::{Command, Feature};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, contains, page, unfinished_upgrade};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get, post, schema};
 use crate::wire::{self, Empty, List, ListQuery, SetAsideChoice};
 
@@ -30,12 +29,12 @@ impl Endpoint for ListSetAside {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id, query): Self) -> Handled<Self> {
         let all = cx.integration(&id)?.set_aside.iter().flat_map(|list| list.events.values());
         let found =
             all.filter(|one| contains(&query.search, &[&one.dev_eui.to_string(), &one.reason]));
         let (total_count, events) = page(query.limit, query.offset, found);
-        Ok(Action::Respond(List { total_count, result: events.into_iter().map(to_wire).collect() }))
+        Ok(List { total_count, result: events.into_iter().map(to_wire).collect() })
     }
 }
 
@@ -68,8 +67,8 @@ impl Endpoint for ResendSetAside {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, choice): Self) -> Handled<Self> {
-        Action::one(command(cx, &id, DeliveryStep::Resend(choice.sequence))?)
+    async fn handle(cx: RequestContext, Self(id, choice): Self) -> Handled<Self> {
+        cx.commit([command(&cx, &id, DeliveryStep::Resend(choice.sequence))?]).await
     }
 }
 
@@ -92,14 +91,14 @@ impl Endpoint for DiscardSetAside {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id, choice): Self) -> Handled<Self> {
-        Action::one(command(cx, &id, DeliveryStep::Discard(choice.sequence))?)
+    async fn handle(cx: RequestContext, Self(id, choice): Self) -> Handled<Self> {
+        cx.commit([command(&cx, &id, DeliveryStep::Discard(choice.sequence))?]).await
     }
 }
 
-fn command(cx: &RequestContext<'_>, id: &str, step: DeliveryStep) -> Result<Command, ApiError> {
+fn command(cx: &RequestContext, id: &str, step: DeliveryStep) -> Result<Command, ApiError> {
     let id = cx.integration_to_change(id)?.id;
-    if !cx.view.state.supports(Feature::SetAside) {
+    if !cx.state.supports(Feature::SetAside) {
         return Err(unfinished_upgrade());
     }
     Ok(Command::StepDelivery(id, step))

@@ -6,12 +6,11 @@ use std::collections::BTreeSet;
 use store::Id;
 use store::model::Device;
 
-use super::device_status::{Activity, battery_of};
-use crate::action::Action;
 use crate::context::{RequestContext, counted};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::http::{Binding, get};
 use crate::wire::{BatteryState, DeviceState, GatewayState, Summary};
+use reports::device_activity::{Activity, battery_of};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
@@ -36,8 +35,8 @@ impl Endpoint for GetSummary {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(tenant): Self) -> Handled<Self> {
-        let (state, now) = (cx.view.state, cx.view.now.wall);
+    async fn handle(cx: RequestContext, Self(tenant): Self) -> Handled<Self> {
+        let (state, now) = (&cx.state, cx.now.wall);
         let tenants: Vec<Id> = match tenant.as_str() {
             "" => state.tenants().map(|one| one.id).filter(|id| cx.rights(*id).read).collect(),
             text => vec![cx.tenant(text)?.id],
@@ -65,7 +64,7 @@ impl Endpoint for GetSummary {
                 GatewayState::NeverSeen => gateways.never_seen += 1,
             }
         }
-        Ok(Action::Respond(summary))
+        Ok(summary)
     }
 }
 

@@ -3,10 +3,9 @@
 use store::model::{TenantUser, User};
 use store::{Command, Id};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, contains, denied, missing, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, PAGE, Params, delete, get, post, put, wrapped};
 use crate::wire::{self, Empty, List, ListQuery};
 
@@ -31,8 +30,8 @@ impl Endpoint for AddTenantUser {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(row): Self) -> Handled<Self> {
-        cx.set_tenant_user(&row, false)
+    async fn handle(cx: RequestContext, Self(row): Self) -> Handled<Self> {
+        cx.set_tenant_user(&row, false).await
     }
 }
 
@@ -56,9 +55,9 @@ impl Endpoint for ListTenantUsers {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
         let tenant = cx.tenant(&query.tenant_id)?;
-        let state = cx.view.state;
+        let state = &cx.state;
         let all = state.users_of(tenant.id).filter_map(|(id, row)| Some((state.user(id)?, row)));
         let all = all.filter(|(user, _)| contains(&query.search, &[&user.email]));
         let (total_count, items) = page(query.limit, query.offset, all);
@@ -73,7 +72,7 @@ impl Endpoint for ListTenantUsers {
             is_gateway_admin: row.is_gateway_admin,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -97,12 +96,12 @@ impl Endpoint for GetTenantUser {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { tenant, user }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { tenant, user }: Self) -> Handled<Self> {
         let tenant = cx.tenant(&tenant)?;
         let user = cx.user(&user)?;
-        let row = cx.view.state.tenant_user(tenant.id, user.id);
+        let row = cx.state.tenant_user(tenant.id, user.id);
         let row = row.ok_or_else(|| missing("user of the tenant", &user.email))?;
-        Ok(Action::Respond(wire::TenantUserDetails {
+        Ok(wire::TenantUserDetails {
             tenant_user: wire::TenantUser {
                 tenant_id: tenant.id.to_string(),
                 user_id: user.id.to_string(),
@@ -113,7 +112,7 @@ impl Endpoint for GetTenantUser {
             },
             created_at: Some(row.created_at),
             updated_at: Some(row.updated_at),
-        }))
+        })
     }
 }
 
@@ -138,8 +137,8 @@ impl Endpoint for UpdateTenantUser {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(row): Self) -> Handled<Self> {
-        cx.set_tenant_user(&row, true)
+    async fn handle(cx: RequestContext, Self(row): Self) -> Handled<Self> {
+        cx.set_tenant_user(&row, true).await
     }
 }
 
@@ -163,28 +162,28 @@ impl Endpoint for DeleteTenantUser {
         })]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { tenant, user }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { tenant, user }: Self) -> Handled<Self> {
         let tenant_id = cx.tenant_to_administer(&tenant)?;
         let user_id = cx.user(&user)?.id;
-        Action::one(Command::SetTenantUser { tenant_id, user_id, rights: None })
+        cx.commit([Command::SetTenantUser { tenant_id, user_id, rights: None }]).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     fn tenant_to_administer(&self, text: &str) -> Result<Id, ApiError> {
         let id = self.tenant(text)?.id;
         if self.rights(id).admin { Ok(id) } else { Err(denied("an administrator of the tenant")) }
     }
 
-    fn set_tenant_user(
+    async fn set_tenant_user(
         &self,
         row: &wire::TenantUser,
         must_exist: bool,
-    ) -> Result<Action<Empty>, ApiError> {
+    ) -> Result<Empty, ApiError> {
         let tenant_id = self.tenant_to_administer(&row.tenant_id)?;
         let named = if row.user_id.is_empty() { &row.email } else { &row.user_id };
         let user_id = self.user(named)?.id;
-        let exists = self.view.state.tenant_user(tenant_id, user_id).is_some();
+        let exists = self.state.tenant_user(tenant_id, user_id).is_some();
         if must_exist && !exists {
             return Err(ApiError::NotFound(format!("`{named}` is no user of this tenant")));
         }
@@ -198,7 +197,7 @@ impl RequestContext<'_> {
             is_gateway_admin: row.is_gateway_admin,
             ..TenantUser::default()
         };
-        Action::one(Command::SetTenantUser { tenant_id, user_id, rights: Some(rights) })
+        self.commit([Command::SetTenantUser { tenant_id, user_id, rights: Some(rights) }]).await
     }
 }
 

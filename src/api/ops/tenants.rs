@@ -4,10 +4,9 @@ use clock::WallTime;
 use store::model::Tenant;
 use store::{Command, Id, Put, Update};
 
-use crate::action::Action;
+use crate::ApiError;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, missing, page};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, delete, get, post, put, wrapped};
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
@@ -29,11 +28,12 @@ impl Endpoint for CreateTenant {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(tenant): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(tenant): Self) -> Handled<Self> {
         let id = cx.new_id();
         let value = tenant_of_wire(id, tenant)?;
         let command = Command::PutTenant(Put { must_exist: Some(false), value });
-        Action::done(vec![command], created(id))
+        cx.commit([command]).await?;
+        Ok(created(id))
     }
 }
 
@@ -53,12 +53,12 @@ impl Endpoint for ListTenants {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
         let of_user = match query.user_id.as_str() {
             "" => None,
             user => Some(cx.user(user)?.id),
         };
-        let state = cx.view.state;
+        let state = &cx.state;
         let all = state.tenants().filter(|one| {
             cx.rights(one.id).read
                 && contains(&query.search, &[&one.name])
@@ -77,7 +77,7 @@ impl Endpoint for ListTenants {
             max_device_count: one.max_device_count,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -94,9 +94,9 @@ impl Endpoint for GetTenant {
         vec![get("/api/tenants/{id}", "One tenant.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let one = cx.tenant(&id)?;
-        Ok(Action::Respond(wire::TenantDetails {
+        Ok(wire::TenantDetails {
             tenant: wire::Tenant {
                 id: one.id.to_string(),
                 name: one.name.clone(),
@@ -110,7 +110,7 @@ impl Endpoint for GetTenant {
             },
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
-        }))
+        })
     }
 }
 
@@ -134,10 +134,10 @@ impl Endpoint for UpdateTenant {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(tenant, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(tenant, version): Self) -> Handled<Self> {
         let value = tenant_of_wire(cx.tenant(&tenant.id)?.id, tenant)?;
         let update = Update::Tenant(Put { must_exist: Some(true), value });
-        Action::one(cx.update_command(update, version)?)
+        cx.commit([cx.update_command(update, version)?]).await
     }
 }
 
@@ -154,18 +154,18 @@ impl Endpoint for DeleteTenant {
         vec![delete("/api/tenants/{id}", "Delete a tenant.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         if id.is_empty() {
             return Err(missing("tenant", &id));
         }
         let id = cx.tenant(&id)?.id;
-        let applications = cx.view.state.applications_of(id).map(|one| one.id);
+        let applications = cx.state.applications_of(id).map(|one| one.id);
         let mut commands = cx.without_devices(applications);
-        let state = cx.view.state;
+        let state = &cx.state;
         commands
             .extend(state.session_batches(|account| state.tenant_of_account(account) == Some(id)));
         commands.push(Command::DeleteTenant(id));
-        Action::done(commands, Empty {})
+        cx.commit(commands).await
     }
 }
 

@@ -6,11 +6,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use store::Feature;
 
-use crate::action::{Action, Task};
+use crate::ApiError;
 use crate::context::{RequestContext, unfinished_upgrade};
-use crate::effect::ClusterRequest;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, get, post, schema};
 use crate::wire::{self, Empty};
 
@@ -31,8 +29,8 @@ impl Endpoint for GetUpgrade {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Upgrade { finish: false })))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.upgrade(false).await
     }
 }
 
@@ -54,8 +52,8 @@ impl Endpoint for FinishUpgrade {
         )]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::Upgrade { finish: true })))
+    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
+        cx.membership()?.upgrade(true).await
     }
 }
 
@@ -88,16 +86,16 @@ impl Endpoint for RotateCookie {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, Self(order): Self) -> Handled<Self> {
-        Ok(Action::Defer(Task::Host(ClusterRequest::RotateCookie(order))))
+    async fn handle(cx: RequestContext, Self(order): Self) -> Handled<Self> {
+        cx.membership()?.rotate_cookie(order).await
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Rejects a change that cluster members running an older version of Tern would be unable to
     /// decode.
     pub(super) fn need_broker_level(&self) -> Result<(), ApiError> {
-        if self.view.state.supports(Feature::ClusteredBroker) {
+        if self.state.supports(Feature::ClusteredBroker) {
             return Ok(());
         }
         Err(unfinished_upgrade())

@@ -6,13 +6,12 @@ use secrets::Secret;
 use store::model::{PasswordHash, TenantUser, User};
 use store::{Command, Put, Update};
 
-use crate::action::{Action, WithHash};
+use crate::ApiError;
 use crate::auth::digest;
 use crate::context::{RequestContext, checked_name, contains, denied, page, text_of_password};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, PAGE, delete, get, post, put, schema, wrapped};
-use crate::machine::checked_password;
+use crate::passwords::checked_password;
 use crate::wire::{self, Empty, List, ListQuery, NewPassword};
 
 /// Create a user.
@@ -34,7 +33,7 @@ impl Endpoint for CreateUser {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(new): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(new): Self) -> Handled<Self> {
         let id = cx.new_id();
         let user = User {
             id,
@@ -44,8 +43,8 @@ impl Endpoint for CreateUser {
             is_active: new.user.is_active,
             password: no_password(),
             generation: 0,
-            created_at: cx.view.now.wall,
-            updated_at: cx.view.now.wall,
+            created_at: cx.now.wall,
+            updated_at: cx.now.wall,
         };
         let mut rows = Vec::new();
         for row in &new.tenants {
@@ -58,20 +57,18 @@ impl Endpoint for CreateUser {
             });
             rows.push(Command::SetTenantUser { tenant_id, user_id: id, rights });
         }
-        let then: WithHash = Box::new(move |password| {
-            let value = User { password, ..user };
-            let mut commands = vec![Command::PutUser(Put { must_exist: Some(false), value })];
-            commands.extend(rows);
-            commands
-        });
         let mut made = wire::UserCreated { id: id.to_string(), password: String::new() };
-        if new.password.is_empty() {
+        let password = if new.password.is_empty() {
             made.password = text_of_password(cx.random_bytes());
-            let verifier = PasswordHash::Sha256(digest(made.password.as_bytes()));
-            return Action::done(then(verifier), made);
-        }
-        let password = checked_password(new.password)?;
-        Ok(Action::Hash { password, then, outcome: made })
+            PasswordHash::Sha256(digest(made.password.as_bytes()))
+        } else {
+            cx.hash_password(checked_password(new.password)?).await?
+        };
+        let value = User { password, ..user };
+        let mut commands = vec![Command::PutUser(Put { must_exist: Some(false), value })];
+        commands.extend(rows);
+        cx.commit(commands).await?;
+        Ok(made)
     }
 }
 
@@ -88,8 +85,8 @@ impl Endpoint for ListUsers {
         vec![get("/api/users", "List users.", |p| Ok(Self(p.list()?))).query(PAGE)]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(query): Self) -> Handled<Self> {
-        let all = cx.view.state.users().filter(|one| contains(&query.search, &[&one.email]));
+    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
+        let all = cx.state.users().filter(|one| contains(&query.search, &[&one.email]));
         let (total_count, items) = page(query.limit, query.offset, all);
         let item = |one: &User| wire::UserListItem {
             id: one.id.to_string(),
@@ -100,7 +97,7 @@ impl Endpoint for ListUsers {
             is_active: one.is_active,
         };
         let result = items.into_iter().map(item).collect();
-        Ok(Action::Respond(List { total_count, result }))
+        Ok(List { total_count, result })
     }
 }
 
@@ -117,13 +114,13 @@ impl Endpoint for GetUser {
         vec![get("/api/users/{id}", "One user.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let user = cx.user_to_see(&id)?;
-        Ok(Action::Respond(wire::UserDetails {
+        Ok(wire::UserDetails {
             user: user_to_wire(user),
             created_at: Some(user.created_at),
             updated_at: Some(user.updated_at),
-        }))
+        })
     }
 }
 
@@ -148,7 +145,7 @@ impl Endpoint for UpdateUser {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(user, version): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(user, version): Self) -> Handled<Self> {
         let named = if user.id.is_empty() { &user.email } else { &user.id };
         let old = cx.user(named)?;
         if cx.caller.user == Some(old.id) && !(user.is_active && user.is_admin) {
@@ -163,7 +160,7 @@ impl Endpoint for UpdateUser {
             ..old.clone()
         };
         let update = Update::User(Put { must_exist: Some(true), value });
-        Action::one(cx.update_command(update, version)?)
+        cx.commit([cx.update_command(update, version)?]).await
     }
 }
 
@@ -180,13 +177,13 @@ impl Endpoint for DeleteUser {
         vec![delete("/api/users/{id}", "Delete a user.", |p| Ok(Self(p.path("id"))))]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(id): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
         let user = cx.user(&id)?;
         if cx.caller.user == Some(user.id) {
             let why = "you cannot delete yourself: another administrator can";
             return Err(ApiError::invalid("id", why));
         }
-        Action::one(Command::DeleteUser(user.id))
+        cx.commit([Command::DeleteUser(user.id)]).await
     }
 }
 
@@ -214,11 +211,10 @@ impl Endpoint for SetPassword {
         ]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self { user, password }: Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self { user, password }: Self) -> Handled<Self> {
         let user_id = cx.password_owner(&user)?.id;
-        let password = checked_password(password.expose().to_owned())?;
-        let then = Box::new(move |password| vec![Command::SetPassword { user_id, password }]);
-        Ok(Action::Hash { password, then, outcome: Empty {} })
+        let password = cx.hash_password(checked_password(password.expose().to_owned())?).await?;
+        cx.commit([Command::SetPassword { user_id, password }]).await
     }
 }
 
@@ -241,17 +237,18 @@ impl Endpoint for ResetPassword {
         )]
     }
 
-    fn handle(cx: &mut RequestContext<'_>, Self(user): Self) -> Handled<Self> {
+    async fn handle(cx: RequestContext, Self(user): Self) -> Handled<Self> {
         let user = cx.password_owner(&user)?;
         let (user_id, email) = (user.id, user.email.clone());
         let password = text_of_password(cx.random_bytes());
         let verifier = PasswordHash::Sha256(digest(password.as_bytes()));
         let command = Command::SetPassword { user_id, password: verifier };
-        Action::done(vec![command], NewPassword { email, password })
+        cx.commit([command]).await?;
+        Ok(NewPassword { email, password })
     }
 }
 
-impl RequestContext<'_> {
+impl RequestContext {
     /// Looks up a user and checks that the caller is allowed to see that user. A global
     /// administrator can see all users. A user who is not a global administrator can see only their
     /// own account.

@@ -1,8 +1,8 @@
 //! The settings of the web page.
 
+use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::error::ApiError;
 use crate::http::{Binding, ResponseFormat, get};
 use crate::wire::Empty;
 
@@ -23,7 +23,7 @@ impl Endpoint for GetWebSettings {
         ]
     }
 
-    fn handle(_: &mut RequestContext<'_>, _: Self) -> Handled<Self> {
+    async fn handle(_: RequestContext, _: Self) -> Handled<Self> {
         Err(ApiError::Unimplemented("only the HTTP server has these settings".to_owned()))
     }
 }

@@ -12,12 +12,12 @@ use store::{Id, State};
 use super::coverage::member_name;
 use super::frames::key_text;
 use super::remedy;
-use crate::f_opts::decrypt_f_opts;
-use crate::frame_text::{airtime_ms, data_rate, fields, tx_ack};
-use crate::gather::TenantScope;
 use crate::wire::{
     Frame, FrameAnswer, FrameAttempt, FrameKind, FrameReception, FrameResult, WatchLevel,
 };
+use node::decrypt_f_opts;
+use reports::frame_text::{airtime_ms, data_rate, fields, tx_ack};
+use reports::question::TenantScope;
 
 /// Describes a record. Returns `None` if it is no frame, or if the caller may not see it by this
 /// node's state: the member that has found the row may be behind in the log.

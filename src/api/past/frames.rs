@@ -1,18 +1,17 @@
 //! Searches the frames of the past, one page for each call.
 
 use clock::WallTime;
-use eventual::{Answer, Key, Query, Span, Subject};
+use eventual::{Key, Query, Span, Subject};
 use history::{FrameQuery, Owner, Record};
-use store::State;
 
+use super::Gaps;
 use super::frame::describe;
 use super::graph::TimeRange;
-use super::{Gaps, HistoryStep};
+use crate::ApiError;
 use crate::call::FrameFilter;
 use crate::context::{PAGE_MAX, RequestContext};
-use crate::error::ApiError;
-use crate::gather::TenantScope;
 use crate::wire::{Frame, FrameKind, FrameResult, PastFrames};
+use reports::question::TenantScope;
 
 /// Number of frames for a caller who names no limit, or 0.
 const FRAMES_DEFAULT: u64 = 100;
@@ -21,29 +20,16 @@ pub(super) const READS_MAX: usize = 12;
 /// What the ID of a past frame begins with. That of a live one begins with a digit.
 pub(crate) const ID_PREFIX: &str = "h-";
 
-/// A page that is being filled.
-struct Search {
-    query: Query,
-    reads: usize,
-    frames: Vec<Frame>,
-    /// The highest key that the caller has not been given yet.
-    unseen: Key,
-    gaps: Gaps,
-    scope: TenantScope,
-    state: State,
-    vault: secrets::Vault,
-}
-
-impl RequestContext<'_> {
-    /// Plans the search for one page of frames.
-    pub(crate) fn past_frames(
+impl RequestContext {
+    /// Searches one page of frames.
+    pub(crate) async fn past_frames(
         &self,
         filter: &FrameFilter,
         range: TimeRange,
-    ) -> Result<HistoryStep, ApiError> {
-        let (state, scope) = (self.view.state, self.filter_scope(&filter.tenant_id)?);
+    ) -> Result<PastFrames, ApiError> {
+        let scope = self.filter_scope(&filter.tenant_id)?;
         // Without an end there is none, because another node's clock may be ahead.
-        let (start, end) = range.resolve(self.view.now.wall)?;
+        let (start, end) = range.resolve(self.now.wall)?;
         let end = range.end.map_or(WallTime::from_unix_secs(u32::MAX.into()), |_| end);
         let owner = match filter.dev_eui.as_str() {
             "" => None,
@@ -72,31 +58,49 @@ impl RequestContext<'_> {
             let to = parse_key(&filter.cursor).ok_or_else(|| ApiError::invalid("cursor", why))?;
             query.span.to = query.span.to.min(to);
         }
-        let (unseen, frames, gaps) = (query.span.to, Vec::new(), Gaps::default());
-        let search = Search {
-            query,
-            vault: self.view.vault.clone(),
-            reads: 0,
-            frames,
-            unseen,
-            gaps,
-            scope,
-            state: state.clone(),
-        };
-        // With `last`, the start of the range can pass a cursor.
-        let is_past_start = search.query.span.to < search.query.span.from;
-        Ok(if is_past_start { search.finish(None) } else { search.step() })
+        self.search_frames(query, &scope).await
     }
 
-    /// Plans the read of the frame with this ID.
-    pub(crate) fn past_frame(&self, id: &str) -> Result<HistoryStep, ApiError> {
+    async fn search_frames(
+        &self,
+        mut query: Query,
+        scope: &TenantScope,
+    ) -> Result<PastFrames, ApiError> {
+        let history = self.history()?;
+        let (mut frames, mut gaps) = (Vec::new(), Gaps::default());
+        // The highest key that the caller has not been given yet.
+        let mut unseen = query.span.to;
+        // With `last`, the start of the range can pass a cursor.
+        let mut rest = Some(query.span).filter(|span| span.from <= span.to);
+        for _ in 0..READS_MAX {
+            let Some(span) = rest.filter(|_| query.limit > 0) else { break };
+            query.span = span;
+            let answer = history.read(query.clone()).await?;
+            gaps.add(&answer);
+            query.limit = query.limit.saturating_sub(answer.rows.len());
+            let records = answer.rows.iter().filter_map(Record::from_row);
+            frames.extend(
+                records.filter_map(|record| describe(&self.state, &self.vault, scope, &record)),
+            );
+            unseen = answer.rows.last().and_then(|oldest| oldest.key.previous()).unwrap_or(unseen);
+            rest = answer.rest;
+        }
+        // The store can stop at any key, also at one that has the DevEUI of another tenant. The
+        // cursor names only the second of that key.
+        let cursor = rest.map(|rest| key_text(Key::last(rest.to.time).min(unseen)));
+        let coverage = gaps.coverage(&self.state);
+        Ok(PastFrames { frames, cursor: cursor.unwrap_or_default(), coverage })
+    }
+
+    /// Reads the frame with this ID.
+    pub(crate) async fn past_frame(&self, id: &str) -> Result<Frame, ApiError> {
         let unknown = |warning: &str| {
             let text = "the history has no such frame";
             let text = if warning.is_empty() { text.into() } else { format!("{text} ({warning})") };
             ApiError::NotFound(text)
         };
         let key = parse_key(id).ok_or_else(|| unknown(""))?;
-        let (scope, state) = (self.filter_scope("")?, self.view.state.clone());
+        let scope = self.filter_scope("")?;
         let search = FrameQuery {
             tenants: tenants(&scope),
             owner: None,
@@ -104,68 +108,24 @@ impl RequestContext<'_> {
             filter: history::FrameFilter::default(),
             limit: 1,
         };
-        let vault = self.view.vault.clone();
         let span = Span { from: key, to: key };
         let query = Query { subject: Some(key.subject), span, ..search.query() };
-        Ok(HistoryStep::read(query, move |answer| {
-            let record = answer.rows.first().and_then(Record::from_row);
-            match record.and_then(|record| describe(&state, &vault, &scope, &record)) {
-                Some(frame) => HistoryStep::respond(frame),
-                None => {
-                    let warning = Gaps::of_read(&answer).coverage(&state).warning;
-                    HistoryStep::Done(Err(unknown(&warning)))
-                }
-            }
-        }))
+        let answer = self.history()?.read(query).await?;
+        let record = answer.rows.first().and_then(Record::from_row);
+        let frame = record.and_then(|record| describe(&self.state, &self.vault, &scope, &record));
+        frame.ok_or_else(|| unknown(&Gaps::of_read(&answer).coverage(&self.state).warning))
     }
 
     /// Returns whose history a registered device has.
     pub(crate) fn device_owner(&self, device: &store::model::Device) -> Result<Owner, ApiError> {
-        let owner = self.view.state.device_owner(device.dev_eui);
+        let owner = self.state.device_owner(device.dev_eui);
         owner.ok_or_else(|| crate::context::missing("device", &device.name))
     }
 
     /// Returns whose history a registered gateway has.
     pub(crate) fn gateway_owner(&self, gateway: &store::model::Gateway) -> Result<Owner, ApiError> {
-        let owner = self.view.state.gateway_owner(gateway.gateway_id);
+        let owner = self.state.gateway_owner(gateway.gateway_id);
         owner.ok_or_else(|| crate::context::missing("gateway", &gateway.name))
-    }
-}
-
-impl Search {
-    fn step(self) -> HistoryStep {
-        HistoryStep::read(self.query.clone(), move |answer| self.take(&answer))
-    }
-
-    fn take(mut self, answer: &Answer) -> HistoryStep {
-        self.reads += 1;
-        self.gaps.add(answer);
-        self.query.limit = self.query.limit.saturating_sub(answer.rows.len());
-        let records = answer.rows.iter().filter_map(Record::from_row);
-        self.frames.extend(
-            records.filter_map(|one| describe(&self.state, &self.vault, &self.scope, &one)),
-        );
-        if let Some(below) = answer.rows.last().and_then(|oldest| oldest.key.previous()) {
-            self.unseen = below;
-        }
-        match answer.rest {
-            Some(rest) if self.query.limit > 0 && self.reads < READS_MAX => {
-                self.query.span = rest;
-                self.step()
-            }
-            rest => self.finish(rest),
-        }
-    }
-
-    fn finish(self, rest: Option<Span>) -> HistoryStep {
-        // The store can stop at any key, also at one that has the DevEUI of another tenant. The
-        // cursor names only the second of that key.
-        let cursor = rest.map(|rest| key_text(Key::last(rest.to.time).min(self.unseen)));
-        HistoryStep::respond(PastFrames {
-            frames: self.frames,
-            cursor: cursor.unwrap_or_default(),
-            coverage: self.gaps.coverage(&self.state),
-        })
     }
 }
 

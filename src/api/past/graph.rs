@@ -2,13 +2,11 @@
 
 use clock::{Duration, WallTime};
 use history::{Owner, tables};
-use store::State;
 
+use super::Gaps;
 use super::series::{self, Line};
-use super::{Gaps, HistoryStep};
+use crate::ApiError;
 use crate::context::RequestContext;
-use crate::error::ApiError;
-use crate::ops::Outcome;
 use crate::wire::{self, Resolution};
 
 /// The range of a graph for a caller who names none.
@@ -57,69 +55,46 @@ pub struct GraphQuery {
     pub resolution: Option<Resolution>,
 }
 
-/// A graph that is being read.
-struct Reading {
-    graph: history::Graph,
-    lines: &'static [Line],
-    resolution: Resolution,
-    /// How long its periods are kept, if the range begins earlier.
-    kept_for: Option<Duration>,
-    state: State,
-    respond: Box<dyn FnOnce(wire::Graph) -> Outcome + Send>,
-}
-
-impl RequestContext<'_> {
-    /// Plans the reads of a graph. `respond` gives the graph the form of the response.
+impl RequestContext {
+    /// Reads the graph of an owner.
     ///
     /// * Errors: the range is backwards, or has too many periods.
-    pub(crate) fn graph(
+    pub(crate) async fn graph(
         &self,
         owner: Owner,
         query: GraphQuery,
-        respond: fn(wire::Graph) -> Outcome,
-    ) -> Result<HistoryStep, ApiError> {
-        self.graph_of((owner, series::lines(owner)), query, respond)
+    ) -> Result<wire::Graph, ApiError> {
+        self.graph_of(owner, series::lines(owner), query).await
     }
 
     /// Like [`Self::graph`], with other lines than the owner's usual ones.
-    pub(crate) fn graph_of(
+    pub(crate) async fn graph_of(
         &self,
-        (owner, lines): (Owner, &'static [Line]),
+        owner: Owner,
+        lines: &[Line],
         query: GraphQuery,
-        respond: impl FnOnce(wire::Graph) -> Outcome + Send + 'static,
-    ) -> Result<HistoryStep, ApiError> {
-        let now = self.view.now.wall;
+    ) -> Result<wire::Graph, ApiError> {
+        let now = self.now.wall;
         let (start, end) = query.range.resolve(now)?;
         let start = start.unwrap_or_else(|| before(end, RANGE_DEFAULT));
         let age = now.since(start);
         let resolution = query.resolution.unwrap_or_else(|| finest_kept(owner, age));
         let graph = history::Graph::new(now, owner, resolution.into(), (start, end));
-        let graph = graph.map_err(|error| ApiError::invalid("start", error.to_string()))?;
-        let kept_for = kept_for(owner, resolution).filter(|kept| age > *kept);
-        let (state, respond) = (self.view.state.clone(), Box::new(respond));
-        Ok(Reading { graph, lines, resolution, kept_for, state, respond }.step())
-    }
-}
-
-impl Reading {
-    fn step(mut self) -> HistoryStep {
-        if let Some(query) = self.graph.query() {
-            return HistoryStep::read(query, move |answer| {
-                self.graph.take(answer);
-                self.step()
-            });
+        let mut graph = graph.map_err(|error| ApiError::invalid("start", error.to_string()))?;
+        let history = self.history()?;
+        while let Some(query) = graph.query() {
+            graph.take(history.read(query).await?);
         }
-        let history::Series { points, missing, is_incomplete, shortage } = self.graph.finish();
+        let history::Series { points, missing, is_incomplete, shortage } = graph.finish();
         let mut coverage = Gaps { missing, is_incomplete, shortage }.coverage(&self.state);
-        if let Some(kept) = self.kept_for {
-            let (period, days) = (history::Resolution::from(self.resolution), kept.as_secs());
+        if let Some(kept) = kept_for(owner, resolution).filter(|kept| age > *kept) {
+            let period = history::Resolution::from(resolution).name();
             coverage.incomplete = true;
-            coverage.warn(&format!("{}s are kept for {} days", period.name(), days / 86_400));
+            coverage.warn(&format!("{period}s are kept for {} days", kept.as_secs() / 86_400));
         }
         let times = points.iter().map(|(time, _)| *time).collect();
-        let series = self.lines.iter().flat_map(|line| line.series(&points)).collect();
-        let graph = wire::Graph { resolution: self.resolution, times, series, coverage };
-        HistoryStep::Done(Ok((self.respond)(graph)))
+        let series = lines.iter().flat_map(|line| line.series(&points)).collect();
+        Ok(wire::Graph { resolution, times, series, coverage })
     }
 }
 

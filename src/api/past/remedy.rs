@@ -4,8 +4,8 @@ use history::Answer;
 use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
 use mac::{NotSent, UplinkError};
 
-use crate::frame_text::{of_not_sent, of_status};
 use crate::wire::Frame;
+use reports::frame_text::{of_not_sent, of_status};
 
 /// Returns the remedy for a refused frame. There is none if it needs more than the row has.
 ///

@@ -355,9 +355,11 @@ fn a_gateway_says_whether_it_is_there() {
             ..wire::Gateway::default()
         }));
     }
+    world.hear_gateway("0000000000000001");
+    world.seconds += 61;
     let seen = world.ok(ops::GetGateway("00-00-00-00-00-00-00-01".into()));
     assert_eq!(seen["state"], "OFFLINE", "61 s is more than twice 30 s");
-    assert_eq!(seen["pullAge"], 12.5);
+    assert_eq!(seen["pullAge"], 61.0);
     assert_eq!(seen["gateway"]["antennaGain"], 2.2, "kept in tenths of a dBi");
     let list = world.ok(ops::ListGateways(all()));
     assert_eq!(list["result"][1]["state"], "NEVER_SEEN");
@@ -409,19 +411,19 @@ fn lists_page_search_and_order() {
 }
 
 #[test]
-fn a_list_is_answered_beside_the_loop_as_things_were_when_it_was_asked() {
+fn a_list_shows_things_as_they_were_when_it_was_asked() {
     let mut world = Fixture::new();
     world.network();
     world.device(EUI, "otaa");
-    let now = world.now();
-    let view = ApiView { now, state: &world.state, vault: &world.vault, node: &world.node };
-    let list = ops::ListDevices(all());
-    world.api.handle_call(&view, CallId(99), &Credentials::Local, list.into());
-    let Some(Effect::RunList { call: CallId(99), request }) = world.api.poll_effect() else {
-        panic!("the node would wait for the list")
-    };
-    world.ok(ops::DeleteDevice(EUI.into()));
-    assert_eq!(json(request.run())["totalCount"], 1);
+    let mut list = world.api.call(Credentials::Local, ops::ListDevices(all()).into());
+    let deletion = store::Command::DeleteDevice(EUI.parse().unwrap());
+    let mut deletion = Some(Proposal { request: RequestId([5; 16]), command: deletion });
+    let response = Arc::clone(&world.backend).drive(&mut list, |job| {
+        let now = world.now();
+        job(&mut world.node, now);
+        deletion.take().into_iter().for_each(|proposal| world.apply(proposal));
+    });
+    assert_eq!(json(response.unwrap())["totalCount"], 1);
     assert_eq!(world.ok(ops::ListDevices(all()))["totalCount"], 0);
 }
 

@@ -42,7 +42,7 @@ impl Fixture {
         self.apply(Proposal { request, command });
     }
 
-    fn activated(&mut self, number: u8) {
+    pub(super) fn activated(&mut self, number: u8) {
         self.device(&eui(number), "abp");
         self.ok(ops::ActivateDevice(wire::DeviceActivation {
             dev_eui: eui(number),
@@ -54,7 +54,7 @@ impl Fixture {
     }
 
     /// Commits an uplink that reports a battery level.
-    fn uplink(&mut self, number: u8, battery: u8) {
+    pub(super) fn uplink(&mut self, number: u8, battery: u8) {
         let dev_eui = eui(number).parse().unwrap();
         let session_epoch = self.state.device(dev_eui).unwrap().last_epoch;
         self.commit(Command::AcceptUplink(Box::new(mac::AcceptUplink {
@@ -124,6 +124,7 @@ fn fleet() -> Fixture {
     let disabled = json!({"device": {"devEui": eui(6), "name": "device 6", "isDisabled": true,
         "applicationId": "app", "deviceProfileId": "otaa"}});
     world.ok(post("/api/devices", &disabled));
+    world.hear_gateway(&eui(1));
     world.uplink(1, 50);
     world.seconds += 2 * DAY_S;
     for (number, battery) in [(2, 51), (3, 0), (7, 255)] {
@@ -321,14 +322,9 @@ fn of_two_calls_that_both_pass_the_check_of_the_api_only_one_is_applied() {
     let mut read = world.ok(ops::GetDevice(eui(2)));
     let version = read["updatedAt"].as_str().unwrap().parse().ok();
     let device: wire::Device = serde_json::from_value(read["device"].take()).unwrap();
-    world.with(|api, view| {
-        for (call, name) in [(CallId(901), "first"), (CallId(902), "second")] {
-            let put =
-                ops::UpdateDevice(wire::Device { name: name.into(), ..device.clone() }, version);
-            api.handle_call(view, call, &Credentials::Local, put.into());
-        }
-    });
-    assert!(world.response(CallId(901)).unwrap().is_ok());
-    assert!(matches!(world.response(CallId(902)), Some(Err(ApiError::Conflict(_)))));
+    let rename = |name: &str| {
+        ops::UpdateDevice(wire::Device { name: name.into(), ..device.clone() }, version)
+    };
+    world.race(rename("first"), rename("second"));
     assert_eq!(world.ok(ops::GetDevice(eui(2)))["device"]["name"], "first");
 }

@@ -172,17 +172,9 @@ fn counters_of_the_same_session_move_forward_on_request_and_never_back() {
 fn an_activation_that_overtakes_an_import_stays() {
     let mut world = network();
     let one = json!({"device": {"devEui": EUI}, "session": session("0a0b0c0d", 0)});
-    let (call, late) = (CallId(1_000), import(json!({"devices": [one]})));
-    let mut proposed = None;
-    world.with(|api, view| {
-        api.handle_call(view, call, &Credentials::Local, late);
-        proposed = api.poll_effect();
-    });
-    let Some(Effect::Propose(proposal)) = proposed else { panic!("{proposed:?}") };
+    let (call, proposal) = world.begin_write(import(json!({"devices": [one]})));
     again(&mut world, json!({"session": session("01020304", 8)}), json!({}));
-    world.apply(proposal);
-    world.drain();
-    assert_eq!(world.response(call).unwrap().unwrap_err().http_status(), 409);
+    assert_eq!(world.end_write(call, proposal).unwrap_err().http_status(), 409);
     assert_eq!(activation(&mut world), (json!("01020304"), json!(8)));
 }
 
@@ -212,12 +204,7 @@ fn an_edit_that_overtakes_an_import_stays() {
     let mut device = world.ok(ops::GetDevice(EUI.into()))["device"].take();
     device["isDisabled"] = json!(true);
     let disable = ops::UpdateDevice(serde_json::from_value(device).unwrap(), None);
-    world.with(|api, view| {
-        api.handle_call(view, CallId(901), &Credentials::Local, disable.into());
-        api.handle_call(view, CallId(902), &Credentials::Local, rename.clone());
-    });
-    assert!(world.response(CallId(901)).unwrap().is_ok());
-    assert!(matches!(world.response(CallId(902)), Some(Err(ApiError::Conflict(_)))));
+    world.race(disable, rename.clone());
     world.ok(rename);
     let device = world.ok(ops::GetDevice(EUI.into()))["device"].take();
     assert_eq!([&device["name"], &device["isDisabled"]], [&json!("room 5"), &json!(true)]);

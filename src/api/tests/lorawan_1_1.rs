@@ -88,7 +88,7 @@ fn the_f_opts_of_an_answer_are_decrypted_only_with_the_keys_of_its_session() {
     let frame: wire::Frame = merged(json!({"devEui": EUI, "fCnt": 0x1_0003}), answer);
     for (key, text) in [("22", "DevStatusReq"), ("77", "encrypted: ")] {
         world.ok(activate(json!({"sNwkSIntKey": key.repeat(16)})));
-        let shown = decrypt_f_opts(&world.state, &world.vault, frame.clone());
+        let shown = node::decrypt_f_opts(&world.state, &world.vault, frame.clone());
         let commands = shown.answer.unwrap().fields.unwrap().mac_commands;
         assert!(commands[0].starts_with(text), "{commands:?}");
     }

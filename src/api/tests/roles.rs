@@ -141,11 +141,11 @@ fn each_role_reaches_its_own_and_no_further() {
     let drain = world.error(&devices, ops::Drain);
     assert_eq!(drain.http_status(), 403);
     assert_eq!(world.error(&devices, ops::EndDrain).http_status(), 403);
-    assert_eq!(world.api.take_drain(), None);
+    assert_eq!(world.ok(ops::GetHealth)["state"], "ready");
     world.ok(ops::Drain);
-    assert_eq!(world.api.take_drain(), Some(true));
+    assert_eq!(world.ok(ops::GetHealth)["state"], "draining");
     world.ok(ops::EndDrain);
-    assert_eq!(world.api.take_drain(), Some(false));
+    assert_eq!(world.ok(ops::GetHealth)["state"], "ready");
 }
 
 #[test]
@@ -199,8 +199,7 @@ fn a_node_that_cannot_commit_says_so_and_an_unknown_outcome_is_not_a_refusal() {
         world.fail = Some(why);
         assert_eq!(world.error(&Credentials::Local, tenant()), expected);
     }
-    world.fail = None;
-    world.node.state = wire::NodeState::Starting;
+    let mut world = Fixture::starting(store::limits::FEATURE_LEVEL, BareBackend::default());
     let starting = world.error(&Credentials::Local, ops::ListTenants(all()));
     assert_eq!(starting, ApiError::Unavailable(Unavailable::Starting));
     let health = json(world.call(&Credentials::Anonymous, ops::GetHealth));

@@ -6,42 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::Time;
-use super::{AdrDecision, DeviceStatus, Tags};
-
-/// What a device is doing. The first state in this list that fits a device is its state.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum DeviceState {
-    /// The server ignores all frames of the device.
-    Disabled,
-    /// The device has neither root keys nor a session, so the server can accept none of its frames.
-    NoKeys,
-    /// The server has never accepted a frame of the device.
-    #[default]
-    NeverSeen,
-    /// The last frame is older than three times the `uplinkInterval` of the device profile, or
-    /// older than a day if the profile has no interval.
-    Silent,
-    /// The device has joined and has sent no uplink since, or it has to join again.
-    Joining,
-    /// The device sends uplinks.
-    Active,
-}
-
-/// The battery level that a device last reported.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum BatteryState {
-    /// The charge is 20 percent or more.
-    Ok,
-    /// The charge is below 20 percent.
-    Low,
-    /// The device runs on external power.
-    External,
-    /// The device has reported no status, or cannot measure its battery.
-    #[default]
-    Unknown,
-}
+use super::{AdrDecision, BatteryState, DeviceState, DeviceStatus, Tags};
 
 /// A device with its state.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

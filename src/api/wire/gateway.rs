@@ -172,22 +172,3 @@ pub struct GatewayListItem {
     /// Whether the gateway is online.
     pub state: GatewayState,
 }
-
-/// A gateway that sends messages to the node but is not registered. ChirpStack's API does not list
-/// unregistered gateways.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct UnknownGateway {
-    /// EUI-64 that the gateway sends in its datagrams.
-    pub gateway_id: String,
-    /// Source address of the gateway's most recent datagram.
-    pub address: String,
-    /// The time at which the node first received a datagram from the gateway.
-    #[schemars(with = "Option<Time>")]
-    pub first_seen_at: Option<WallTime>,
-    /// The time at which the node last received a datagram from the gateway.
-    #[schemars(with = "Option<Time>")]
-    pub last_seen_at: Option<WallTime>,
-    /// Number of datagrams that the node has received from the gateway.
-    pub datagrams: u64,
-}

@@ -4,20 +4,8 @@ use clock::WallTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::GatewayProtocol;
 use super::schema::Time;
-
-/// How a gateway reaches the server.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum GatewayProtocol {
-    /// Semtech's packet forwarder.
-    #[default]
-    Udp,
-    /// Basics Station.
-    Station,
-    /// ChirpStack's MQTT Forwarder or Gateway Bridge.
-    Mqtt,
-}
 
 /// What a gateway must show.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -87,21 +75,4 @@ pub struct GatewayConfig {
     pub token: String,
     /// One for each protocol.
     pub setups: Vec<GatewaySetup>,
-}
-
-/// A connection that was refused or lost, or a message that was refused.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct GatewayFailure {
-    /// When it last happened.
-    #[schemars(with = "Time")]
-    pub time: WallTime,
-    /// Where it came from. Empty for a failure of TLS, which can be that of another gateway.
-    pub address: String,
-    /// The label in `tern_gateway_refused_total`.
-    pub reason: String,
-    /// The cause.
-    pub cause: String,
-    /// What helps; can be empty.
-    pub remedy: String,
 }

@@ -5,7 +5,7 @@ use clock::WallTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::frame::Frame;
+use super::Frame;
 use super::schema::Time;
 
 /// How far an answer from the history can be trusted.

@@ -167,16 +167,6 @@ pub struct Skip {
     pub position: u64,
 }
 
-/// How the test of an integration has ended.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct IntegrationTestResult {
-    /// Why the target has not taken the event; empty if it has.
-    pub error: String,
-    /// The node that has sent it.
-    pub node: String,
-}
-
 /// The integrations named `http`, `http-2` and so on, in the form of ChirpStack.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]

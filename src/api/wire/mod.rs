@@ -6,22 +6,17 @@
 //! format of RFC 3339, and bytes are in base64.
 
 mod account;
-mod alert;
 mod application;
 mod broker;
 mod channel_plan;
 mod choices;
-mod cluster;
 mod codec;
-mod db;
 mod device;
 mod device_batch;
 mod device_model;
 mod device_status;
-mod discovery;
 mod eliasdb;
 mod event;
-mod frame;
 mod fuota;
 mod gateway;
 mod gateway_setup;
@@ -30,41 +25,46 @@ mod import;
 mod import_file;
 mod integration;
 mod link_metrics;
-mod member;
-mod member_report;
 mod multicast;
 mod names;
-mod node;
 mod object_import;
 mod profile;
-mod schema;
 mod summary;
 mod tenant;
-mod traffic;
-mod upgrade;
 mod web;
+
+pub use reports::{
+    Acknowledgement, ActionPreview, Alert, AlertChannel, AlertChannels, AlertKind, AlertList,
+    AlertReceipt, AlertSeverity, AlertSubject, Autoheal, BatteryState, BufferedUplinks,
+    ClusterInfo, ClusterMembers, ClusterSettings, ClusterWatchItem, ClusterWatchPage,
+    CookieRotation, CopyChange, CopyRequest, CopyType, DbCopy, DbInfo, DbMember, DbTable,
+    DeviceState, DiscoveryAttempt, DiscoveryInfo, DiskUsage, DropInfo, Frame, FrameAnswer,
+    FrameAttempt, FrameFields, FrameKind, FramePage, FrameReception, FrameResult, GatewayFailure,
+    GatewayNode, GatewayProtocol, GatewayStat, GatewayStats, Health, HeardDevice, HistoryReport,
+    HistoryTable, HistoryTransfer, Housekeeping, IntegrationTestResult, Listen, MemberAlert,
+    MemberContact, MemberDetails, MemberEvent, MemberEventKind, MemberEventPage, MemberInfo,
+    MemberLevel, MemberLog, MemberLogLine, MemberPreview, MemberReport, MembershipResponse,
+    MemoryUsage, Metric, MetricKind, NodeInfo, NodeState, PartitionInfo, PartitionView,
+    PerformanceMinute, PingResult, RefusedJoins, ReplicationRequest, RotationPhase, Sample,
+    Traffic, TrafficMinute, UnknownDevices, UnknownGateway, UpgradeInfo, WatchItem, WatchLevel,
+    WatchLine, WatchPage,
+};
 
 pub use self::device_model::{
     DeviceModel, DeviceModelDetails, ProfileModel, Vendor, VendorDetails,
 };
 pub use self::gateway_setup::{
-    CredentialRequest, GatewayConfig, GatewayCredential, GatewayFailure, GatewayProtocol,
-    GatewaySetup, SetupItem,
+    CredentialRequest, GatewayConfig, GatewayCredential, GatewaySetup, SetupItem,
 };
 pub use self::integration::{
     HttpIntegration, HttpIntegrationDetails, InfluxDbIntegration, InfluxDbIntegrationDetails,
-    Integration, IntegrationDetails, IntegrationKind, IntegrationListItem, IntegrationTestResult,
-    Replay, SetAsideChoice, SetAsideEvent, Skip, SkippedEvent, ThingsBoardIntegration,
-    ThingsBoardIntegrationDetails,
+    Integration, IntegrationDetails, IntegrationKind, IntegrationListItem, Replay, SetAsideChoice,
+    SetAsideEvent, Skip, SkippedEvent, ThingsBoardIntegration, ThingsBoardIntegrationDetails,
 };
 pub use self::object_import::{ObjectImport, ObjectVerdict};
 pub use account::{
     ApiKey, ApiKeyCreated, LoginToken, MqttUser, MqttUserCreated, NewPassword, NewUser, Profile,
     ProfileTenant, User, UserCreated, UserDetails, UserListItem, UserTenant,
-};
-pub use alert::{
-    Acknowledgement, Alert, AlertChannel, AlertChannels, AlertKind, AlertList, AlertReceipt,
-    AlertSeverity, AlertSubject, RefusedJoins,
 };
 pub use application::{Application, ApplicationDetails, ApplicationListItem};
 pub use broker::{
@@ -72,41 +72,23 @@ pub use broker::{
 };
 pub use channel_plan::{AdrDecision, AdrSettings, ChannelPlan, ChannelPlanDetails, Rx1Channel};
 pub use choices::{DeviceTag, DeviceTags, IdAndName, ProfilesInUse};
-pub use cluster::{
-    Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, MemberInfo, MembershipResponse,
-    PartitionInfo, PartitionView,
-};
 pub use codec::{CodecResult, CodecSubject, CodecTrial, Redecode, RedecodeReport};
-pub use db::{
-    CopyChange, CopyRequest, CopyType, DbCopy, DbInfo, DbMember, DbTable, HistoryReport,
-    HistoryTable, HistoryTransfer, Housekeeping, ReplicationRequest,
-};
 pub use device::{
     ActivationDetails, Device, DeviceActivation, DeviceDetails, DeviceKeys, DeviceKeysDetails,
     DeviceListItem, DeviceStatus, NextFCntDown, QueueItem, QueueItems, RandomDevAddr,
     RejoinRequest,
 };
 pub use device_batch::{BatchReport, DevicesDelete, DevicesMove, RefusedDevice};
-pub use device_status::{
-    BatteryState, DeviceState, DeviceStateDetails, DeviceSummary, MacRequestCount, MacState,
-    PingSlots,
-};
-pub use discovery::{DiscoveryAttempt, DiscoveryInfo};
+pub use device_status::{DeviceStateDetails, DeviceSummary, MacRequestCount, MacState, PingSlots};
 pub use eliasdb::{
     EliasLog, EliasMember, EliasMemberInfo, EliasMemberInfos, EliasPeer, EliasPong, EliasState,
 };
-pub use event::{EventItem, EventPage, WatchItem, WatchLevel, WatchLine, WatchPage};
-pub use frame::{
-    ClusterWatchItem, ClusterWatchPage, Frame, FrameAnswer, FrameAttempt, FrameFields, FrameKind,
-    FramePage, FrameReception, FrameResult,
-};
+pub use event::{EventItem, EventPage};
 pub use fuota::{
     FuotaDeployment, FuotaDeploymentDetails, FuotaDeploymentListItem, FuotaDevice, FuotaEstimate,
     FuotaGateway, FuotaJob, FuotaJobs, FuotaProgress,
 };
-pub use gateway::{
-    Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, SubBandUse, UnknownGateway,
-};
+pub use gateway::{Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, SubBandUse};
 pub use history::{
     Coverage, Graph, GraphSeries, Note, NoteDetails, NoteText, PastFrames, Resolution,
 };
@@ -121,17 +103,11 @@ pub use link_metrics::{
     AggregatedMetric, DeviceLinkMetrics, DeviceMetrics, DutyCycleMetrics, GatewayMetrics,
     MetricDataset,
 };
-pub use member::{MemberEvent, MemberEventKind, MemberEventPage};
-pub use member_report::{
-    ActionPreview, ClusterMembers, DiskUsage, MemberAlert, MemberContact, MemberDetails, MemberLog,
-    MemberLogLine, MemberPreview, MemberReport, MemoryUsage, PerformanceMinute, PingResult,
-};
 pub use multicast::{
     DeviceRef, DeviceRefs, GatewayRef, GatewayRefs, MulticastEnqueued, MulticastGateway,
     MulticastGroup, MulticastGroupDetails, MulticastGroupListItem, MulticastQueue,
     MulticastQueueItem, MulticastStatus,
 };
-pub use node::{DropInfo, Health, Listen, Metric, MetricKind, NodeInfo, NodeState, Sample};
 pub use profile::{
     AppLayerParams, DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Measurement,
     RejoinSettings,
@@ -140,12 +116,9 @@ pub use summary::{BatteryCounts, DeviceCounts, GatewayCounts, SilenceCounts, Sum
 pub use tenant::{
     Tenant, TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,
 };
-pub use traffic::{
-    GatewayNode, GatewayStat, GatewayStats, HeardDevice, Traffic, TrafficMinute, UnknownDevices,
-};
-pub use upgrade::{CookieRotation, MemberLevel, RotationPhase, UpgradeInfo};
 pub use web::{WebSession, WebSettings};
 
+use reports::schema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,6 @@
 //! * `send`: one task for each channel, so that a server that hangs holds up nothing else.
 //! * `calls`: answers the API, with the acknowledgements from the history.
 
-pub(crate) mod calls;
 pub(crate) mod search;
 pub(crate) mod send;
 

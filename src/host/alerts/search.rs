@@ -3,37 +3,22 @@
 
 use std::sync::Arc;
 
-use api::alerts::describe;
-use api::{Outcome, ops};
-use clock::{Duration, Instant, Now};
-use node::Node;
+use clock::{Duration, Instant};
 use node::alerts::{Findings, Rules, Settings, View};
+use reports::alert_text::describe;
 use store::alerts::{ALERT_STEPS_MAX, AlertStep};
 use store::{Command, Reply, RequestId};
 
-use crate::env::runtime::{AsyncRuntime, once};
+use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
-use crate::event_loop::message::Local;
-use crate::peer::Peers;
+use crate::membership::commands::MembershipApi;
 use crate::peer::rpc::MemberContext;
-use crate::raft::machine::respond;
 
 /// Each device adds this to the time between two searches of the devices: a minute for a million.
 const PAUSE_PER_DEVICE: Duration = Duration::from_micros(60);
 
-/// Runs `call` in the node's loop. Returns `None` if the node has stopped.
-pub(crate) async fn with_node<W: World, T: Send + 'static>(
-    context: &MemberContext<W>,
-    call: impl FnOnce(&mut Node, Now) -> T + Send + 'static,
-) -> Option<T> {
-    let (to, result) = once::<W::Runtime, _>();
-    let call = move |node: &mut Node, now| respond::<W::Runtime, _>(to, call(node, now));
-    context.local.push(Local::WithNode(Box::new(call)));
-    result.await.ok()
-}
-
 pub(super) async fn view_of<W: World>(context: &MemberContext<W>) -> Option<View> {
-    with_node(context, |node, now| node.alert_view(now)).await
+    context.with_node(|node, now| node.alert_view(now)).await
 }
 
 /// Returns whether the cluster has committed the command in time.
@@ -55,7 +40,7 @@ struct Leader {
 
 /// Searches until the node stops.
 pub(crate) async fn run<W: World>(
-    peers: Peers<W>,
+    membership: MembershipApi<W>,
     context: Arc<MemberContext<W>>,
     settings: Settings,
 ) {
@@ -67,33 +52,30 @@ pub(crate) async fn run<W: World>(
         let steps = own_rules.decide(view.now, &view.own, &Findings::of_own(&view));
         log(&steps);
         let left_out = leader.as_ref().map_or(0, |leader| leader.rules.left_out());
-        with_node(&context, move |node, now| node.handle_alert_search(now, &steps, left_out)).await;
+        context.with_node(move |node, now| node.handle_alert_search(now, &steps, left_out)).await;
         if !view.leads() {
             leader = None;
             continue;
         }
         let new = || Leader { rules: Rules::new(settings.delay), fleet_due: Instant::ZERO };
-        leader.get_or_insert_with(new).search(&peers, &context, view).await;
+        leader.get_or_insert_with(new).search(&membership, &context, view).await;
     }
 }
 
 impl Leader {
     async fn search<W: World>(
         &mut self,
-        peers: &Peers<W>,
+        membership: &MembershipApi<W>,
         context: &MemberContext<W>,
         view: View,
     ) -> Option<()> {
-        let Ok(Outcome::Members(cluster)) = context.call_api(peers, ops::ListMembers.into()).await
-        else {
-            return None;
-        };
+        let cluster = membership.members(context).await.ok()?;
         let history = context.history.status();
         let mut findings = Findings::of_cluster(&view, &cluster.members, history.as_ref());
         if view.now.instant >= self.fleet_due {
             let devices = u32::try_from(view.state.device_count()).unwrap_or(u32::MAX);
             self.fleet_due = view.now.instant + PAUSE_PER_DEVICE * devices;
-            let fleet = with_node(context, Node::alert_fleet).await?;
+            let fleet = context.with_node(|node, now| node.alert_fleet(now)).await?;
             let search = move || {
                 fleet.search(&cluster.members, &mut findings);
                 findings
@@ -104,7 +86,7 @@ impl Leader {
         for part in steps.chunks(ALERT_STEPS_MAX) {
             // A leader that was cut off meanwhile would report the others as down.
             view_of(context).await.filter(View::leads)?;
-            commit(peers.world(), context, Command::RecordAlerts(part.to_vec()))
+            commit(&membership.world, context, Command::RecordAlerts(part.to_vec()))
                 .await
                 .then_some(())?;
             log(part);

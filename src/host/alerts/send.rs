@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use api::alerts::{channel_name, one_line};
 use clock::Duration;
 use node::alerts::{Notification, Outbox, SEND_TIMEOUT, Settings};
+use reports::alert_text::{channel_name, one_line};
 use store::Command;
 use store::alerts::AlertChannel;
 
-use super::search::{commit, view_of, with_node};
+use super::search::{commit, view_of};
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
@@ -17,7 +17,7 @@ use crate::peer::rpc::MemberContext;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Makes one try, and counts it.
-pub(super) async fn try_once<W: World>(
+pub(crate) async fn try_once<W: World>(
     world: &W,
     context: &MemberContext<W>,
     channel: AlertChannel,
@@ -36,7 +36,7 @@ pub(super) async fn try_once<W: World>(
         tracing::warn!(channel = channel_name(channel), %error, "a notification was not sent");
     }
     let (sent, failed) = (u64::from(result.is_ok()), u64::from(result.is_err()));
-    with_node(context, move |node, _| node.count_notifications(channel, sent, failed)).await;
+    context.with_node(move |node, _| node.count_notifications(channel, sent, failed)).await;
     result
 }
 
@@ -48,7 +48,7 @@ pub(crate) async fn run<W: World>(
     settings: Settings,
 ) {
     let mut outbox = Outbox::new(channel, &settings);
-    with_node(&context, move |node, _| node.count_notifications(channel, 0, 0)).await;
+    context.with_node(move |node, _| node.count_notifications(channel, 0, 0)).await;
     loop {
         W::Runtime::sleep(POLL_INTERVAL).await;
         let Some(mut view) = view_of(&context).await else { return };

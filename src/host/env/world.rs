@@ -10,13 +10,13 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use api::wire::{DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
 use eventual::{Counts, EventualStore, Receipt, Row, TableId};
 use futures_util::future::BoxFuture;
 use history::Owner;
 use openraft_rt::AsyncRuntime;
+use reports::{DiskUsage, MemberLog, MemoryUsage};
 use store::{Reply, RequestId, State};
 
 use zeroize::Zeroizing;

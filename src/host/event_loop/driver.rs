@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
-use api::{CallId, ClusterRequest, Scan};
 use broker::StreamId;
 use bytes::Bytes;
 use node::{Effect, Input, Node, Token};
@@ -18,15 +17,14 @@ use crate::env::mailbox::{ItemInbox, Mailbox};
 use crate::env::net::Datagrams;
 use crate::env::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach, once};
 use crate::env::world::{StateFile, World};
-use crate::event_loop::api_queue::{ApiQueue, Caller};
+use crate::event_loop::api_queue::ApiQueue;
 use crate::event_loop::datagram_queue::DatagramInputs;
 use crate::event_loop::load::Load;
 use crate::event_loop::message::{
-    CallReply, Event, Fatal, Local, Outgoing, ProposerMessage, StopReason, StreamControl,
+    Event, Fatal, Local, Outgoing, ProposerMessage, StopReason, StreamControl,
 };
 use crate::event_loop::mqtt_inputs::StreamInputs;
 use crate::history::feed::Feed;
-use crate::membership::commands::MembershipApi;
 use crate::membership::identity::PendingChange;
 use crate::peer::Peers;
 use crate::peer::message::Notification;
@@ -37,7 +35,7 @@ use crate::storage::backfill::Backfill;
 use crate::storage::{Batch, Op, StorageError, read_records};
 
 /// Delay before retrying an event log read that failed because of a full disk.
-const READ_AGAIN: clock::Duration = clock::Duration::from_millis(200);
+pub(crate) const READ_AGAIN: clock::Duration = clock::Duration::from_millis(200);
 
 pub(crate) struct EventLoop<W: World> {
     pub(crate) world: W,
@@ -46,8 +44,6 @@ pub(crate) struct EventLoop<W: World> {
     pub(crate) sockets: Vec<Arc<W::Datagrams>>,
     pub(crate) raft_calls: Rx<W::Runtime, Call<W::Runtime>>,
     pub(crate) locals: ItemInbox<W::Runtime, Local<W::Runtime>>,
-    /// The state for serving API calls. The field holds the queue of incoming API calls, and a
-    /// handle to the background task that runs slow read requests.
     pub(crate) api: ApiQueue<W::Runtime>,
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
     pub(crate) events: Rx<W::Runtime, Event<W::Runtime>>,
@@ -73,7 +69,6 @@ pub(crate) struct EventLoop<W: World> {
     pub(crate) backfill: Arc<Backfill<W::Runtime, W::Disk>>,
     pub(crate) fatal: Fatal<W::Runtime>,
     pub(crate) controls: BTreeMap<StreamId, StreamControl<W::Runtime>>,
-    pub(crate) calls: BTreeMap<CallId, Caller<W::Runtime>>,
     pub(crate) rpc: Arc<PeerRpc<W>>,
     /// What this node most recently announced to other nodes as its cluster's content.
     pub(crate) holdings: Option<store::Inventory>,
@@ -117,7 +112,7 @@ impl<W: World> EventLoop<W> {
         let old = self.node.state().clone();
         respond::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
         // Freeing a large state takes long, too.
-        self.api.readers.read(move || drop(old));
+        self.api.long_jobs.push(Box::new(move || drop(old)));
     }
 
     /// Replaces the replicated state with the state from a snapshot. Snapshots do not contain
@@ -184,9 +179,6 @@ impl<W: World> EventLoop<W> {
         if let Input::StreamClosed { stream } = &input {
             self.controls.remove(stream);
         }
-        if let Input::CallDropped { call } = &input {
-            self.calls.remove(call);
-        }
         self.node.handle(self.world.now(), input);
     }
 
@@ -209,14 +201,6 @@ impl<W: World> EventLoop<W> {
                         control.outbox.push(Outgoing::Close);
                     }
                 }
-                Effect::Reply { call, result } => self.reply(call, result),
-                Effect::RunList { call, request } => {
-                    if let Some(to) = self.calls.remove(&call) {
-                        self.api.readers.queue_call(request, to);
-                    }
-                }
-                Effect::HistoryCall { call, step } => self.handle_history_call(call, *step),
-                Effect::Cluster { call, request } => self.handle_cluster_call(call, request),
                 Effect::TransferLeadership => self.transfer_leadership(),
                 Effect::Drained => {
                     for waiting in self.drains.drain(..) {
@@ -246,17 +230,10 @@ impl<W: World> EventLoop<W> {
                     self.local.push(Local::ReadEvents(token, from, limit));
                 }
                 Effect::RunScript { token, job } => self.run_script(token, *job),
-                Effect::ScanEvents { token, scan } => self.scan_events(token, scan),
                 Effect::CheckPassword { token, password, phc } => {
                     self.work(move || Input::PasswordChecked {
                         token,
                         is_correct: crate::password::verify(&password, &phc),
-                    });
-                }
-                Effect::HashPassword { token, password, salt } => {
-                    self.work(move || Input::PasswordHashed {
-                        token,
-                        phc: crate::password::hash(&password, &salt),
                     });
                 }
             }
@@ -290,28 +267,6 @@ impl<W: World> EventLoop<W> {
     fn propose(&self, proposal: store::Proposal) {
         let steps = self.node.state().steps_of(&proposal.command);
         self.proposer.push(ProposerMessage::Propose(Box::new(proposal), steps));
-    }
-
-    pub(crate) fn reply(&mut self, call: CallId, result: CallReply) {
-        // If the API caller has stopped waiting, `calls` has no entry for it, and the response is
-        // discarded.
-        if let Some(to) = self.calls.remove(&call) {
-            respond::<W::Runtime, _>(to.response, result);
-        }
-    }
-
-    fn handle_cluster_call(&self, call: CallId, request: ClusterRequest) {
-        let registrar = MembershipApi { world: self.world.clone(), rpc: Arc::clone(&self.rpc) };
-        let serving = registrar.serve(call, request, self.local.clone());
-        detach::<W::Runtime>(self.peers.clone().while_open(serving));
-    }
-
-    fn handle_history_call(&mut self, call: CallId, step: api::HistoryStep) {
-        let Some(Caller { response, caller }) = self.calls.remove(&call) else { return };
-        let has_left = move || caller.strong_count() == 0;
-        let (world, history) = (self.world.clone(), self.history.handle().clone());
-        let answer = crate::history::calls::answer(world, history, step, has_left);
-        detach::<W::Runtime>(async move { respond::<W::Runtime, _>(response, answer.await) });
     }
 
     fn transfer_leadership(&self) {
@@ -432,7 +387,7 @@ impl<W: World> EventLoop<W> {
         });
     }
 
-    pub(crate) fn read_events(&mut self, token: Token, from: u64, limit: usize) {
+    pub(crate) fn read_events(&mut self, token: broker::Token, from: u64, limit: usize) {
         match read_records(self.disk.database().events(from, limit)) {
             Ok(records) => {
                 self.node.handle(self.world.now(), Input::EventsRead { token, events: records })
@@ -448,31 +403,6 @@ impl<W: World> EventLoop<W> {
             }
             Err(error) => self.fatal.raise(StopReason::Failed(error.to_string())),
         }
-    }
-
-    /// Searches the event log on behalf of an API call, outside the node's main loop.
-    pub(crate) fn scan_events(&self, token: Token, mut scan: Box<Scan>) {
-        let (disk, local, fatal) = (self.disk.clone(), self.local.clone(), self.fatal.clone());
-        self.api.readers.read(move || {
-            while let Some((from, limit)) = scan.next() {
-                match read_records(disk.database().events(from, limit)) {
-                    Ok(records) => scan.take(&records),
-                    Err(StorageError::Full) => return local.push(Local::ScanAgain(token, scan)),
-                    Err(error) => return fatal.raise(StopReason::Failed(error.to_string())),
-                }
-            }
-            local.push(Local::Input(Input::EventsScanned { token, scan }));
-        });
-    }
-
-    /// Schedules a retry of an event log search. The search failed because a disk-full error has
-    /// temporarily closed the storage file.
-    pub(crate) fn scan_later(&self, token: Token, scan: Box<Scan>) {
-        let local = self.local.clone();
-        detach::<W::Runtime>(async move {
-            W::Runtime::sleep(READ_AGAIN).await;
-            local.push(Local::Scan(token, scan));
-        });
     }
 
     /// Runs slow work outside the node's main loop, and sends the result back to the loop.

@@ -6,11 +6,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-use api::wire::Health;
-use api::{ApiError, CallId, Credentials, Operation, Outcome, Unavailable};
 use clock::Duration;
-use node::Input;
-use sabotage::Bug;
 use store::{Id, NodeId, NodeIdentity};
 use zeroize::Zeroizing;
 
@@ -19,15 +15,15 @@ use crate::env::mailbox::Mailbox;
 use crate::env::net::Datagrams as _;
 use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, once};
 use crate::env::world::World;
-use crate::event_loop::api_queue::{ApiSender, Caller};
+use crate::event_loop::api_queue::ApiSender;
 use crate::event_loop::load::Load;
-use crate::event_loop::message::{CallReply, Local, StopReason};
+use crate::event_loop::message::{Local, StopReason};
 use crate::event_loop::metrics::Stats;
 use crate::health::disk_space::DiskStatus;
 use crate::history::handle::HistoryHandle;
 use crate::membership::bootstrap::{BootstrapError, BootstrapMode};
 use crate::membership::discovery::DiscoveryHandle;
-use crate::peer::rpc::MemberContext;
+use crate::peer::rpc::{MemberContext, PeerRpc};
 use crate::peer::{CookieKey, Peers};
 use crate::raft::{ConsensusError, ConsensusOf};
 use crate::recovery::saved_uplinks::export_uplinks;
@@ -162,6 +158,7 @@ pub struct Handle<W: World> {
     pub(crate) callers: Arc<ApiSender<W::Runtime>>,
     pub(crate) fatal: WatchRx<W::Runtime, Option<StopReason>>,
     pub(crate) context: Arc<MemberContext<W>>,
+    pub(crate) rpc: Arc<PeerRpc<W>>,
     pub(crate) peers: Peers<W>,
     pub(crate) consensus: ConsensusOf<W>,
     pub(crate) bound: Arc<Bound<W>>,
@@ -177,6 +174,7 @@ impl<W: World> Clone for Handle<W> {
             fatal: self.fatal.clone(),
             consensus: self.consensus.clone(),
             context: Arc::clone(&self.context),
+            rpc: Arc::clone(&self.rpc),
             peers: self.peers.clone(),
             bound: Arc::clone(&self.bound),
             load: Arc::clone(&self.load),
@@ -204,24 +202,6 @@ pub struct Addresses {
     pub peers: Option<SocketAddr>,
 }
 
-/// A drop guard for an API call. If the caller stops waiting for the response, the guard notifies
-/// the node's main loop.
-struct CancelGuard<W: World> {
-    call: CallId,
-    /// The reference count of this `Arc` shows whether the caller is still waiting for the
-    /// response. The node's main loop holds a weak reference, and skips the API call if this `Arc`
-    /// has been dropped.
-    caller: Option<Arc<()>>,
-    local: Mailbox<W::Runtime, Local<W::Runtime>>,
-}
-
-impl<W: World> Drop for CancelGuard<W> {
-    fn drop(&mut self) {
-        self.caller = None;
-        self.local.push(Local::Input(Input::CallDropped { call: self.call }));
-    }
-}
-
 impl<W: World> Handle<W> {
     /// Returns this node's current measurements, from which the metrics are built.
     pub(crate) fn stats(&self) -> Stats {
@@ -237,42 +217,6 @@ impl<W: World> Handle<W> {
             lags: self.consensus.membership().lag,
             clocks: self.peers.clocks(),
             proposals: Arc::clone(&self.context.proposals),
-        }
-    }
-
-    /// Calls an API operation and waits for the response. Dropping the returned future cancels the
-    /// API call. The cluster might commit the operation even after the caller has dropped the
-    /// future.
-    pub async fn call(&self, credentials: Credentials, operation: Operation) -> CallReply {
-        // Wait until this node has applied all log entries that were committed before the call.
-        // This way a caller sees every previously committed change, whichever node it queries.
-        let of_cluster = operation.kind().needs_read_barrier() && !self.consensus.is_alone();
-        let is_bound = of_cluster && !sabotage::planted(Bug::ReadWithoutBarrier);
-        if is_bound && !self.context.read_barrier(&self.peers).await {
-            return Err(ApiError::Unavailable(Unavailable::NoQuorum));
-        }
-        let (response, reply) = once::<W::Runtime, _>();
-        let caller = Arc::new(());
-        let to = Caller { response, caller: Arc::downgrade(&caller) };
-        let call = self.callers.send(credentials, operation, to);
-        let _dropped = CancelGuard::<W> { call, caller: Some(caller), local: self.local.clone() };
-        // If the node stops before it responds, the operation might have been committed anyway.
-        let response = reply.await.unwrap_or(Err(ApiError::UnknownOutcome));
-        match response {
-            Ok(Outcome::Health(health)) => {
-                let load = self.load.percent(self.world.now().instant);
-                let health = Outcome::Health(Health { load, ..health });
-                Ok(self.context.corrected(&self.peers, health).await)
-            }
-            Ok(Outcome::Metrics(mut metrics)) => {
-                metrics.extend(self.stats().metrics());
-                Ok(self.context.corrected(&self.peers, Outcome::Metrics(metrics)).await)
-            }
-            Ok(outcome) => Ok(self.context.corrected(&self.peers, outcome).await),
-            Err(ApiError::Unavailable(Unavailable::Starting)) if !self.consensus.has_space() => {
-                Err(ApiError::Unavailable(Unavailable::DiskFull))
-            }
-            Err(error) => Err(error),
         }
     }
 

@@ -7,11 +7,10 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use api::wire::{MemberReport, MembershipResponse};
-use api::{ApiError, CallId, Outcome, Scan};
+use backend::NodeJob;
 use broker::StreamId;
 use bytes::Bytes;
-use node::{Input, Token};
+use node::Input;
 use store::{Id, Proposal, ProposalError, Reply, RequestId, State};
 
 use crate::env::mailbox::Mailbox;
@@ -48,9 +47,6 @@ pub enum Content {
     },
 }
 
-/// See [`Local::WithNode`].
-pub(crate) type NodeCall = Box<dyn FnOnce(&mut node::Node, clock::Now) + Send>;
-
 /// An input that one of this node's tasks sends to the node's main loop. Sending an input to the
 /// main loop never blocks the sending task.
 pub(crate) enum Local<R: AsyncRuntime> {
@@ -59,14 +55,9 @@ pub(crate) enum Local<R: AsyncRuntime> {
     Input(Input),
     /// Read records from the event log. The `u64` is the sequence number of the first record to
     /// read, and the `usize` is the maximum number of records.
-    ReadEvents(Token, u64, usize),
-    /// A request to search the event log on behalf of an API call.
-    Scan(Token, Box<Scan>),
-    /// Retry an event log search after a delay. The search failed because the storage file is
-    /// temporarily closed after a disk-full error.
-    ScanAgain(Token, Box<Scan>),
+    ReadEvents(broker::Token, u64, usize),
     /// Propose a membership command, and send the state machine's reply to the given channel.
-    Commit(Proposal, OnceTx<R, Reply>),
+    Commit(Box<Proposal>, OnceTx<R, Reply>),
     /// A message from another node.
     PeerMessage {
         /// Raft id of the node that sent the message.
@@ -79,7 +70,7 @@ pub(crate) enum Local<R: AsyncRuntime> {
     /// Call this function with the current replicated state.
     WithState(Box<dyn FnOnce(&State) + Send>),
     /// Call this function with the node, and then perform the node's effects.
-    WithNode(NodeCall),
+    WithNode(NodeJob),
     /// Archive this node's current data, and then join another cluster.
     Join {
         /// Address of the node to ask for admission.
@@ -89,15 +80,8 @@ pub(crate) enum Local<R: AsyncRuntime> {
         /// Whether the operator has allowed this node to give up what it holds.
         discard_local: bool,
     },
-    /// Report how many frames the node has refused because their gateway is not registered.
-    CountRefused(OnceTx<R, u64>),
-    /// Report the figures that [`node::Node`] knows about itself.
-    Report(OnceTx<R, MemberReport>),
     /// Stop the node for the given reason.
     End(StopReason),
-    /// The response to an API call. This variant is for calls that this crate handles itself,
-    /// without involving [`node::Node`].
-    Response(CallId, CallReply),
     /// Drain the node before shutdown: stop accepting new work, and finish processing the uplinks
     /// and messages that the node has already acknowledged. The channel is notified when the node
     /// has finished draining.
@@ -124,7 +108,7 @@ pub(crate) enum ProposerMessage<R: AsyncRuntime> {
     Forwarded(Vec<Proposal>, OnceTx<R, Response>),
     /// The result of sending a batch of proposals to the leader. The batch covers the sequence
     /// numbers from `first` to `last`.
-    StopReason { first: u64, last: u64, result: Result<(), ForwardError> },
+    ForwardResult { first: u64, last: u64, result: Result<(), ForwardError> },
 }
 
 /// The reason why proposals could not be sent to the leader.
@@ -177,18 +161,6 @@ pub(crate) enum Outgoing {
     Bytes(Bytes),
     /// Close the connection after all queued bytes have been sent.
     Close,
-}
-
-/// The response to an API call.
-pub type CallReply = Result<Outcome, ApiError>;
-
-/// Builds the response to an API call that changes the cluster's membership.
-pub(crate) fn membership_reply(state: &str, message: &str, node: &str) -> CallReply {
-    Ok(Outcome::Membership(MembershipResponse {
-        state: state.to_owned(),
-        message: message.to_owned(),
-        node: node.to_owned(),
-    }))
 }
 
 /// The reason why a running node has stopped.

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use api::metrics::{Histogram, catalog, number};
-use api::wire::Metric;
 use clock::Duration;
 use cluster::clock_skew::seconds;
+use reports::Metric;
+use reports::metrics::{Histogram, catalog, number};
 
 use crate::health::history_metrics;
 

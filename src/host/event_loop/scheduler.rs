@@ -16,7 +16,6 @@ use node::Input;
 
 use crate::env::runtime::{AsyncRuntime, MpscReceiver, Select2, Select4};
 use crate::env::world::World;
-use crate::event_loop::api_queue::QueuedCall;
 use crate::event_loop::datagram_queue::Datagram;
 use crate::event_loop::driver::EventLoop;
 use crate::event_loop::message::{Event, Local, ProposerMessage};
@@ -164,11 +163,9 @@ impl<W: World> EventLoop<W> {
             match local {
                 Local::Input(input) => self.handle(input),
                 Local::ReadEvents(token, from, limit) => self.read_events(token, from, limit),
-                Local::Scan(token, scan) => self.scan_events(token, scan),
-                Local::ScanAgain(token, scan) => self.scan_later(token, scan),
                 Local::Commit(proposal, to) => {
                     self.commit_replies.insert(proposal.request, to);
-                    self.proposer.push(ProposerMessage::Propose(Box::new(proposal), 1));
+                    self.proposer.push(ProposerMessage::Propose(proposal, 1));
                 }
                 Local::PeerMessage { from, bytes } => {
                     self.queued_messages.fetch_sub(1, Ordering::Relaxed);
@@ -180,21 +177,7 @@ impl<W: World> EventLoop<W> {
                 Local::Join { target, cluster, discard_local } => {
                     self.leave_for(target, cluster, discard_local);
                 }
-                Local::CountRefused(to) => {
-                    crate::raft::machine::respond::<W::Runtime, _>(
-                        to,
-                        self.node.unregistered_frames(),
-                    );
-                }
-                Local::Report(to) => {
-                    let report = self.node.member_report(self.world.now());
-                    crate::raft::machine::respond::<W::Runtime, _>(to, report);
-                }
                 Local::End(ended) => self.fatal.raise(ended),
-                Local::Response(call, reply) => {
-                    let reply = reply.map(|outcome| self.node.completed(outcome));
-                    self.reply(call, reply);
-                }
                 Local::Drain(done) => {
                     self.drains.push(done);
                     self.handle(Input::Stop);
@@ -307,12 +290,8 @@ impl<W: World> EventLoop<W> {
     fn take_calls(&mut self) {
         let begun = self.world.now().instant;
         for _ in 0..CALLS_PER_TURN {
-            let Some(QueuedCall { call, input, to }) = self.api.inbox.next() else { break };
-            if to.has_left() {
-                continue;
-            }
-            self.calls.insert(call, to);
-            self.handle(input);
+            let Some(job) = self.api.inbox.next() else { break };
+            job(&mut self.node, self.world.now());
             self.do_effects();
             if self.world.now().instant.since(begun) >= CALLS_TIME {
                 break;

@@ -1,6 +1,6 @@
 //! Builds the advice about cluster members that `tern cluster status` prints for the operator.
 
-use api::wire::MemberInfo;
+use reports::MemberInfo;
 use store::{MemberStatus, SchemaCopy};
 
 /// Returns advice for the operator if the quorum is lost, the cluster has only two members, or a

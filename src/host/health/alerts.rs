@@ -3,7 +3,7 @@
 //! The names of the alerts for memory, disk and connection, and the threshold of 80 %, are those of
 //! `src/lorawan_admin_servers.erl` and `doc/Server.md` in the gotthardp/lorawan-server repository.
 
-use api::wire::{MemberAlert, MemberDetails};
+use reports::{MemberAlert, MemberDetails};
 
 /// Memory or a disk is almost full above this percentage.
 const ALMOST_FULL_PERCENT: u64 = 80;
@@ -65,7 +65,7 @@ pub(crate) fn failure_tolerance<'a>(
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use api::wire::{DiskUsage, MemberContact, MemberInfo, MemberReport, MemoryUsage, NodeState};
+    use reports::{DiskUsage, MemberContact, MemberInfo, MemberReport, MemoryUsage, NodeState};
 
     use super::*;
 

@@ -8,9 +8,9 @@
 
 use std::sync::Arc;
 
-use api::wire::MemberInfo;
 use clock::{Duration, WallTime};
 use cluster::clock_skew::{ClockComparison, SetBackTimer, SkewWarnings, is_clock_right, seconds};
+use reports::MemberInfo;
 use store::{Command, Feature, Reply, RequestId};
 
 use crate::env::runtime::AsyncRuntime;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api::metrics::{Gauge, catalog, number};
-use api::wire::Metric;
 use eventual::{Shortage, Stats, Status, TableStatus};
+use reports::Metric;
+use reports::metrics::{Gauge, catalog, number};
 
 use crate::history::Health;
 

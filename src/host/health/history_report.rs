@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api::wire::{HistoryReport, HistoryTable, HistoryTransfer, Housekeeping};
 use clock::Instant;
 use eventual::{Shortage, Status, TableStatus};
+use reports::{HistoryReport, HistoryTable, HistoryTransfer, Housekeeping};
 
 /// * `names`: the names of the members, by raft id.
 pub(crate) fn of(status: &Status, now: Instant, names: &BTreeMap<u64, String>) -> HistoryReport {

@@ -1,16 +1,12 @@
 //! Answers what an operator asks this node through any member: its figures, its log, a drain.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use api::wire::{HistoryReport, MemberReport};
-use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
+use backend::Unavailable;
+use reports::{HistoryReport, MemberReport, NodeState};
 use serde::Serialize;
 
-use crate::env::runtime::once;
 use crate::env::world::World;
-use crate::event_loop::api_queue;
-use crate::event_loop::message::{CallReply, Local};
 use crate::health::history_report;
 use crate::peer::Peers;
 use crate::peer::acceptor::Caller;
@@ -19,25 +15,6 @@ use crate::peer::message::{Rejection, Response};
 use crate::peer::rpc::MemberContext;
 
 impl<W: World> MemberContext<W> {
-    /// Calls this node's API with the rights of a global administrator. The node that has received
-    /// the operator's call has checked the operator's rights.
-    pub(crate) async fn call_api(&self, peers: &Peers<W>, operation: Operation) -> CallReply {
-        let outcome = self.call_node(operation).await?;
-        Ok(self.corrected(peers, outcome).await)
-    }
-
-    /// The same, without what only the peer links know.
-    pub(crate) async fn call_node(&self, operation: Operation) -> CallReply {
-        let (response, reply) = once::<W::Runtime, _>();
-        let waiting = Arc::new(());
-        let to = api_queue::Caller { response, caller: Arc::downgrade(&waiting) };
-        let stopping = ApiError::Unavailable(Unavailable::Stopping);
-        self.callers.upgrade().ok_or(stopping)?.send(Credentials::Local, operation, to);
-        let outcome = reply.await.unwrap_or(Err(ApiError::UnknownOutcome))?;
-        drop(waiting);
-        Ok(outcome)
-    }
-
     /// Answers another member. A node that merely knows the cookie gets nothing.
     pub(crate) async fn answer_member(
         &self,
@@ -53,38 +30,47 @@ impl<W: World> MemberContext<W> {
 
     /// Answers a call, whether it comes from this node or from another member.
     pub(crate) async fn answer(&self, peers: &Peers<W>, call: MemberCall) -> Response {
-        let operation = match call {
+        match call {
             MemberCall::Report => {
                 let report = self.report(peers).await;
-                return report.map_or(Response::No(Rejection::NotReady), |report| json(&report));
+                report.map_or(Response::No(Rejection::NotReady), |report| json(&report))
             }
-            MemberCall::Log { after } => return json(&peers.world().recent_log(after)),
+            MemberCall::Log { after } => json(&peers.world().recent_log(after)),
             MemberCall::TestIntegration { id, updated_at, event } => {
                 let test = (id, updated_at, event);
                 let result = crate::integrations::test_as_owner(peers.world(), self, test).await;
-                return result.map_or(Response::No(Rejection::NotReady), |result| json(&result));
+                result.map_or(Response::No(Rejection::NotReady), |result| json(&result))
             }
-            MemberCall::Drain => ops::Drain.into(),
-            MemberCall::EndDrain => ops::EndDrain.into(),
-        };
-        match self.call_api(peers, operation).await {
-            Ok(_) => Response::Yes,
-            Err(error) => Response::No(Rejection::Refused(error.to_string())),
+            MemberCall::Drain => self.set_draining(true).await,
+            MemberCall::EndDrain => self.set_draining(false).await,
+        }
+    }
+
+    async fn set_draining(&self, drains: bool) -> Response {
+        let set = self.with_node(move |node, now| {
+            if node.health(now).state == NodeState::Starting {
+                Err(Unavailable::Starting.to_string())
+            } else if drains {
+                node.begin_drain(now);
+                Ok(())
+            } else {
+                node.undo_drain(now).map_err(|error| error.to_string())
+            }
+        });
+        match set.await.unwrap_or_else(|| Err(Unavailable::Stopping.to_string())) {
+            Ok(()) => Response::Yes,
+            Err(why) => Response::No(Rejection::Refused(why)),
         }
     }
 
     async fn report(&self, peers: &Peers<W>) -> Option<MemberReport> {
-        let (to, report) = once::<W::Runtime, _>();
-        self.local.push(Local::Report(to));
-        let report: MemberReport = report.await.ok()?;
-        let Ok(Outcome::Health(health)) = self.call_api(peers, ops::GetHealth.into()).await else {
-            return None;
-        };
+        let report = self.with_node(|node, now| node.member_report(now)).await?;
+        let health = self.health(peers).await?;
         let (memory, disk) = peers.world().usage().await;
         Some(MemberReport {
             state: health.state,
             reason: health.reason,
-            load: self.load.percent(peers.now()),
+            load: health.load,
             url: url(&report.url, self.address.host()),
             memory,
             disk,

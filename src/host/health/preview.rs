@@ -1,6 +1,6 @@
 //! Says what would follow from draining or removing a member, given the members' current reports.
 
-use api::wire::{
+use reports::{
     ActionPreview, ClusterMembers, MemberContact, MemberDetails, MemberPreview, NodeState,
 };
 

@@ -11,12 +11,11 @@
 
 use std::sync::atomic::Ordering;
 
-use api::metrics::catalog::READY;
-use api::wire::{Health, NodeInfo, NodeState};
-use api::{ApiError, Outcome};
+use backend::ApiError;
+use reports::metrics::catalog::READY;
+use reports::{Health, MembershipResponse, Metric, NodeState};
 
 use crate::env::world::{StateFile, World};
-use crate::event_loop::message::{CallReply, membership_reply};
 use crate::health::disk_space::DiskStatus;
 use crate::membership::identity::PendingChange;
 use crate::membership::rejoin;
@@ -127,51 +126,38 @@ impl<W: World> MemberContext<W> {
         named.unwrap_or_else(|| format!("{}{missing}", reason(state)))
     }
 
-    /// Updates the readiness status in an API response with facts that only the I/O layer knows.
-    /// For example, [`node::Node`] reports "ready" even after the node has left its cluster. This
-    /// method corrects the status to "not ready".
-    #[expect(clippy::wildcard_enum_match_arm, reason = "four answers tell how the node is")]
-    pub(crate) async fn corrected(&self, peers: &Peers<W>, outcome: Outcome) -> Outcome {
-        match outcome {
-            Outcome::Health(mut health) => {
-                // Every boot of a node must be recorded in the Raft log. A node with a full disk
-                // therefore cannot finish booting.
-                if health.state == NodeState::Starting && !self.consensus.has_space() {
-                    health.state = NodeState::DiskFull;
-                }
-                if health.ready && self.is_left().await {
-                    health = Health { ready: false, state: NodeState::Left, ..health };
-                }
-                health.reason = self.reason(peers, health.state);
-                Outcome::Health(health)
-            }
-            Outcome::Node(mut info) => {
-                let NodeInfo { state, reason: why, .. } = &mut *info;
-                if *state == NodeState::Ready && self.is_left().await {
-                    *state = NodeState::Left;
-                }
-                *why = self.reason(peers, *state);
-                Outcome::Node(info)
-            }
-            Outcome::Cluster(mut info) => {
-                if let Some(seeker) = peers.seeker() {
-                    info.advice.insert(0, rejoin::advice(&seeker));
-                } else if self.is_left().await {
-                    info.advice.insert(0, LEFT.to_owned());
-                }
-                info.advice.extend(self.parent.warning());
-                Outcome::Cluster(info)
-            }
-            Outcome::Metrics(mut metrics) => {
-                let ready = metrics.iter_mut().find(|metric| READY.describes(metric));
-                if let Some(ready) = ready
-                    && self.is_left().await
-                {
-                    *ready = READY.single(0.0);
-                }
-                Outcome::Metrics(metrics)
-            }
-            other => other,
+    /// Returns the node's health, with what only the host knows. For example, [`node::Node`] calls
+    /// itself ready also after it has left its cluster. Returns `None` if the node has stopped.
+    pub(crate) async fn health(&self, peers: &Peers<W>) -> Option<Health> {
+        let mut health = self.with_node(|node, now| node.health(now)).await?;
+        // Every start is recorded in the log, so a node with a full disk cannot finish its start.
+        if health.state == NodeState::Starting && !self.consensus.has_space() {
+            health.state = NodeState::DiskFull;
+        }
+        if health.ready && self.is_left().await {
+            health = Health { ready: false, state: NodeState::Left, ..health };
+        }
+        health.reason = self.reason(peers, health.state);
+        health.load = self.load.percent(peers.now());
+        Some(health)
+    }
+
+    /// Adds what the status of the cluster must say about this node.
+    pub(crate) async fn add_own_advice(&self, peers: &Peers<W>, advice: &mut Vec<String>) {
+        if let Some(seeker) = peers.seeker() {
+            advice.insert(0, rejoin::advice(&seeker));
+        } else if self.is_left().await {
+            advice.insert(0, LEFT.to_owned());
+        }
+        advice.extend(self.parent.warning());
+    }
+
+    /// Makes the gauge of readiness agree with [`Self::health`].
+    pub(crate) async fn correct_readiness(&self, metrics: &mut [Metric]) {
+        if self.is_left().await
+            && let Some(ready) = metrics.iter_mut().find(|metric| READY.describes(metric))
+        {
+            *ready = READY.single(0.0);
         }
     }
 
@@ -181,14 +167,14 @@ impl<W: World> MemberContext<W> {
     }
 
     /// Handles `tern cluster standalone`, which makes this node an independent single-node cluster.
-    pub(crate) fn stand_alone(&self, peers: &Peers<W>) -> CallReply {
+    pub(crate) fn stand_alone(&self, peers: &Peers<W>) -> Result<MembershipResponse, ApiError> {
         let name = peers.hello().name;
         if peers.hello().joining {
             let why = "this node is joining a cluster at this moment: see `tern cluster status`";
             return Err(ApiError::Conflict(why.to_owned()));
         }
         if !self.has_left() {
-            return membership_reply("ignored", IS_MEMBER, &name);
+            return Ok(MembershipResponse::new("ignored", IS_MEMBER, &name));
         }
         let stored = peers
             .world()
@@ -197,6 +183,6 @@ impl<W: World> MemberContext<W> {
             .map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
         self.left.store(false, Ordering::Relaxed);
         tracing::info!("this node is a cluster of its own now, as its operator says");
-        membership_reply("done", STANDALONE, &name)
+        Ok(MembershipResponse::new("done", STANDALONE, &name))
     }
 }

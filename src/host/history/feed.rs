@@ -40,10 +40,6 @@ impl Feed {
         }
     }
 
-    pub(crate) const fn handle(&self) -> &HistoryHandle {
-        &self.handle
-    }
-
     /// Lets the task open its store. It must not do so while the node replays its log: under an old
     /// layout, in which this member was the only one, an empty file would pass for a whole copy.
     pub(crate) fn start(&mut self, state: &State) {

@@ -14,7 +14,6 @@
 //! * `files`: opens the file, and replaces one that is damaged.
 //! * `hand_over`: lets a member that leaves pass on its rows first.
 
-pub(crate) mod calls;
 pub(crate) mod catch_up;
 pub(crate) mod environment;
 pub(crate) mod feed;

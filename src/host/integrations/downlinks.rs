@@ -2,18 +2,19 @@
 
 use std::sync::{Arc, Weak};
 
-use api::wire::QueueItem;
-use api::{ApiError, ops};
+use backend::ApiError;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use integration::command_down;
+use integration::command_down::{self, DownCommand, Payload};
+use integration::payload_codec::{self, NO_CODEC, Step};
 use lorawan::DevEui;
-use store::Id;
+use store::model::{ItemState, QueueItem};
+use store::{Command, Id};
 
-use crate::alerts::search::with_node;
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
+use crate::scripts;
 
 /// A message on the topic of downlinks.
 #[derive(Clone, Debug)]
@@ -29,39 +30,83 @@ pub struct Downlink {
 /// Takes a downlink. It answers `false` if the broker should bring the downlink again.
 pub type DownlinkSink = Arc<dyn Fn(Downlink) -> BoxFuture<'static, bool> + Send + Sync>;
 
-pub(super) fn sink<W: World>(context: Weak<MemberContext<W>>, application: Id) -> DownlinkSink {
+pub(super) fn sink<W: World>(
+    world: W,
+    context: Weak<MemberContext<W>>,
+    application: Id,
+) -> DownlinkSink {
     Arc::new(move |downlink| {
-        let context = context.clone();
-        async move { queue(&*context.upgrade()?, application, downlink).await }
+        let (world, context) = (world.clone(), context.clone());
+        async move { queue(&world, &*context.upgrade()?, application, downlink).await }
             .map(|done| done.is_some())
             .boxed()
     })
 }
 
 async fn queue<W: World>(
+    world: &W,
     context: &MemberContext<W>,
     application: Id,
     downlink: Downlink,
 ) -> Option<()> {
     let named = downlink.dev_eui;
-    let device = with_node(context, move |node, _| node.device_of(application, named?)).await?;
+    let device = context.with_node(move |node, _| node.device_of(application, named?)).await?;
     let why = match device.map(|dev_eui| command_down::parse(dev_eui, &downlink.payload)) {
         None => format!("application {application} has no such device"),
         Some(_) if downlink.is_retained => "it is retained".to_owned(),
         Some(Err(error)) => error.to_string(),
-        Some(Ok(command)) => {
-            let enqueue = ops::Enqueue { item: QueueItem::from(command), flush: false };
-            match context.call_node(enqueue.into()).await {
-                Ok(_) | Err(ApiError::AlreadyExists(_)) => {
-                    return with_node(context, |node, _| node.count_delivery("downlink_queued"))
-                        .await;
-                }
-                Err(ApiError::Unavailable(_) | ApiError::UnknownOutcome) => return None,
-                Err(error) => error.to_string(),
+        Some(Ok(command)) => match enqueue(world, context, command).await? {
+            Ok(()) | Err(ApiError::AlreadyExists(_)) => {
+                return context.with_node(|node, _| node.count_delivery("downlink_queued")).await;
             }
-        }
+            Err(ApiError::Unavailable(_) | ApiError::UnknownOutcome) => return None,
+            Err(error) => error.to_string(),
+        },
     };
     tracing::info!(%application, ?named, why, "a downlink from another broker is refused");
     let why = format!("a downlink from the other broker is refused: {why}");
-    with_node(context, move |node, now| node.refuse_downlink(now, device, &why)).await
+    context.with_node(move |node, now| node.refuse_downlink(now, device, &why)).await
+}
+
+/// Returns `None` if the node has stopped.
+async fn enqueue<W: World>(
+    world: &W,
+    context: &MemberContext<W>,
+    down: DownCommand,
+) -> Option<Result<(), ApiError>> {
+    let DownCommand { dev_eui, id, confirmed, payload, expires_at } = down;
+    let (f_port, data) = match payload {
+        Payload::Data { f_port, data } => (f_port, data),
+        Payload::Object { f_port, object } => {
+            let begin = context.with_node(move |node, now| {
+                let (state, task) = (node.state(), codec::Task::Encode { object, f_port });
+                payload_codec::begin_for(state, state.device(dev_eui)?, task, now.wall)
+            });
+            let report = match begin.await? {
+                Some(Step::Done(report)) => report,
+                Some(Step::Script(job)) => scripts::run(world, &job).await,
+                None => codec::Report::failed(NO_CODEC),
+            };
+            match payload_codec::downlink_of(report, f_port) {
+                Ok(encoded) => encoded,
+                Err(why) => return Some(Err(ApiError::invalid("object", why))),
+            }
+        }
+    };
+    let mut random = [0; 16];
+    random.copy_from_slice(&world.seed()[..16]);
+    let item = QueueItem {
+        id: id.unwrap_or(Id::from_random(random)),
+        f_port,
+        confirmed,
+        data,
+        encrypted_f_cnt: None,
+        expires_at,
+        state: ItemState::Queued,
+        created_at: world.now().wall,
+        timeouts: None,
+    };
+    let commands = vec![Command::Enqueue { dev_eui, item }];
+    let written = context.with_node(|node, now| node.propose_all(now, commands)).await?;
+    Some(written.await.ok()?.map(drop).map_err(ApiError::from))
 }

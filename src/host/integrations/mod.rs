@@ -8,18 +8,19 @@ mod task;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use api::alerts::one_line;
 use clock::{Duration, WallTime};
 use futures_util::future::BoxFuture;
 use integration::delivery::{Cause, Outcome, Owners};
 use integration::target::Target;
+use integration::test_event::IntegrationTest;
 use node::integrations::DeliveryView;
+use reports::alert_text::one_line;
 use store::integrations::{DeliveryStep, Integration};
 use store::{Command, EventRecord, Id, State};
 
 pub use self::downlinks::{Downlink, DownlinkSink};
 use self::task::Task;
-use crate::alerts::search::{commit, with_node};
+use crate::alerts::search::commit;
 use crate::env::runtime::{AsyncRuntime, detach};
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
@@ -82,7 +83,7 @@ async fn send_in_time<W: World>(
 }
 
 /// Sends one event that is not in the log, over a connection of its own. Errors: the reason.
-pub(crate) async fn test<W: World>(world: &W, test: &api::IntegrationTest) -> Result<(), String> {
+pub(crate) async fn test<W: World>(world: &W, test: &IntegrationTest) -> Result<(), String> {
     let connector = world.integration_connector().ok_or("this node serves no integrations")?;
     let client = connector.client(&test.integration, &test.target, None);
     let events = core::slice::from_ref(&test.event);
@@ -100,10 +101,10 @@ pub(crate) async fn test_as_owner<W: World>(
     context: &MemberContext<W>,
     (id, updated_at, event): (Id, WallTime, Id),
 ) -> Option<Result<(), String>> {
-    let view = with_node(context, |node, _| node.delivery_view()).await??;
+    let view = context.with_node(|node, _| node.delivery_view()).await??;
     let one = view.state.integration(id).filter(|one| one.updated_at == updated_at)?;
     let target = Target::open(&view.vault, one)?;
-    let prepared = api::IntegrationTest::new(&view.state, one, target, (event, world.now().wall));
+    let prepared = IntegrationTest::new(&view.state, one, target, event, world.now().wall);
     Some(test(world, &prepared).await)
 }
 
@@ -126,7 +127,7 @@ pub(crate) async fn run<W: World>(
 ) {
     let (latest, mut running) = (Arc::new(Latest::default()), BTreeMap::<Id, Weak<Id>>::new());
     let mut owners = Owners::default();
-    while let Some(view) = with_node(&context, |node, _| node.delivery_view()).await {
+    while let Some(view) = context.with_node(|node, _| node.delivery_view()).await {
         let view = view.map(Arc::new);
         latest.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&view);
         running.retain(|_, task| task.strong_count() > 0);

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, Weak};
 
-use api::alerts::one_line;
 use clock::{Instant, WallTime};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -11,13 +10,13 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use integration::delivery::{Cause, Delivery, Outcome, Request, Step};
 use integration::target::Target;
 use node::integrations::DeliveryView;
+use reports::alert_text::one_line;
 use store::integrations::Integration;
 use store::{EventRecord, Id};
 
 use super::{
     Batch, Connector, Latest, POLL_EVERY, TargetClient, downlinks, propose, redecode, send_in_time,
 };
-use crate::alerts::search::with_node;
 use crate::env::disk::Disk as _;
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
@@ -106,7 +105,8 @@ impl<W: World> Task<W> {
     }
 
     fn connect(&self, connector: &dyn Connector, one: &Integration, target: Target) -> Connection {
-        let downlinks = downlinks::sink(self.context.clone(), one.application_id);
+        let downlinks =
+            downlinks::sink(self.world.clone(), self.context.clone(), one.application_id);
         let client = connector.client(one, &target, Some(downlinks)).into();
         Connection { target, client, requests: FuturesUnordered::new() }
     }
@@ -157,7 +157,7 @@ impl<W: World> Task<W> {
         counts.flush_at = self.now() + POLL_EVERY;
         let (results, context) = (core::mem::take(&mut counts.results), self.context.upgrade()?);
         let tries = results.into_iter().flat_map(|(it, count)| core::iter::repeat_n(it, count));
-        with_node(&context, |node, _| tries.for_each(|result| node.count_delivery(result))).await
+        context.with_node(|node, _| tries.for_each(|result| node.count_delivery(result))).await
     }
 }
 

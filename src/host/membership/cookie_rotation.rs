@@ -6,19 +6,18 @@
 //! carry the new cluster cookie are therefore sent only to peers that have authenticated as
 //! members.
 
-use api::wire::CookieRotation;
-use api::{ApiError, Outcome, Unavailable};
+use backend::{ApiError, Unavailable};
 use clock::Duration;
 use cluster::cookie::cookie_from_random;
 use cluster::cookie_rotation::{
     Cookie, Participant, Phase, Report, RotationRequest, Stage, StatusResponse, Step, plan,
 };
 use futures_util::future::join_all;
+use reports::CookieRotation;
 use store::MemberStatus;
 
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
-use crate::event_loop::message::CallReply;
 use crate::peer::Peers;
 use crate::peer::acceptor::UNKNOWN_REQUEST;
 use crate::peer::message::{Rejection, Request, Response};
@@ -97,7 +96,7 @@ pub(crate) async fn rotate<W: World>(
     context: &MemberContext<W>,
     peers: &Peers<W>,
     order: &RotationRequest,
-) -> CallReply {
+) -> Result<CookieRotation, ApiError> {
     let (ids, mut participants) = collect_statuses(context, peers).await?;
     let drawn = Cookie::new(&zeroize::Zeroizing::new(cookie_from_random(peers.world().seed())));
     let plan =
@@ -120,13 +119,13 @@ pub(crate) async fn rotate<W: World>(
         };
         participants.iter().filter(meant).map(|one| one.name.clone()).collect()
     };
-    Ok(Outcome::CookieRotation(CookieRotation {
+    Ok(CookieRotation {
         phase: order.until.unwrap_or(Phase::Drop).into(),
         resumed: plan.resumes,
         reached: names(|_| true),
         left_behind: plan.left_behind,
         outdated_settings: names(|report| report.is_setting_outdated),
-    }))
+    })
 }
 
 /// Returns a warning for the cluster status, if one is needed. The warning reports an unfinished

@@ -9,12 +9,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::ApiError;
-use api::wire::DiscoveryInfo;
+use backend::ApiError;
 use clock::Duration;
 use cluster::discovery::beacon::BeaconKey;
 use cluster::discovery::{ClusterSummary, DiscoveryState, MergeDecision, decide_merge};
 use cluster::identity::NodeKey;
+use reports::DiscoveryInfo;
 use store::{Command, Feature, RequestId, State};
 
 use crate::env::runtime::AsyncRuntime;

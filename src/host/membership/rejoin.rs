@@ -15,7 +15,7 @@ use clock::Duration;
 use store::{Command, NodeId, RequestId, SchemaCopy, State};
 
 use crate::env::disk::Disk as _;
-use crate::env::runtime::{AsyncRuntime, once};
+use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
 use crate::event_loop::message::Local;
 use crate::membership::discovery::Problem;
@@ -112,10 +112,8 @@ async fn dissolve<W: World>(
 
 /// Stops taking frames, and tells how many the empty node has had to refuse.
 async fn report_refused<W: World>(rpc: &PeerRpc<W>, context: &MemberContext<W>) {
-    let (to, counted) = once::<W::Runtime, _>();
     context.local.push(Local::Input(node::Input::Halt { halted: true }));
-    context.local.push(Local::CountRefused(to));
-    if let Ok(frames @ 1..) = counted.await {
+    if let Some(frames @ 1..) = context.with_node(|node, _| node.unregistered_frames()).await {
         let text = format!(
             "frames that gateways sent to this node while it was an empty server of its own are \
              lost, unless another node got them, too: {frames}"

@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::{ApiError, Unavailable};
+use backend::{ApiError, Unavailable};
 use clock::Duration;
 use cluster::schema::check_without_vote;
 use store::levels::FINISH_FIRST;

@@ -5,16 +5,15 @@
 //! raises the cluster's feature level. [`cluster::upgrade`] decides whether the cluster is ready
 //! for a higher feature level.
 
-use api::wire::{MemberLevel, UpgradeInfo};
-use api::{ApiError, Outcome, Unavailable};
+use backend::{ApiError, Unavailable};
 use cluster::upgrade::{FinishRefusal, MemberVersion, decide_finish};
+use reports::{MemberLevel, UpgradeInfo};
 use store::levels::switched_off;
 use store::limits::FEATURE_LEVEL;
 use store::{Command, Reply, RequestId, State};
 
 use crate::env::runtime::WatchReceiver;
 use crate::env::world::World;
-use crate::event_loop::message::CallReply;
 use crate::peer::Peers;
 use crate::peer::link::LinkState;
 use crate::peer::rpc::MemberContext;
@@ -83,7 +82,7 @@ pub(crate) async fn respond<W: World>(
     context: &MemberContext<W>,
     peers: &Peers<W>,
     finish: bool,
-) -> CallReply {
+) -> Result<UpgradeInfo, ApiError> {
     let levels = context.with_state(Levels::of).await;
     let levels = levels.ok_or(ApiError::Unavailable(Unavailable::Starting))?;
     let (mut level, members) = (levels.cluster, levels.versions(context.identity.raft_id, peers));
@@ -104,11 +103,11 @@ pub(crate) async fn respond<W: World>(
         feature_level: level,
         running: is_running,
     };
-    Ok(Outcome::Upgrade(UpgradeInfo {
+    Ok(UpgradeInfo {
         feature_level: level,
         finished: next_step.is_none(),
         members: members.into_iter().map(member).collect(),
         switched_off: switched_off(level).collect(),
         next_step,
-    }))
+    })
 }

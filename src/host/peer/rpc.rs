@@ -5,8 +5,8 @@
 //! that belongs to a different cluster is never sent this cluster's log entries or event records.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use clock::{Duration, Instant};
 use cluster::bootstrap::{Message, reply_as_member};
@@ -20,7 +20,6 @@ use crate::env::disk::Disk;
 use crate::env::mailbox::Mailbox;
 use crate::env::runtime::{AsyncRuntime, detach, once};
 use crate::env::world::{StateFile, World};
-use crate::event_loop::api_queue::ApiSender;
 use crate::event_loop::load::Load;
 use crate::event_loop::message::{Local, ProposerMessage};
 use crate::event_loop::metrics::ProposalStats;
@@ -38,6 +37,7 @@ use crate::peer::message::{
 };
 use crate::peer::{Peers, TWO_PROCESSES};
 use crate::raft::ConsensusOf;
+use crate::raft::machine::respond;
 use crate::raft::quorum::read_index;
 use crate::recovery::parent_cluster::ParentCluster;
 
@@ -91,11 +91,7 @@ pub(crate) struct MemberContext<W: World> {
     /// A cluster can be rebuilt from a backup or from a surviving node's data. If this cluster was
     /// rebuilt and a node of the old cluster is still running, this field records that node.
     pub(crate) parent: ParentCluster,
-    /// The queue of this node's API, for what other members ask on behalf of an operator.
-    pub(crate) callers: Weak<ApiSender<W::Runtime>>,
     pub(crate) load: Arc<Load>,
-    /// The sequence number of the last log line that EliasDB's API leaves out.
-    pub(crate) log_cleared: AtomicU64,
     pub(crate) history: HistoryHandle,
 }
 
@@ -332,9 +328,20 @@ impl<W: World> MemberContext<W> {
     pub(crate) async fn commit(&self, request: RequestId, command: Command) -> Option<Reply> {
         let (sender, response) = once::<W::Runtime, _>();
         let proposal = Proposal { request, command };
-        self.local.push(Local::Commit(proposal, sender));
+        self.local.push(Local::Commit(Box::new(proposal), sender));
         let committed = W::Runtime::timeout(COMMIT_TIMEOUT, response).await;
         committed.ok().and_then(Result::ok)
+    }
+
+    /// Runs `call` in the node's loop. Returns `None` if the node has stopped.
+    pub(crate) async fn with_node<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut node::Node, clock::Now) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (to, result) = once::<W::Runtime, _>();
+        let job = move |node: &mut node::Node, now| respond::<W::Runtime, _>(to, call(node, now));
+        self.local.push(Local::WithNode(Box::new(job)));
+        result.await.ok()
     }
 
     /// Calls `read` with the current replicated state, and returns the result. Returns `None` if

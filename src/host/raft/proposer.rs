@@ -274,7 +274,7 @@ impl<W: World> Proposer<W> {
                         Err(error) => drop(response.send(Response::No(rejection(&error)))),
                     }
                 }
-                ProposerMessage::StopReason { first, last, result } => {
+                ProposerMessage::ForwardResult { first, last, result } => {
                     self.ended(outstanding, (first, last), result);
                 }
             }
@@ -423,7 +423,11 @@ impl<W: World> Proposer<W> {
         let own = self.own.clone();
         detach::<W::Runtime>(async move {
             if let Err(error) = pending.await {
-                own.push(ProposerMessage::StopReason { first, last, result: Err(refused(&error)) });
+                own.push(ProposerMessage::ForwardResult {
+                    first,
+                    last,
+                    result: Err(refused(&error)),
+                });
             }
         });
     }
@@ -445,7 +449,7 @@ impl<W: World> Proposer<W> {
                 Ok(_) | Err(RequestError::Unreachable(_)) => Err(ForwardError::Again),
                 Err(RequestError::Unknown) => Err(ForwardError::Unknown),
             };
-            own.push(ProposerMessage::StopReason { first, last, result });
+            own.push(ProposerMessage::ForwardResult { first, last, result });
         });
     }
 

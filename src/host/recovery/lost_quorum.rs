@@ -9,14 +9,15 @@
 
 use std::sync::Arc;
 
-use api::ApiError;
+use backend::ApiError;
 use clock::Duration;
 use futures_util::future::join_all;
+use reports::MembershipResponse;
 use store::{Id, Renewal, SAVED_AGE_MAX, State, Usage};
 
 use crate::env::disk::Disk;
 use crate::env::world::{StateFile, World};
-use crate::event_loop::message::{Local, StopReason, membership_reply};
+use crate::event_loop::message::{Local, StopReason};
 use crate::membership::bootstrap::{BootstrapError, intent_of, random_id};
 use crate::membership::commands::{Handled, MembershipApi};
 use crate::membership::identity::{Identity, PendingChange};
@@ -188,8 +189,9 @@ impl<W: World> MembershipApi<W> {
         let stored = self.world.write_state_file(StateFile::Intent, Some(&intent.encode()));
         stored
             .map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
-        let reply = membership_reply("underway", RECOVERING, &self.rpc.peers.hello().name);
-        Ok(Handled { reply, restart: Some(Local::End(StopReason::Recover)) })
+        let response =
+            MembershipResponse::new("underway", RECOVERING, &self.rpc.peers.hello().name);
+        Ok(Handled { response, restart: Some(Local::End(StopReason::Recover)) })
     }
 
     async fn may_recover(

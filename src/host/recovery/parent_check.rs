@@ -8,18 +8,19 @@
 
 use std::sync::Arc;
 
-use api::ApiError;
+use backend::ApiError;
 use bytes::Bytes;
 use clock::Duration;
 use cluster::identity::NodeKey;
 use futures_util::future::join_all;
 use node::Input;
+use reports::MembershipResponse;
 use store::{Id, NodeIdentity, Parent};
 
 use crate::env::disk::Disk;
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
-use crate::event_loop::message::{CallReply, Local, membership_reply};
+use crate::event_loop::message::Local;
 use crate::peer::Peers;
 use crate::peer::link::Expected;
 use crate::peer::rpc::MemberContext;
@@ -118,10 +119,10 @@ async fn parent_of<W: World>(context: &MemberContext<W>) -> Option<Parent> {
 pub(crate) async fn stand_alone<W: World>(
     context: &MemberContext<W>,
     peers: &Peers<W>,
-) -> CallReply {
+) -> Result<MembershipResponse, ApiError> {
     let is_accepted = accept(context).await?;
     if is_accepted && !context.has_left() {
-        return membership_reply("done", ACCEPTED, &peers.hello().name);
+        return Ok(MembershipResponse::new("done", ACCEPTED, &peers.hello().name));
     }
     context.stand_alone(peers)
 }

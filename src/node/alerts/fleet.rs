@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::GatewayPath;
-use api::ops::{Activity, battery_of};
-use api::wire::{BatteryState, DeviceState, MemberAlert, MemberDetails};
+use crate::GatewayPath;
 use clock::{Duration, WallTime};
 use imbl::OrdMap;
 use lorawan::{DevEui, GatewayEui};
 use mac::AirtimeUse;
+use reports::device_activity::{Activity, battery_of};
+use reports::{BatteryState, DeviceState, MemberAlert, MemberDetails};
 use sabotage::Bug;
 use store::alerts::{ALERTS_MAX, AlertKey, AlertKind, AlertSubject, Alerts};
 use store::model::Device;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use api::wire::RefusedJoins;
 use clock::{Duration, Now};
 use lorawan::DevEui;
+use reports::RefusedJoins;
 use store::State;
 
 /// A device is reported after this many refused join-requests in a row.

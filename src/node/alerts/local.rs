@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use api::alerts::{KINDS, channel_name, describe, topic_of};
-use api::metrics::{catalog, number};
-use api::wire::{Metric, RefusedJoins};
-use api::{WatchLevel, WatchLine};
 use broker::BrokerView;
 use clock::Now;
 use imbl::OrdMap;
 use lorawan::{DevEui, GatewayEui};
+use reports::alert_text::{KINDS, channel_name, describe, topic_of};
+use reports::metrics::{catalog, number};
+use reports::{Metric, RefusedJoins};
+use reports::{WatchLevel, WatchLine};
 use store::alerts::{AlertChannel, AlertStep, Alerts};
 use store::{Change, Event, EventRecord, State};
 
@@ -129,14 +129,8 @@ impl Node {
     }
 
     /// Returns what the search for problems of gateways and devices reads.
-    pub fn alert_fleet(&mut self, now: Now) -> Fleet {
-        let mut paths = BTreeMap::new();
-        self.with_api(now, |_, view| {
-            for gateway in view.state.gateways() {
-                let (id, path) = (gateway.gateway_id, view.node.gateway_path(gateway.gateway_id));
-                paths.extend(path.filter(|path| path.is_of(gateway)).map(|path| (id, path)));
-            }
-        });
+    pub fn alert_fleet(&self, now: Now) -> Fleet {
+        let paths = self.gateway_paths(now);
         let ids = self.state.gateways().map(|gateway| gateway.gateway_id);
         let uses = ids.map(|id| (id, self.mac.airtime_used(now.instant, id)));
         let airtime = uses.filter(|(_, uses)| !uses.is_empty()).collect();

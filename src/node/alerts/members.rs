@@ -1,7 +1,7 @@
 //! Finds the problems of the members and of the history, and those that a node has by itself.
 
-use api::wire::{MemberAlert, MemberDetails};
 use eventual::{Shortage, Status};
+use reports::{MemberAlert, MemberDetails};
 use store::alerts::{AlertKey, AlertKind, AlertSubject};
 use store::{Feature, NodeId};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api::alerts::{describe, kind_name, one_line};
-use api::wire::Alert;
+use reports::Alert;
+use reports::alert_text::{describe, kind_name, one_line};
 use store::alerts::AlertChange;
 
 use super::View;

@@ -27,7 +27,6 @@ impl Node {
         match token {
             Token::Decode(id) => self.decoded(now, id, report),
             Token::HeldEvent(key) => self.handle_held_decoded(now, key, report),
-            Token::Api(token) => self.api.handle_script_ran(token, report),
             Token::Broker(token) => {
                 self.broker.handle_script_ran(
                     BrokerView { now, state: &self.state },

@@ -1,6 +1,6 @@
 //! Joins the connections of gateways to the broker, the registry and the other nodes.
 
-use api::ApiSettings;
+use crate::NetworkSettings;
 use broker::{BrokerView, GatewayInput, GatewayNews, StreamId};
 use clock::{Now, WallTime};
 use gateway::{Admission, Connections, Failure, Proof, RadioPlan, Registry};
@@ -17,13 +17,13 @@ use crate::machine::Node;
 /// What the registry is made from that does not change while a node runs.
 #[derive(Debug)]
 pub(crate) struct StationConfig {
-    settings: ApiSettings,
+    settings: NetworkSettings,
     trust: Option<Vec<u8>>,
 }
 
 impl StationConfig {
-    pub(crate) fn new(settings: &ApiSettings, vault: &Vault) -> Self {
-        Self { settings: settings.clone(), trust: api::station_trust(settings, vault) }
+    pub(crate) fn new(settings: &NetworkSettings, vault: &Vault) -> Self {
+        Self { settings: settings.clone(), trust: crate::station_trust(settings, vault) }
     }
 }
 
@@ -61,11 +61,11 @@ impl Registry for Registered<'_> {
     fn radio_plan(&self, gateway: GatewayEui) -> Result<RadioPlan, String> {
         let gateway =
             self.state.gateway(gateway).ok_or_else(|| Failure::Unregistered.to_string())?;
-        api::radio_plan(self.state, &self.config.settings, gateway)
+        crate::radio_plan(self.state, &self.config.settings, gateway)
     }
 
     fn uses_class_b(&self, region: &Region) -> bool {
-        api::uses_class_b(self.state, region)
+        crate::uses_class_b(self.state, region)
     }
 
     fn trust(&self) -> Option<Vec<u8>> {

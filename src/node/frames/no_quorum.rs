@@ -4,8 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use api::Outcome;
-use api::wire::BufferedUplinks;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::DevEui;
@@ -13,6 +11,7 @@ use mac::{
     AcceptUplink, AirtimeReport, BufferWrite, CounterKind, FCntWrite, FrameId, NodeId,
     PersistedFCnt, SessionEpoch,
 };
+use reports::{BufferedUplinks, ClusterInfo};
 use store::{Feature, Id};
 
 use super::airtime::AIRTIME;
@@ -221,42 +220,36 @@ impl Node {
 
     /// Completes a cluster status response with this node's local information. The method adds
     /// statistics on buffered uplinks, and the time at which the node lost the quorum.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "one answer describes the cluster")]
-    pub fn completed(&self, outcome: Outcome) -> Outcome {
-        match outcome {
-            Outcome::Cluster(mut info) => {
-                let stats = self.mac.buffer_stats();
-                let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-                info.kept = BufferedUplinks {
-                    frames: number(stats.frames),
-                    acknowledged: number(stats.acked),
-                    since: stats.since,
-                    dropped: stats.dropped,
-                };
-                if stats.dropped > 0 {
-                    info.advice.push(format!(
-                        "{} frames were lost since the start of this node, because storage.hold \
+    pub fn complete_cluster_info(&self, mut info: ClusterInfo) -> ClusterInfo {
+        let stats = self.mac.buffer_stats();
+        let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+        info.kept = BufferedUplinks {
+            frames: number(stats.frames),
+            acknowledged: number(stats.acked),
+            since: stats.since,
+            dropped: stats.dropped,
+        };
+        if stats.dropped > 0 {
+            info.advice.push(format!(
+                "{} frames were lost since the start of this node, because storage.hold \
                          was full: raise it",
-                        stats.dropped
-                    ));
-                }
-                info.no_quorum_since = self.quorum_loss.since.filter(|_| !info.quorum);
-                if !info.quorum {
-                    let waits = match stats.frames {
-                        0 => "no frame waits yet".to_owned(),
-                        1 => "1 frame waits".to_owned(),
-                        many => format!("{many} frames wait"),
-                    };
-                    info.advice.push(format!(
-                        "this node still takes frames, acknowledges them with its reserved frame \
+                stats.dropped
+            ));
+        }
+        info.no_quorum_since = self.quorum_loss.since.filter(|_| !info.quorum);
+        if !info.quorum {
+            let waits = match stats.frames {
+                0 => "no frame waits yet".to_owned(),
+                1 => "1 frame waits".to_owned(),
+                many => format!("{many} frames wait"),
+            };
+            info.advice.push(format!(
+                "this node still takes frames, acknowledges them with its reserved frame \
                          counters and buffers them: {waits}; they become events when the majority \
                          is back"
-                    ));
-                }
-                Outcome::Cluster(info)
-            }
-            other => other,
+            ));
         }
+        info
     }
 
     /// Ends the wait for a Raft leader at boot, and starts serving without a leader.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api::metrics::{catalog, number};
-use api::wire::Metric;
+use reports::Metric;
+use reports::metrics::{catalog, number};
 use store::State;
 
 pub(crate) fn export(state: &State) -> [Metric; 2] {

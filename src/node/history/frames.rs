@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use api::{WatchLevel, wire};
 use bytes::Bytes;
 use clock::{Duration, Instant};
 use history::{
@@ -15,6 +14,7 @@ use history::{
 };
 use lorawan::DevEui;
 use mac::{AnswerTrace, AttemptTrace, FrameOutcome, FrameTrace, ReceptionTrace};
+use reports::WatchLevel;
 use store::{Command, NodeId, State};
 
 use crate::metrics::drops::DropReason;
@@ -96,7 +96,6 @@ impl Frames {
         }
     }
 
-    #[cfg(test)]
     pub(super) fn awaited(&self) -> usize {
         self.awaiting.len()
     }
@@ -116,7 +115,7 @@ impl Frames {
         state: &State,
         record: &Record,
     ) -> Result<Option<history::Record>, DropReason> {
-        if record.result == wire::FrameResult::Accepted {
+        if record.result == reports::FrameResult::Accepted {
             let row = self.accepted(node, record);
             let had_no_room = row.is_none() && self.awaiting.len() >= AWAITING_MAX / 2;
             return if had_no_room { Err(DropReason::HistoryOverload) } else { Ok(row) };
@@ -174,16 +173,16 @@ fn unlogged(record: &Record) -> Frame {
     let fields = content.map(|one| (one.f_cnt, one.f_port)).or(on_air);
     Frame {
         kind: match record.kind {
-            wire::FrameKind::Uplink => FrameKind::Uplink,
-            wire::FrameKind::Join => FrameKind::Join,
-            wire::FrameKind::Other => FrameKind::Other,
+            reports::FrameKind::Uplink => FrameKind::Uplink,
+            reports::FrameKind::Join => FrameKind::Join,
+            reports::FrameKind::Other => FrameKind::Other,
         },
         result: match record.result {
-            wire::FrameResult::Accepted => FrameResult::Accepted,
-            wire::FrameResult::Buffered => FrameResult::Buffered,
-            wire::FrameResult::Repeated => FrameResult::Repeated,
-            wire::FrameResult::Refused => FrameResult::Refused,
-            wire::FrameResult::Unknown => FrameResult::Unknown,
+            reports::FrameResult::Accepted => FrameResult::Accepted,
+            reports::FrameResult::Buffered => FrameResult::Buffered,
+            reports::FrameResult::Repeated => FrameResult::Repeated,
+            reports::FrameResult::Refused => FrameResult::Refused,
+            reports::FrameResult::Unknown => FrameResult::Unknown,
         },
         is_problem: false,
         dev_addr: record.dev_addr,

@@ -7,8 +7,6 @@ mod counts;
 mod frames;
 mod input;
 mod layout;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeSet;
 
@@ -89,6 +87,11 @@ impl History {
 }
 
 impl Node {
+    /// Returns how many committed frames wait for their traces; `None` until the history begins.
+    pub fn awaited_traces(&self) -> Option<usize> {
+        self.history.has_begun().then(|| self.history.frames.awaited())
+    }
+
     /// Counts records and counts that the history's task had no room for.
     pub fn count_history_dropped(&mut self, now: Now, count: u64) {
         self.metrics.drops.add(now, DropReason::HistoryOverload, count, "");

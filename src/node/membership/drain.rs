@@ -308,7 +308,7 @@ impl Node {
             DrainStep::Finishing if sabotage::planted(Bug::FramesDroppedAtStop) => false,
             DrainStep::Finishing => {
                 let sends = !self.peer_downlinks.is_empty() || self.gateways.scheduled() > 0;
-                self.mac.is_busy(now) || sends || self.api.is_writing()
+                self.mac.is_busy(now) || sends || !self.writes.is_empty()
             }
             // Without a quorum, the clients' disconnections cannot be committed, so the node does
             // not wait for those commits. The cluster marks the node's MQTT clients as disconnected

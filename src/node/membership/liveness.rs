@@ -10,11 +10,11 @@
 
 use std::collections::BTreeMap;
 
-use api::wire::{MemberEvent, MemberEventKind};
 use broker::BrokerView;
 use clock::{Duration, Instant, Now};
 use cluster::failure_detector::{Effect, FailureDetector, PeerState};
 use mac::NodeId;
+use reports::{MemberEvent, MemberEventKind};
 use sabotage::Bug;
 use serde_json::Value;
 use store::{Member, MemberStatus};
@@ -382,7 +382,7 @@ impl Node {
             let topic = format!("$SYS/brokers/{own}/cluster/{kind}");
             self.broker.handle_notice(BrokerView { now, state: &self.state }, &topic, json);
         }
-        self.api.handle_member_event(event);
+        self.member_feed.add(event);
     }
 
     /// Emits events after the cluster has committed a change to a member's status.

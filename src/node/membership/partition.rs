@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::wire::{Autoheal, PartitionInfo, PartitionView};
 use clock::{Now, WallTime};
 use cluster::partition::{Partitions, Views, partitions};
 use mac::NodeId;
+use reports::{Autoheal, PartitionInfo, PartitionView};
 use store::State;
 use store::limits::MEMBERS_MAX;
 

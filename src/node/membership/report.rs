@@ -1,7 +1,7 @@
 //! The figures that a node knows about itself, for `GET /api/v1/cluster/members`.
 
-use api::wire::{BufferedUplinks, MemberReport};
 use clock::{Duration, Now};
+use reports::{BufferedUplinks, MemberReport};
 
 use crate::machine::Node;
 

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use api::metrics::catalog;
-use api::wire::{DropInfo, Metric};
 use broker::Incident;
 use clock::{Duration, GpsTime, Instant, Now, WallTime};
 use lorawan::Uplink;
 use mac::transition::GAP_DEPTH;
 use mac::{FrameOutcome, FrameReport, UplinkError};
+use reports::metrics::catalog;
+use reports::{DropInfo, Metric};
 use store::{Dropped, Event, EventRecord};
 
 use crate::live_view;

@@ -2,14 +2,14 @@
 //! derived from the replicated state have the same value on every node that has applied the whole
 //! Raft log.
 
-use api::NodeView;
-use api::metrics::catalog;
-use api::metrics::number;
-use api::wire::{Metric, NodeState};
+use clock::Now;
 use gateway::Protocol;
+use reports::metrics::catalog;
+use reports::metrics::number;
+use reports::{Metric, NodeState};
 use store::MemberStatus;
 
-use crate::views::LocalView;
+use crate::machine::Node;
 
 /// The member statuses, in the order in which the `tern_cluster_members` gauge lists them. Nodes
 /// with the status `Revoked` are no longer members, so the gauge does not count them.
@@ -22,54 +22,40 @@ const STATUSES: [MemberStatus; 6] = [
     MemberStatus::Cleaned,
 ];
 
-/// Values that other parts of the node compute for the gauges.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct GaugeValues {
-    /// Whether this node is in contact with a majority of the voters.
-    pub(crate) has_quorum: bool,
-    /// Whether this node is the leader of the cluster.
-    pub(crate) leads: bool,
-    /// Number of device frames that this node is currently processing.
-    pub(crate) frames_in_flight: usize,
-    /// Statistics on the uplinks that are buffered on disk until the cluster can commit them.
-    pub(crate) buffer: mac::BufferStats,
-    /// Number of MQTT clients that are logged in on this node.
-    pub(crate) mqtt_clients: usize,
-}
-
-impl LocalView<'_> {
+impl Node {
     /// Returns all gauges of the node.
-    pub(crate) fn gauges(&self) -> Vec<Metric> {
-        let (state, readings) = (self.replicated, self.gauges);
-        let uptime_s = number(self.now.instant.as_micros()) / 1e6;
+    pub(crate) fn gauges(&self, now: Now) -> Vec<Metric> {
+        let state = &self.state;
+        let buffer = self.mac.buffer_stats();
+        let uptime_s = number(now.instant.as_micros()) / 1e6;
         vec![
             catalog::UPTIME_SECONDS.single(uptime_s),
-            catalog::READY.single(f64::from(self.state == NodeState::Ready)),
-            catalog::QUORUM.single(f64::from(readings.has_quorum)),
-            catalog::LEADER.single(f64::from(readings.leads)),
-            self.members(),
-            catalog::LOG_APPLIED_INDEX.single(number(self.applied)),
+            catalog::READY.single(f64::from(self.node_state() == NodeState::Ready)),
+            catalog::QUORUM.single(f64::from(self.leader.is_some())),
+            catalog::LEADER.single(f64::from(self.leader == Some(self.node))),
+            self.members_by_status(),
+            catalog::LOG_APPLIED_INDEX.single(number(state.applied_index())),
             catalog::DEVICES.single(number(state.device_count())),
-            self.gateways_by_state(),
+            self.gateways_by_state(now),
             catalog::GATEWAY_CONNECTIONS.export(
                 [("station", Protocol::Station), ("mqtt", Protocol::Mqtt)].map(|(name, it)| {
                     ([name.to_owned()], number(self.gateways.connections.count(it)))
                 }),
             ),
-            catalog::DUTY_CYCLE_USED.single(self.mac.highest_airtime_share(self.now.instant)),
-            catalog::MQTT_CLIENTS.single(number(readings.mqtt_clients)),
+            catalog::DUTY_CYCLE_USED.single(self.mac.highest_airtime_share(now.instant)),
+            catalog::MQTT_CLIENTS.single(number(self.broker.client_count())),
             catalog::MQTT_SESSIONS.single(number(state.client_session_count())),
-            catalog::FRAMES_IN_HAND.single(number(readings.frames_in_flight)),
-            catalog::FRAMES_KEPT.single(number(readings.buffer.frames)),
-            catalog::FRAMES_KEPT_BYTES.single(number(readings.buffer.bytes)),
+            catalog::FRAMES_IN_HAND.single(number(self.mac.frames_in_progress())),
+            catalog::FRAMES_KEPT.single(number(buffer.frames)),
+            catalog::FRAMES_KEPT_BYTES.single(number(buffer.bytes)),
         ]
     }
 
     /// Returns a gauge that counts the cluster members by status. The gauge has a sample for every
     /// status, even if the count is 0, so that alert rules can refer to any status.
-    fn members(&self) -> Metric {
+    fn members_by_status(&self) -> Metric {
         let members = |status: MemberStatus| {
-            let of_status = self.replicated.members().filter(|(_, one)| one.status == status);
+            let of_status = self.state.members().filter(|(_, one)| one.status == status);
             ([status.name().to_owned()], number(of_status.count()))
         };
         catalog::CLUSTER_MEMBERS.export(STATUSES.map(members))
@@ -80,10 +66,10 @@ impl LocalView<'_> {
     /// registered gateway since booting, the gateway's state is `never_seen` rather than `offline`.
     /// As a result, an alert on offline gateways does not fire for a gateway that has never
     /// connected.
-    fn gateways_by_state(&self) -> Metric {
+    fn gateways_by_state(&self, now: Now) -> Metric {
         let (mut online, mut offline, mut never_seen) = (0_u64, 0_u64, 0_u64);
-        for gateway in self.replicated.gateways() {
-            match self.gateway_path(gateway.gateway_id) {
+        for gateway in self.state.gateways() {
+            match self.gateway_path(now, gateway.gateway_id) {
                 Some(path) if path.is_present(gateway.stats_interval_s) => online += 1,
                 Some(_) => offline += 1,
                 None => never_seen += 1,
@@ -99,19 +85,18 @@ impl LocalView<'_> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use api::wire::{self, NodeInfo};
-    use api::{ApiSettings, CallId, Credentials, Operation, Outcome, ops};
     use broker::BrokerConfig;
     use clock::{Duration, Instant, Now, WallTime};
     use gateway::semtech::{Header, Version, encode_pull_data};
     use lorawan::{GatewayEui, NetId};
     use mac::MacConfig;
+    use reports::NodeInfo;
     use secrets::Vault;
-    use store::model::{PasswordHash, Tenant, User};
-    use store::{Entry, Id, NodeId, NodeIdentity};
+    use store::model::{Gateway, PasswordHash, Tenant, User};
+    use store::{Command, Entry, Id, NodeId, NodeIdentity, Put};
 
     use super::number;
-    use crate::{BootstrapConfig, Config, Effect, Input, Node};
+    use crate::{BootstrapConfig, Config, Effect, Input, NetworkSettings, Node};
 
     /// A test fixture for a single-node cluster, which commits each proposal immediately.
     struct SingleNode {
@@ -119,8 +104,6 @@ mod tests {
         /// Time since the node started, in seconds.
         uptime_s: u64,
         index: u64,
-        calls: u64,
-        response: Option<Outcome>,
     }
 
     impl SingleNode {
@@ -145,7 +128,12 @@ mod tests {
                 listeners: 1,
                 mac: MacConfig::new(node, net_id),
                 broker: BrokerConfig::new(node),
-                api: ApiSettings { region, net_id, mqtt_port: 1_883, ..ApiSettings::default() },
+                network: NetworkSettings {
+                    region,
+                    net_id,
+                    mqtt_port: 1_883,
+                    ..NetworkSettings::default()
+                },
                 ticktime: Duration::from_secs(10),
                 rules: crate::MemberSettings::default(),
                 history: None,
@@ -161,35 +149,31 @@ mod tests {
                 info: NodeInfo::default(),
             };
             let node = Node::new(config, 1, [3; 32]);
-            Self { node, uptime_s: 90, index: 0, calls: 0, response: None }
+            Self { node, uptime_s: 90, index: 0 }
+        }
+
+        fn now(&self) -> Now {
+            let wall = WallTime::from_unix_secs(1_700_000_000);
+            Now { instant: Instant::from_secs(self.uptime_s), wall }
         }
 
         fn handle(&mut self, input: Input) {
-            let wall = WallTime::from_unix_secs(1_700_000_000);
-            let now = Now { instant: Instant::from_secs(self.uptime_s), wall };
+            let now = self.now();
             self.node.handle(now, input);
             while let Some(effect) = self.node.poll_effect() {
                 if let Effect::Propose(proposal) = effect {
                     self.index += 1;
-                    let entry = Entry { wall, elapsed_micros: 0, proposals: vec![proposal] };
+                    let entry =
+                        Entry { wall: now.wall, elapsed_micros: 0, proposals: vec![proposal] };
                     self.node.apply(now, self.index, &entry).unwrap();
-                } else if let Effect::Reply { result, .. } = effect {
-                    self.response = Some(result.unwrap());
                 }
             }
         }
 
-        fn call(&mut self, operation: Operation) -> Outcome {
-            self.calls += 1;
-            let (call, credentials) = (CallId(self.calls), Credentials::Local);
-            self.handle(Input::Call { call, credentials, operation });
-            self.response.take().expect("this call is answered at once")
-        }
-
         /// Returns the value of each metric sample. Each map key is the metric's name followed by
         /// its label values.
-        fn values(&mut self) -> BTreeMap<String, f64> {
-            let Outcome::Metrics(metrics) = self.call(ops::GetMetrics.into()) else { panic!() };
+        fn values(&self) -> BTreeMap<String, f64> {
+            let metrics = self.node.metrics(self.now());
             let samples = metrics.iter().flat_map(|metric| {
                 metric.samples.iter().map(move |(labels, value)| {
                     let labels = labels.iter().map(|(_, label)| format!(" {label}"));
@@ -210,10 +194,29 @@ mod tests {
         alone.handle(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
         let gateways = [1, 2].map(|number| GatewayEui::from_be_bytes([number; 8]));
         for gateway in gateways {
-            let (gateway_id, name) = (gateway.to_string(), gateway.to_string());
-            let gateway = wire::Gateway { gateway_id, name, ..wire::Gateway::default() };
-            alone.call(ops::CreateGateway(gateway).into());
+            let value = Gateway {
+                gateway_id: gateway,
+                name: gateway.to_string(),
+                tenant_id: Id::from_random([2; 16]),
+                description: String::new(),
+                location: Default::default(),
+                tags: Default::default(),
+                metadata: Default::default(),
+                stats_interval_s: 30,
+                antenna_gain_ddbi: 0,
+                max_eirp_dbm: None,
+                downlink_rf_chain: None,
+                created_at: WallTime::UNIX_EPOCH,
+                updated_at: WallTime::UNIX_EPOCH,
+                channel_plan: None,
+                enforce_duty_cycle: None,
+                credentials: None,
+                is_location_locked: None,
+            };
+            let create = Command::PutGateway(Box::new(Put { must_exist: Some(false), value }));
+            drop(alone.node.propose_all(alone.now(), vec![create]));
         }
+        alone.handle(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
         let head = Header { version: Version::V2, token: 1, gateway: gateways[0] };
         let (from, bytes) = (([192, 0, 2, 1], 1_700).into(), encode_pull_data(head).into());
         alone.handle(Input::Datagram { listener: 0, from, bytes });

@@ -4,12 +4,12 @@
 pub(crate) mod drops;
 pub(crate) mod gauges;
 
-use api::metrics::{Histogram, ReasonCounts, catalog};
-use api::wire::Metric;
 use broker::Incident;
 use clock::Duration;
 use lorawan::{DownlinkMacCommand, MacCommand as _};
 use mac::{Milestone, NodeId, PlanReply};
+use reports::Metric;
+use reports::metrics::{Histogram, ReasonCounts, catalog};
 use store::{Command, Reply};
 
 use self::drops::Drops;

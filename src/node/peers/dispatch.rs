@@ -114,7 +114,7 @@ impl Node {
                 self.handle_question(now, from, (boot, number), &json);
             }
             PeerMessage::Answer { boot, number, json } => {
-                self.handle_answer(now, from, (boot, number), &json);
+                self.handle_answer(from, (boot, number), &json);
             }
             PeerMessage::Status { serving, wants_reply } => {
                 self.handle_status(now, from, serving, wants_reply)

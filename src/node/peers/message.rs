@@ -140,7 +140,7 @@ pub(crate) enum PeerMessage {
         boot: u64,
         #[n(1)]
         number: u64,
-        /// An [`api::gather::Question`].
+        /// An [`reports::question::Question`].
         #[n(2)]
         #[cbor(with = "minicbor::bytes")]
         json: Vec<u8>,
@@ -152,7 +152,7 @@ pub(crate) enum PeerMessage {
         boot: u64,
         #[n(1)]
         number: u64,
-        /// An [`api::gather::Part`].
+        /// An [`reports::question::Part`].
         #[n(2)]
         #[cbor(with = "minicbor::bytes")]
         json: Vec<u8>,

@@ -1,13 +1,13 @@
 //! Turns the record of a frame into the API's form: names, words and decoded fields.
 
-use api::frame_text::{airtime_ms, data_of, data_rate, fields, of_status, tx_ack};
-use api::gather::{Position, TenantScope};
-use api::wire::{Frame, FrameAnswer, FrameAttempt, FrameReception};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::Duration;
 use lorawan::{DevEui, TxStatus};
 use mac::{AnswerTrace, AttemptTrace, FrameOutcome, NodeId, ReceptionTrace};
+use reports::frame_text::{airtime_ms, data_of, data_rate, fields, of_status, tx_ack};
+use reports::question::{Position, TenantScope};
+use reports::{Frame, FrameAnswer, FrameAttempt, FrameReception};
 use store::{Id, State};
 
 use super::record::Record;
@@ -28,7 +28,7 @@ impl Node {
             node: self.identity.name.clone(),
             kind: record.kind,
             outcome: record.result,
-            level: record.level.into(),
+            level: record.level,
             reason: trace.outcome.reason().to_owned(),
             verdict: trace.outcome.to_string(),
             remedy: live_view::assess(&trace.outcome).2,
@@ -49,7 +49,7 @@ impl Node {
             receptions: trace.receptions.iter().map(|one| self.reception(scope, one)).collect(),
             answer: trace.answer.as_deref().map(answer),
         };
-        api::decrypt_f_opts(&self.state, &self.vault, frame)
+        super::decrypt_f_opts(&self.state, &self.vault, frame)
     }
 
     fn reception(&self, scope: &TenantScope, one: &ReceptionTrace) -> FrameReception {

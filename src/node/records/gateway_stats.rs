@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use api::gather::REPORTS_MAX;
-use api::wire::{GatewayFailure, GatewayNode, GatewayProtocol, GatewayStat, GatewayStats};
 use clock::{Duration, Now};
 use gateway::semtech::Stat;
 use gateway::{Failure, Protocol};
 use lorawan::GatewayEui;
+use reports::question::REPORTS_MAX;
+use reports::{GatewayFailure, GatewayNode, GatewayProtocol, GatewayStat, GatewayStats};
 
 use super::Records;
 use crate::machine::Node;
-use crate::views::wall_time;
+use crate::status::wall_time;
 
 /// Maximum number of reports of all gateways, about 15 MB. With more than 1,000 gateways on one
 /// node, each has fewer than [`REPORTS_MAX`].

@@ -1,33 +1,38 @@
-//! Answers the calls that need the memory of all nodes (see [`api::gather`]). The node that has the
-//! call asks each member that it reaches, and responds when all have answered or
+//! Answers the calls that need the memory of all nodes (see [`reports::question`]). The node that
+//! has the call asks each member that it reaches, and responds when all have answered or
 //! [`ANSWER_TIMEOUT`] is over.
 
 use std::collections::BTreeMap;
 
-use api::gather::{Part, Position, Question, Slice, Subject};
-use api::wire::{ClusterWatchItem, Frame, WatchItem};
-use api::{ApiError, CallId};
 use clock::{Duration, Instant, Now};
+use futures_channel::oneshot::{self, Receiver, Sender};
 use mac::NodeId;
+use reports::question::{Part, Position, Question, Slice, Subject};
+use reports::{ClusterWatchItem, Frame, WatchItem};
 
-use crate::effect::Effect;
 use crate::machine::Node;
 use crate::peers::PeerMessage;
-use crate::views::unknown_gateways;
+use crate::status::unknown_gateways;
 
 /// How long a call waits for the other nodes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of calls that wait for other nodes.
-const CALLS_MAX: usize = 256;
+pub const QUESTIONS_MAX: usize = 256;
+
+/// What the members have said to a question.
+#[derive(Debug)]
+pub struct Answers {
+    /// The answers, by raft id.
+    pub parts: Vec<(u64, Part)>,
+    /// The names of the members that have not answered, by raft id.
+    pub silent: BTreeMap<u64, String>,
+}
 
 #[derive(Debug)]
 struct OpenCall {
-    call: CallId,
-    question: Question,
+    caller: Sender<Answers>,
     deadline: Instant,
-    parts: Vec<(u64, Part)>,
-    /// The names of the members that have not answered, by raft id.
-    silent: BTreeMap<u64, String>,
+    answers: Answers,
     /// Number of members that were asked and have not answered.
     awaited: usize,
 }
@@ -46,25 +51,21 @@ impl OpenCalls {
 }
 
 impl Node {
-    /// Begins the API's new calls, and ends those that have waited long enough.
-    pub(crate) fn run_questions(&mut self, now: Now) {
-        for (call, question) in self.api.take_questions() {
-            self.ask(now, call, question);
-        }
+    /// Ends the calls that have waited long enough.
+    pub(crate) fn end_overdue_questions(&mut self, now: Now) {
         while let Some(oldest) = self.records.calls.by_number.first_entry()
             && oldest.get().deadline <= now.instant
         {
             let open = oldest.remove();
-            self.respond_gathered(now, open);
+            self.respond_gathered(open);
         }
     }
 
-    fn ask(&mut self, now: Now, call: CallId, question: Question) {
-        if self.records.calls.by_number.len() >= CALLS_MAX {
+    /// Puts a question to all members. Returns `None` if [`QUESTIONS_MAX`] calls wait already.
+    pub fn ask_members(&mut self, now: Now, question: &Question) -> Option<Receiver<Answers>> {
+        if self.records.calls.by_number.len() >= QUESTIONS_MAX {
             self.records.counts.count("call_refused");
-            let text = format!("{CALLS_MAX} calls wait for other nodes already: try again later");
-            let result = Err(ApiError::ResourceExhausted(text));
-            return self.effects.push_back(Effect::Reply { call, result });
+            return None;
         }
         let only = if let Subject::Frame(id) = &question.subject { Some(id) } else { None };
         let is_asked = |node: NodeId| only.is_none_or(|id| id.position(node.0).is_some());
@@ -74,7 +75,7 @@ impl Node {
             others.map(|(id, member)| (id.0, member.identity.name.clone())).collect();
         self.records.calls.last_number += 1;
         let (boot, number) = (self.boot, self.records.calls.last_number);
-        let json = serde_json::to_vec(&question).unwrap_or_default();
+        let json = serde_json::to_vec(question).unwrap_or_default();
         let mut awaited = 0;
         for node in silent.keys().copied().map(NodeId) {
             if self.peers.is_connected(node) {
@@ -82,15 +83,18 @@ impl Node {
                 awaited += 1;
             }
         }
-        let own = is_asked(self.node).then(|| self.part(now, &question));
+        let own = is_asked(self.node).then(|| self.part(now, question));
         let parts = own.map(|part| (self.node.0, part)).into_iter().collect();
         let deadline = now.instant + ANSWER_TIMEOUT;
-        let open = OpenCall { call, question, deadline, parts, silent, awaited };
+        let (caller, answers) = oneshot::channel();
+        let open = OpenCall { caller, deadline, answers: Answers { parts, silent }, awaited };
         if awaited == 0 {
-            self.respond_gathered(now, open);
+            self.respond_gathered(open);
         } else {
             self.records.calls.by_number.insert(number, open);
         }
+        self.settle(now);
+        Some(answers)
     }
 
     /// Answers a peer's question. `call` is the peer's boot and its number for the call.
@@ -109,29 +113,27 @@ impl Node {
     }
 
     /// Takes a peer's answer. One that comes too late is ignored.
-    pub(crate) fn handle_answer(&mut self, now: Now, from: NodeId, call: (u64, u64), json: &[u8]) {
+    pub(crate) fn handle_answer(&mut self, from: NodeId, call: (u64, u64), json: &[u8]) {
         let (boot, number) = call;
         let calls = &mut self.records.calls.by_number;
         let Some(open) = calls.get_mut(&number).filter(|_| boot == self.boot) else { return };
         let Ok(part) = serde_json::from_slice(json) else {
             return self.metrics.network.count("peer_message_unknown");
         };
-        if open.silent.remove(&from.0).is_some() {
-            open.parts.push((from.0, part));
+        if open.answers.silent.remove(&from.0).is_some() {
+            open.answers.parts.push((from.0, part));
             open.awaited = open.awaited.saturating_sub(1);
         }
         if open.awaited == 0
             && let Some(open) = calls.remove(&number)
         {
-            self.respond_gathered(now, open);
+            self.respond_gathered(open);
         }
     }
 
-    fn respond_gathered(&mut self, now: Now, open: OpenCall) {
-        let OpenCall { call, question, parts, silent, .. } = open;
-        self.records.counts.add("node_unreachable", silent.len() as u64);
-        let result = question.merge(now.wall, parts, &silent);
-        self.effects.push_back(Effect::Reply { call, result });
+    fn respond_gathered(&mut self, open: OpenCall) {
+        self.records.counts.add("node_unreachable", open.answers.silent.len() as u64);
+        open.caller.send(open.answers).ok();
     }
 
     /// Returns what this node has to say to a question.
@@ -154,8 +156,8 @@ impl Node {
                 Part::Frames(Slice { items, end: newest, missed: 0 })
             }
             Subject::Lines(selection) => {
-                let own = (self.node.0, self.boot);
-                let slice = self.api.select_lines(&self.state, own, scope, selection);
+                let slice =
+                    self.line_feed.select(&self.state, self.node.0, self.boot, scope, selection);
                 Part::Lines(slice.map(|WatchItem { sequence, line }| ClusterWatchItem {
                     node: self.identity.name.clone(),
                     sequence,

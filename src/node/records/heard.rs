@@ -3,11 +3,11 @@
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use api::gather::{HEARD_MAX, TenantScope};
-use api::wire::{FrameKind, FrameResult, HeardDevice, UnknownDevices};
 use clock::{Duration, WallTime};
 use lorawan::{DevAddr, DevEui, Frame, GatewayEui, JoinEui};
 use mac::{FrameOutcome, UplinkError};
+use reports::question::{HEARD_MAX, TenantScope};
+use reports::{FrameKind, FrameResult, HeardDevice, UnknownDevices};
 use store::{Id, State};
 
 use super::record::Record;

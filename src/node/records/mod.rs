@@ -5,6 +5,7 @@
 //! values; text is made only for a reader (`describe`). `gather` lets a caller read from all nodes.
 
 mod describe;
+mod f_opts;
 mod gateway_stats;
 mod gather;
 mod heard;
@@ -13,14 +14,16 @@ mod traffic;
 
 use std::collections::VecDeque;
 
-use api::metrics::ReasonCounts;
-use api::wire::{PerformanceMinute, TrafficMinute};
 use clock::{Duration, Instant, Now, WallTime};
 use mac::{DEDUP_DEFAULT, FrameTrace, ReceptionTrace};
+use reports::metrics::ReasonCounts;
+use reports::{PerformanceMinute, TrafficMinute};
 use store::State;
 
+pub use self::f_opts::decrypt_f_opts;
 use self::gateway_stats::GatewayReports;
 use self::gather::OpenCalls;
+pub use self::gather::{Answers, QUESTIONS_MAX};
 use self::heard::HeardDevices;
 pub(crate) use self::record::Record;
 use self::traffic::TrafficCounts;
@@ -122,10 +125,10 @@ impl Records {
 
 #[cfg(test)]
 mod tests {
-    use api::gather::{DIGESTS_MAX, TenantScope};
     use bytes::Bytes;
     use lorawan::{CrcStatus, DevAddr, EU868, GatewayEui, Uplink};
     use mac::UplinkError;
+    use reports::question::{DIGESTS_MAX, TenantScope};
 
     use super::*;
 

@@ -1,10 +1,10 @@
 //! The record of one frame: its trace, who may see it, and the values that filters compare.
 
-use api::WatchLevel;
-use api::gather::Selection;
-use api::wire::{FrameKind, FrameResult};
 use lorawan::{DevAddr, DevEui, Direction, Frame, GatewayEui};
 use mac::{FrameOutcome, FrameTrace, UplinkError};
+use reports::WatchLevel;
+use reports::question::Selection;
+use reports::{FrameKind, FrameResult};
 use store::{Id, State};
 
 use crate::live_view;

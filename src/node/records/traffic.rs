@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api::gather::{DIGESTS_MAX, MINUTES_MAX, NodeMinute, TenantScope};
-use api::wire::{FrameKind, FrameResult, TrafficMinute};
 use clock::WallTime;
+use reports::question::{DIGESTS_MAX, MINUTES_MAX, NodeMinute, TenantScope};
+use reports::{FrameKind, FrameResult, TrafficMinute};
 use store::Id;
 
 use super::record::Record;

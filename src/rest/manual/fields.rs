@@ -1,6 +1,6 @@
 //! Extracts the descriptions of API fields from the doc comments on the API types. The descriptions
-//! come directly from the source files in `src/api/wire`, so the manual always matches the
-//! code.
+//! come directly from the source files in `src/api/wire` and `src/reports`, so the manual
+//! always matches the code.
 
 use std::collections::BTreeMap;
 
@@ -32,13 +32,15 @@ pub(super) struct Types {
 impl Types {
     /// Parses the source files that define the API types.
     pub(super) fn read() -> Self {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../api/wire");
-        let files = std::fs::read_dir(folder).expect("the types of the API");
         let mut types = Self::default();
-        for file in files {
-            let text =
-                std::fs::read_to_string(file.expect("a file").path()).expect("a source file");
-            types.add(&text);
+        for folder in ["api/wire", "reports"] {
+            let folder = format!("{}/../{folder}", env!("CARGO_MANIFEST_DIR"));
+            for file in std::fs::read_dir(folder).expect("the types of the API") {
+                let path = file.expect("a file").path();
+                if path.extension().is_some_and(|extension| extension == "rs") {
+                    types.add(&std::fs::read_to_string(path).expect("a source file"));
+                }
+            }
         }
         types.unfold();
         assert!(types.objects.len() > 40 && types.enums.len() > 4);

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use api::wire::{Metric, NodeInfo};
-use api::{ApiError, ApiSettings, CallId, Credentials, Outcome, Unavailable, ops};
+use api::{ApiError, Unavailable};
 use broker::BrokerConfig;
 use clock::{Instant, Now, WallTime};
 use host::event_loop::metrics::Stats;
 use mac::{MacConfig, NodeId};
-use node::{Config, Effect, Input, Node};
+use node::NetworkSettings;
+use node::{Config, Node};
 use secrets::Vault;
 
 use super::super::metrics::HttpMetrics;
@@ -65,7 +66,7 @@ fn of_node() -> Vec<Metric> {
         listeners: 1,
         mac: MacConfig::new(id, lorawan::NetId::default()),
         broker: BrokerConfig::new(id),
-        api: ApiSettings::default(),
+        network: NetworkSettings::default(),
         identity: store::NodeIdentity::default(),
         bootstrap: None,
         info: NodeInfo::default(),
@@ -73,17 +74,8 @@ fn of_node() -> Vec<Metric> {
         rules: node::MemberSettings::default(),
         history: None,
     };
-    let mut node = Node::new(config, 1, [0; 32]);
     let now = Now { instant: Instant::from_secs(1), wall: WallTime::UNIX_EPOCH };
-    let (credentials, operation) = (Credentials::Anonymous, ops::GetMetrics.into());
-    node.handle(now, Input::Call { call: CallId(1), credentials, operation });
-    let response = std::iter::from_fn(|| node.poll_effect()).find_map(|effect| {
-        let Effect::Reply { result: Ok(Outcome::Metrics(metrics)), .. } = effect else {
-            return None;
-        };
-        Some(metrics)
-    });
-    response.expect("a node reports its metrics at any time")
+    Node::new(config, 1, [0; 32]).metrics(now)
 }
 
 /// Returns the text that a freshly created node serves at `/metrics`.

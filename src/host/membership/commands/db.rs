@@ -1,10 +1,10 @@
 //! Describes all tables and their copies, from this node's state and the members' reports. This
 //! needs no quorum.
 
-use api::ApiError;
-use api::wire::{CopyType, DbCopy, DbInfo, DbMember, DbTable, HistoryTable, MemberDetails};
+use backend::ApiError;
 use eventual::{CopyKind, Layout, Table};
 use history::tables;
+use reports::{CopyType, DbCopy, DbInfo, DbMember, DbTable, HistoryTable, MemberDetails};
 use store::levels::FINISH_FIRST;
 use store::{MemberStatus, NodeId, SchemaCopy, State};
 
@@ -29,7 +29,7 @@ pub(super) const fn copy_type(kind: CopyKind) -> CopyType {
 }
 
 impl<W: World> MembershipApi<W> {
-    pub(super) async fn db_info(&self, context: &MemberContext<W>) -> Result<DbInfo, ApiError> {
+    pub(crate) async fn db_info(&self, context: &MemberContext<W>) -> Result<DbInfo, ApiError> {
         let cluster = self.members(context).await?;
         let members = cluster.members;
         let info = context.with_state(move |state| describe(state, members));

@@ -1,8 +1,8 @@
 //! Tests an integration from the node that delivers it, because only that node's way to the target
 //! counts. If it cannot be asked, this node tests.
 
-use api::IntegrationTest;
-use api::wire::IntegrationTestResult;
+use integration::test_event::IntegrationTest;
+use reports::IntegrationTestResult;
 use store::NodeId;
 
 use super::MembershipApi;
@@ -14,7 +14,7 @@ use crate::peer::message::member::MemberCall;
 use crate::peer::rpc::MemberContext;
 
 impl<W: World> MembershipApi<W> {
-    pub(super) async fn test_integration(
+    pub(crate) async fn test_integration(
         &self,
         context: &MemberContext<W>,
         test: &IntegrationTest,

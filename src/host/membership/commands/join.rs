@@ -12,10 +12,11 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
-use api::ApiError;
+use backend::ApiError;
 use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
 use cluster::join::{IGNORED, JOINED, JoinDecision, JoinRefusal, JoinStatus, decide_join};
+use reports::MembershipResponse;
 use store::Feature;
 use store::levels::FINISH_FIRST;
 
@@ -23,7 +24,7 @@ use super::{Handled, MembershipApi, Target, failed_to, starting};
 use crate::env::disk::Disk as _;
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
-use crate::event_loop::message::{Local, membership_reply};
+use crate::event_loop::message::Local;
 use crate::peer::link::RequestError;
 use crate::peer::message::merge::MergeRequest;
 use crate::peer::message::{Hello, Rejection, Request, Response};
@@ -56,7 +57,7 @@ enum JoinAttempt<W: World> {
 impl<W: World> MembershipApi<W> {
     /// Forms one cluster with the node that the operator has named in `text`. Retries for up to
     /// [`SETTLE_MAX`] while either node is busy with another join.
-    pub(super) async fn join(
+    pub(crate) async fn join(
         &self,
         context: &Arc<MemberContext<W>>,
         text: &str,
@@ -396,9 +397,9 @@ fn failed(why: &str) -> ApiError {
 }
 
 fn ignored<W: World>(own: &NodeName) -> Handled<W> {
-    membership_reply("ignored", IGNORED, own.as_str()).into()
+    MembershipResponse::new("ignored", IGNORED, own.as_str()).into()
 }
 
 fn underway<W: World>(joiner: &NodeName) -> Handled<W> {
-    membership_reply("underway", JOINED, joiner.as_str()).into()
+    MembershipResponse::new("underway", JOINED, joiner.as_str()).into()
 }

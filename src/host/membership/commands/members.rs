@@ -3,19 +3,20 @@
 
 use std::collections::BTreeSet;
 
-use api::wire::{
-    ClusterInfo, ClusterMembers, Empty, MemberContact, MemberDetails, MemberInfo, MemberReport,
-};
-use api::{ApiError, MemberRequest, Outcome, ops};
+use backend::ApiError;
 use clock::Duration;
 use cluster::clock_skew::ClockComparison;
+use cluster::identity::is_called;
 use futures_util::future::join_all;
+use reports::{
+    ClusterMembers, MemberContact, MemberDetails, MemberInfo, MemberLog, MemberPreview,
+    MemberReport,
+};
 use serde::de::DeserializeOwned;
 
 use super::{MembershipApi, starting};
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
-use crate::event_loop::message::CallReply;
 use crate::health::{alerts, preview};
 use crate::peer::acceptor::UNKNOWN_REQUEST;
 use crate::peer::link::{Link, LinkState, RequestError};
@@ -28,7 +29,7 @@ pub(super) const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// Why a member has not given what it was asked for.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum AskError {
+pub(crate) enum AskError {
     /// Nothing was sent.
     #[error("{0}")]
     Unreachable(String),
@@ -51,15 +52,10 @@ impl From<RequestError> for AskError {
 
 /// A member as an operator can name it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Named {
-    pub(super) raft_id: u64,
+pub(crate) struct Named {
+    pub(crate) raft_id: u64,
     pub(super) name: String,
     pub(super) address: String,
-}
-
-/// Returns whether `text` is the node name `name`, with or without its `@host`.
-pub(super) fn is_called(name: &str, text: &str) -> bool {
-    name == text || name.split_once('@').is_some_and(|(short, _)| short == text)
 }
 
 /// Finds the member that `text` names, by raft id or by name.
@@ -108,57 +104,49 @@ fn details(info: MemberInfo, report: Result<MemberReport, AskError>) -> MemberDe
 }
 
 impl<W: World> MembershipApi<W> {
-    pub(super) async fn serve_members(
+    pub(crate) async fn member_log(
         &self,
         context: &MemberContext<W>,
-        request: MemberRequest,
-    ) -> CallReply {
-        let failed = |member: &Named, error: AskError| {
-            ApiError::Conflict(format!("{}: {error}", member.name))
-        };
-        match request {
-            MemberRequest::List => Ok(Outcome::Members(Box::new(self.members(context).await?))),
-            MemberRequest::Log { member, after } => {
-                let member = self.member(context, &member).await?;
-                let response = self.ask(context, member.raft_id, MemberCall::Log { after }).await;
-                response.and_then(read).map(Outcome::MemberLog).map_err(|why| failed(&member, why))
-            }
-            MemberRequest::Preview { member } => {
-                let Named { raft_id, name, .. } = self.member(context, &member).await?;
-                let cluster = self.members(context).await?;
-                let member = cluster.members.iter().find(|one| one.info.node_id == raft_id);
-                let member = member.ok_or_else(|| no_member(&name))?;
-                Ok(Outcome::MemberPreview(Box::new(preview::of_member(&cluster, member))))
-            }
-            MemberRequest::Drain { member, undo } => {
-                let member = self.member(context, &member).await?;
-                let call = if undo { MemberCall::EndDrain } else { MemberCall::Drain };
-                match self.ask(context, member.raft_id, call).await {
-                    Ok(_) => Ok(Outcome::Empty(Empty {})),
-                    Err(AskError::NoAnswer) => Err(ApiError::UnknownOutcome),
-                    Err(why) => Err(failed(&member, why)),
-                }
-            }
-            MemberRequest::Ping { target } => self.ping(context, &target).await.map(Outcome::Ping),
+        member: &str,
+        after: u64,
+    ) -> Result<MemberLog, ApiError> {
+        let member = self.member(context, member).await?;
+        let response = self.ask(context, member.raft_id, MemberCall::Log { after }).await;
+        response.and_then(read).map_err(|why| failed(&member, &why))
+    }
+
+    pub(crate) async fn preview(
+        &self,
+        context: &MemberContext<W>,
+        member: &str,
+    ) -> Result<MemberPreview, ApiError> {
+        let Named { raft_id, name, .. } = self.member(context, member).await?;
+        let cluster = self.members(context).await?;
+        let member = cluster.members.iter().find(|member| member.info.node_id == raft_id);
+        Ok(preview::of_member(&cluster, member.ok_or_else(|| no_member(&name))?))
+    }
+
+    pub(crate) async fn drain(
+        &self,
+        context: &MemberContext<W>,
+        member: &str,
+        undo: bool,
+    ) -> Result<(), ApiError> {
+        let member = self.member(context, member).await?;
+        let call = if undo { MemberCall::EndDrain } else { MemberCall::Drain };
+        match self.ask(context, member.raft_id, call).await {
+            Ok(_) => Ok(()),
+            Err(AskError::NoAnswer) => Err(ApiError::UnknownOutcome),
+            Err(why) => Err(failed(&member, &why)),
         }
     }
 
-    /// Returns what `GET /api/v1/cluster` answers, including the advice that the main loop adds.
-    pub(super) async fn cluster(
-        &self,
-        context: &MemberContext<W>,
-    ) -> Result<ClusterInfo, ApiError> {
-        let outcome = context.call_api(self.peers(), ops::GetCluster.into()).await?;
-        let Outcome::Cluster(cluster) = outcome else { return Err(starting()) };
-        Ok(*cluster)
-    }
-
     /// Collects the reports of all members at the same time.
-    pub(super) async fn members(
+    pub(crate) async fn members(
         &self,
         context: &MemberContext<W>,
     ) -> Result<ClusterMembers, ApiError> {
-        let cluster = self.cluster(context).await?;
+        let cluster = self.describe(context).await?;
         let asked = cluster.members.into_iter().map(|info| async move {
             let report = self.ask(context, info.node_id, MemberCall::Report).await;
             details(info, report.and_then(read))
@@ -203,7 +191,7 @@ impl<W: World> MembershipApi<W> {
         find(members.await.ok_or_else(starting)?, text)
     }
 
-    pub(super) async fn member(
+    pub(crate) async fn member(
         &self,
         context: &MemberContext<W>,
         text: &str,
@@ -213,7 +201,7 @@ impl<W: World> MembershipApi<W> {
 
     /// Returns the link to a member that has sent something recently. A request to a silent member
     /// would wait in the connection, and a drain could take effect long after its caller gave up.
-    pub(super) fn responsive_link(&self, raft_id: u64) -> Result<Link<W>, AskError> {
+    pub(crate) fn responsive_link(&self, raft_id: u64) -> Result<Link<W>, AskError> {
         let unreachable = |why: &str| AskError::Unreachable(why.to_owned());
         let link =
             self.peers().link(raft_id).ok_or_else(|| unreachable("there is no link to it"))?;
@@ -239,6 +227,10 @@ impl<W: World> MembershipApi<W> {
         let link = self.responsive_link(raft_id)?;
         accepted(link.request(&Request::Member(call), ANSWER_MAX).await?)
     }
+}
+
+fn failed(member: &Named, why: &AskError) -> ApiError {
+    ApiError::Conflict(format!("{}: {why}", member.name))
 }
 
 fn no_member(text: &str) -> ApiError {

@@ -1,9 +1,8 @@
 //! Carries out the operator's commands `cluster join`, `leave`, `remove` and `status` on a running
 //! node. The submodule `join` handles `cluster join`, `members` and `ping` what is asked of other
-//! nodes, `eliasdb` the same in the format of EliasDB, and `db` and `set_copy` handle `tern db`.
+//! nodes, and `db` and `set_copy` handle `tern db`.
 
 mod db;
-mod eliasdb;
 mod integration_test;
 mod join;
 mod members;
@@ -13,19 +12,18 @@ mod set_copy;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::wire::{ClusterInfo, MemberInfo};
-use api::{ApiError, CallId, ClusterRequest, Outcome, Unavailable};
+use backend::{ApiError, Unavailable};
 use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
 use cluster::join::{
     IGNORED, LEFT, REMOVED, RemoveDecision, RemoveRefusal, decide_leave, decide_remove,
 };
+use reports::{ClusterInfo, MemberInfo, MembershipResponse};
 use store::{Command, Member, MemberStatus, NodeId, Reply, RequestId, State};
 
-use crate::env::mailbox::Mailbox;
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::{StateFile, World};
-use crate::event_loop::message::{CallReply, Local, membership_reply};
+use crate::event_loop::message::Local;
 use crate::health::advice;
 use crate::health::clock_skew;
 use crate::health::disk_space::DiskStatus;
@@ -33,10 +31,9 @@ use crate::health::regions;
 use crate::membership::cookie_rotation;
 use crate::membership::discovery_probe::{self, EnableOutcome};
 use crate::membership::identity::PendingChange;
-use crate::membership::upgrade::{self, Levels};
+use crate::membership::upgrade::Levels;
 use crate::peer::Peers;
 use crate::peer::rpc::{MemberContext, PeerRpc};
-use crate::recovery::parent_check;
 
 /// How long an API call waits for the cluster to remove a member.
 const REMOVAL_MAX: Duration = Duration::from_secs(15);
@@ -54,14 +51,14 @@ pub(crate) struct MembershipApi<W: World> {
 /// The result of an API call that concerns cluster membership.
 pub(crate) struct Handled<W: World> {
     /// The response for the API caller.
-    pub(crate) reply: CallReply,
+    pub(crate) response: MembershipResponse,
     /// The message that makes the main loop restart this node, if the command needs a restart.
     pub(crate) restart: Option<Local<W::Runtime>>,
 }
 
-impl<W: World> From<CallReply> for Handled<W> {
-    fn from(reply: CallReply) -> Self {
-        Self { reply, restart: None }
+impl<W: World> From<MembershipResponse> for Handled<W> {
+    fn from(response: MembershipResponse) -> Self {
+        Self { response, restart: None }
     }
 }
 
@@ -100,73 +97,19 @@ impl Target {
 }
 
 impl<W: World> MembershipApi<W> {
-    /// Handles an API call that concerns cluster membership, and sends the response to the main
-    /// loop.
-    pub(crate) async fn serve(
-        self,
-        call: CallId,
-        request: ClusterRequest,
-        local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    ) {
-        let handled = self.handle(request).await;
-        let Handled { reply, restart } = handled.unwrap_or_else(|error| Err(error).into());
-        // Queue the response before the restart. A node that stops drops its unanswered calls, so
-        // the caller would not learn that the command has succeeded.
-        local.push(Local::Response(call, reply));
-        if let Some(restart) = restart {
-            local.push(restart);
+    pub(crate) async fn enable_discovery(
+        &self,
+        context: &Arc<MemberContext<W>>,
+    ) -> Result<Handled<W>, ApiError> {
+        match discovery_probe::enable(&self.rpc, context).await? {
+            EnableOutcome::Done(state, text) => {
+                Ok(MembershipResponse::new(state, text, &self.peers().hello().name).into())
+            }
+            EnableOutcome::Found(address) => self.join(context, &address, false, false).await,
         }
     }
 
-    async fn handle(&self, request: ClusterRequest) -> Result<Handled<W>, ApiError> {
-        let context = self.rpc.context.get().ok_or_else(starting)?;
-        Ok(match request {
-            ClusterRequest::Describe => self.describe(context).await.into(),
-            ClusterRequest::DescribeDiscovery => {
-                let info = discovery_probe::describe(self.peers(), &self.rpc.discovery).await;
-                Ok(Outcome::Discovery(Box::new(info))).into()
-            }
-            ClusterRequest::EnableDiscovery => match discovery_probe::enable(&self.rpc, context)
-                .await?
-            {
-                EnableOutcome::Done(state, text) => {
-                    membership_reply(state, text, &self.peers().hello().name).into()
-                }
-                EnableOutcome::Found(address) => self.join(context, &address, false, false).await?,
-            },
-            ClusterRequest::Join { target, discard_local, attach } => {
-                self.join(context, &target, discard_local, attach).await?
-            }
-            ClusterRequest::Upgrade { finish } => {
-                upgrade::respond(context, self.peers(), finish).await.into()
-            }
-            ClusterRequest::RotateCookie(order) => {
-                cookie_rotation::rotate(context, self.peers(), &order).await.into()
-            }
-            ClusterRequest::Leave => self.leave(context).await.into(),
-            ClusterRequest::StandAlone => {
-                parent_check::stand_alone(context, self.peers()).await.into()
-            }
-            ClusterRequest::Remove { member } => self.remove(context, &member).await.into(),
-            ClusterRequest::Recover { end_sessions } => self.recover(context, end_sessions).await?,
-            ClusterRequest::Members(request) => self.serve_members(context, request).await.into(),
-            ClusterRequest::DbInfo => {
-                Ok(Outcome::DbInfo(Box::new(self.db_info(context).await?))).into()
-            }
-            ClusterRequest::SetCopy(request) => {
-                self.set_copy(context, &request).await.map(Outcome::CopyChange).into()
-            }
-            ClusterRequest::Alerts(request) => {
-                crate::alerts::calls::serve(&self.world, context, request).await.into()
-            }
-            ClusterRequest::TestIntegration(test) => {
-                Ok(Outcome::IntegrationTest(self.test_integration(context, &test).await)).into()
-            }
-            ClusterRequest::Elias(request) => self.serve_elias(context, request).await?,
-        })
-    }
-
-    fn peers(&self) -> &Peers<W> {
+    pub(crate) fn peers(&self) -> &Peers<W> {
         &self.rpc.peers
     }
 
@@ -175,7 +118,10 @@ impl<W: World> MembershipApi<W> {
         name.parse().map_err(|_| ApiError::Conflict(format!("this node's name is invalid: {name}")))
     }
 
-    async fn describe(&self, context: &Arc<MemberContext<W>>) -> CallReply {
+    pub(crate) async fn describe(
+        &self,
+        context: &MemberContext<W>,
+    ) -> Result<ClusterInfo, ApiError> {
         let own = context.identity.raft_id;
         let status = context.consensus.status();
         let composition = context.consensus.membership();
@@ -235,10 +181,16 @@ impl<W: World> MembershipApi<W> {
             advice,
             ..ClusterInfo::default()
         };
-        Ok(Outcome::Cluster(Box::new(info)))
+        let info = context.with_node(|node, _| node.complete_cluster_info(info)).await;
+        let mut info = info.ok_or_else(starting)?;
+        context.add_own_advice(self.peers(), &mut info.advice).await;
+        Ok(info)
     }
 
-    async fn leave(&self, context: &Arc<MemberContext<W>>) -> CallReply {
+    pub(crate) async fn leave(
+        &self,
+        context: &Arc<MemberContext<W>>,
+    ) -> Result<MembershipResponse, ApiError> {
         let own = NodeId(context.identity.raft_id);
         let members = context.with_state(|state| state.live_members().count()).await;
         let members = u32::try_from(members.ok_or_else(starting)?).unwrap_or(u32::MAX);
@@ -247,7 +199,7 @@ impl<W: World> MembershipApi<W> {
         let stored = self.world.write_state_file(StateFile::Intent, Some(&intent.encode()));
         stored.map_err(|error| failed_to("leave the cluster", &error.to_string()))?;
         match self.propose_leaving(context, own).await {
-            Ok(()) => membership_reply("underway", LEFT, &self.peers().hello().name),
+            Ok(()) => Ok(MembershipResponse::new("underway", LEFT, &self.peers().hello().name)),
             Err(error) => {
                 // The API call returns an error, but the proposal to remove this node might still
                 // be committed later. If the cluster does remove this node later, the node stops.
@@ -284,7 +236,11 @@ impl<W: World> MembershipApi<W> {
         }
     }
 
-    async fn remove(&self, context: &Arc<MemberContext<W>>, text: &str) -> CallReply {
+    pub(crate) async fn remove(
+        &self,
+        context: &Arc<MemberContext<W>>,
+        text: &str,
+    ) -> Result<MembershipResponse, ApiError> {
         let own = self.own_name()?;
         let (given, is_number) = (text.trim().to_owned(), text.trim().parse::<u64>().ok());
         let name = match is_number {
@@ -311,7 +267,7 @@ impl<W: World> MembershipApi<W> {
         let verdict = decide_remove(&own, &asked, found.is_some());
         let (node, name) = match (verdict, found) {
             (RemoveDecision::Ignore, _) => {
-                return membership_reply("ignored", IGNORED, own.as_str());
+                return Ok(MembershipResponse::new("ignored", IGNORED, own.as_str()));
             }
             (RemoveDecision::Remove, Some(found)) => found,
             (RemoveDecision::Remove, None) => {
@@ -340,7 +296,7 @@ impl<W: World> MembershipApi<W> {
             }
         };
         let is_gone = W::Runtime::timeout(REMOVAL_MAX, gone).await.is_ok();
-        membership_reply(if is_gone { "done" } else { "underway" }, REMOVED, &name)
+        Ok(MembershipResponse::new(if is_gone { "done" } else { "underway" }, REMOVED, &name))
     }
 }
 

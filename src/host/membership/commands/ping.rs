@@ -1,9 +1,9 @@
 //! Carries out `cluster ping`. A member is pinged over the link that the cluster uses. Any other
 //! node gets a connection of its own, whose handshake also shows that the cookies are equal.
 
-use api::ApiError;
-use api::wire::PingResult;
+use backend::ApiError;
 use cluster::identity::PeerAddress;
+use reports::PingResult;
 
 use super::members::{ANSWER_MAX, AskError, Named};
 use super::{MembershipApi, Target};
@@ -24,7 +24,7 @@ impl<W: World> MembershipApi<W> {
     /// Pings the member or the address that `text` names.
     ///
     /// * Errors: `text` names neither. A node that does not answer is no error.
-    pub(super) async fn ping(
+    pub(crate) async fn ping(
         &self,
         context: &MemberContext<W>,
         text: &str,

@@ -1,10 +1,10 @@
 //! Changes where a member keeps a table. The log refuses what would leave a table without a holder.
 //! This module refuses what only the members' reports show: a table that is too large for memory.
 
-use api::ApiError;
-use api::ops::SetCopy;
-use api::wire::{CopyChange, CopyType, DbCopy, DbInfo, DbTable};
+use backend::ApiError;
+use backend::SetCopy;
 use eventual::{CopyKind, Table, TableId};
+use reports::{CopyChange, CopyType, DbCopy, DbInfo, DbTable};
 use store::{Command, NodeId, Reply, RequestId};
 
 use super::db::{SCHEMA, copy_type, history_tables};
@@ -24,7 +24,7 @@ struct Plan {
 }
 
 impl<W: World> MembershipApi<W> {
-    pub(super) async fn set_copy(
+    pub(crate) async fn set_copy(
         &self,
         context: &MemberContext<W>,
         request: &SetCopy,
@@ -180,7 +180,7 @@ fn check(info: &DbInfo, table: &DbTable, copy: &DbCopy, kind: CopyType) -> Resul
 
 #[cfg(test)]
 mod tests {
-    use api::wire::{DbMember, HistoryReport, HistoryTable};
+    use reports::{DbMember, HistoryReport, HistoryTable};
 
     use super::*;
 

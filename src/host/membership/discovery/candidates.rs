@@ -1,10 +1,10 @@
 //! Manages the connections that a node opens to candidate addresses while it searches for other
 //! nodes. The identity of the node at each address is not known in advance.
 
-use api::wire::DiscoveryAttempt;
 use clock::Duration;
 use cluster::discovery::DiscoveryState;
 use cluster::identity::NodeKey;
+use reports::DiscoveryAttempt;
 
 use crate::env::runtime::{AsyncRuntime, WatchReceiver};
 use crate::env::world::World;

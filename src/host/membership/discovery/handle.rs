@@ -7,10 +7,10 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use api::wire::{DiscoveryAttempt, DiscoveryInfo};
 use cluster::discovery::beacon::BeaconKey;
 use cluster::discovery::{DiscoveryState, Lookup, LookupResults};
 use cluster::identity::NodeKey;
+use reports::{DiscoveryAttempt, DiscoveryInfo};
 
 /// The details about this node that the discovery task needs.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
 use broker::StreamId;
@@ -23,7 +23,7 @@ use crate::env::mailbox::{Inbox, ItemInbox, mailbox};
 use crate::env::net::{Datagrams, Listener};
 use crate::env::runtime::{Tx, detach, queue};
 use crate::env::world::{StateFile, World};
-use crate::event_loop::api_queue::ApiSender;
+use crate::event_loop::api_queue;
 use crate::event_loop::datagram_queue::DatagramInputs;
 use crate::event_loop::driver::EventLoop;
 use crate::event_loop::handle::{
@@ -366,7 +366,8 @@ impl<W: World> Member<W> {
         next: Option<PendingChange>,
     ) -> Result<Handle<W>, StartError> {
         let Self { world, disk, peers, address, listed, identity, data_key, node } = self;
-        let ((machine, raft_calls), (callers, api)) = (link::<W::Runtime>(), ApiSender::open());
+        let (machine, raft_calls) = link::<W::Runtime>();
+        let (callers, api) = api_queue::open();
         let (events_in, events) = queue::<W::Runtime, _>(EVENTS_MAX);
         let ((local, locals), (proposer_tx, proposer_rx)) = (mailbox(), mailbox());
         let (first_failure, fatal) = Fatal::<W::Runtime>::open();
@@ -398,7 +399,6 @@ impl<W: World> Member<W> {
             backfill: Arc::clone(&backfill),
             fatal: first_failure.clone(),
             controls: BTreeMap::new(),
-            calls: BTreeMap::new(),
             rpc: Arc::clone(&rpc),
             holdings: None,
             history: Feed::new(history.clone(), identity.raft_id, peers.hello().boot),
@@ -421,18 +421,16 @@ impl<W: World> Member<W> {
             queued_messages,
             proposals: Arc::default(),
             parent: ParentCluster::default(),
-            callers: Arc::downgrade(&callers),
             load: Arc::clone(&load),
-            log_cleared: AtomicU64::new(0),
             history,
         });
         rpc.context.set(Arc::clone(&context)).ok();
         address_gossip::spawn(&peers, listed, first_failure.clone());
         spawn_tasks(&world, &rpc, &context, proposer_rx, first_failure);
         Fetcher::new(peers.clone(), Arc::clone(&context), backfill).spawn(missing_events);
-        resume_leaving(&world, rpc, next.as_ref());
+        resume_leaving(&world, Arc::clone(&rpc), next.as_ref());
         let bound = listeners.open(events_in, &peers);
-        Ok(Handle { local, callers, fatal, consensus, context, peers, bound, load, world })
+        Ok(Handle { local, callers, fatal, rpc, consensus, context, peers, bound, load, world })
     }
 }
 

@@ -15,6 +15,7 @@ use crate::env::world::World;
 use crate::event_loop::message::{Fatal, Local, ProposerMessage, StopReason};
 use crate::health::clock_skew;
 use crate::health::regions;
+use crate::membership::commands::MembershipApi;
 use crate::membership::reconciler;
 use crate::membership::rejoin;
 use crate::membership::schema;
@@ -77,7 +78,8 @@ pub(super) fn spawn_tasks<W: World>(
         for channel in settings.targets.keys() {
             open(send::run(world.clone(), Arc::clone(context), *channel, settings.clone()).boxed());
         }
-        open(search::run(peers.clone(), Arc::clone(context), settings).boxed());
+        let membership = MembershipApi { world: world.clone(), rpc: Arc::clone(rpc) };
+        open(search::run(membership, Arc::clone(context), settings).boxed());
     }
     if let Some(connector) = world.integration_connector() {
         open(crate::integrations::run(world.clone(), Arc::clone(context), connector).boxed());

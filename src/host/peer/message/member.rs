@@ -6,10 +6,10 @@ use minicbor::{Decode, Encode};
 /// request and says so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum MemberCall {
-    /// Asks for the member's [`api::wire::MemberReport`].
+    /// Asks for the member's [`reports::MemberReport`].
     #[n(0)]
     Report,
-    /// Asks for the member's [`api::wire::MemberLog`].
+    /// Asks for the member's [`reports::MemberLog`].
     #[n(1)]
     Log {
         /// Only lines with a higher sequence number are wanted.

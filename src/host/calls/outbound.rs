@@ -1,0 +1,33 @@
+//! The targets of alerts and integrations as the API calls them.
+
+use backend::{Outbound, Pending};
+use integration::test_event::IntegrationTest;
+use node::alerts::{Notification, Settings};
+use reports::IntegrationTestResult;
+use store::alerts::AlertChannel;
+
+use crate::alerts::send::try_once;
+use crate::env::world::World;
+use crate::event_loop::handle::Handle;
+
+impl<W: World> Outbound for Handle<W> {
+    fn alert_settings(&self) -> Option<Settings> {
+        self.world.alert_settings()
+    }
+
+    fn notify(
+        &self,
+        channel: AlertChannel,
+        notification: Notification,
+    ) -> Pending<'_, Result<(), String>> {
+        let (commands, context) = self.commands();
+        self.run(
+            async move { Ok(try_once(&commands.world, &context, channel, &notification).await) },
+        )
+    }
+
+    fn test_integration(&self, test: IntegrationTest) -> Pending<'_, IntegrationTestResult> {
+        let (commands, context) = self.commands();
+        self.run(async move { Ok(commands.test_integration(&context, &test).await) })
+    }
+}

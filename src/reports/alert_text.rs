@@ -1,0 +1,149 @@
+//! The names, topics and titles under which people see alerts.
+
+use clock::WallTime;
+use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
+
+use crate::AlertSeverity;
+
+/// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 16] = [
+    (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
+    (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
+    (AlertKind::Disk, "disk", crate::AlertKind::Disk),
+    (AlertKind::Clock, "clock", crate::AlertKind::Clock),
+    (AlertKind::Certificate, "certificate", crate::AlertKind::Certificate),
+    (AlertKind::HistoryCopies, "history_copies", crate::AlertKind::HistoryCopies),
+    (AlertKind::GatewaySilent, "gateway_silent", crate::AlertKind::GatewaySilent),
+    (AlertKind::DeviceSilent, "device_silent", crate::AlertKind::DeviceSilent),
+    (AlertKind::BatteryLow, "battery_low", crate::AlertKind::BatteryLow),
+    (AlertKind::JoinsRefused, "joins_refused", crate::AlertKind::JoinsRefused),
+    (AlertKind::IntegrationBehind, "integration_behind", crate::AlertKind::IntegrationBehind),
+    (AlertKind::Overloaded, "overloaded", crate::AlertKind::Overloaded),
+    (AlertKind::GatewayAirtime, "gateway_airtime", crate::AlertKind::GatewayAirtime),
+    (
+        AlertKind::IntegrationSetAside,
+        "integration_set_aside",
+        crate::AlertKind::IntegrationSetAside,
+    ),
+    (AlertKind::CodecFailing, "codec_failing", crate::AlertKind::CodecFailing),
+    (AlertKind::FramesDropped, "frames_dropped", crate::AlertKind::FramesDropped),
+];
+
+/// Returns the name of a kind, like `gateway_silent`.
+pub const fn kind_name(kind: AlertKind) -> &'static str {
+    KINDS[kind as usize].1
+}
+
+/// Returns the name of a channel in the API and in metrics.
+pub const fn channel_name(channel: AlertChannel) -> &'static str {
+    match channel {
+        AlertChannel::Mail => "mail",
+        AlertChannel::Hook => "hook",
+    }
+}
+
+/// Returns whether an alert of this kind is critical.
+pub const fn is_critical(kind: AlertKind) -> bool {
+    matches!(
+        kind,
+        AlertKind::NoMajority
+            | AlertKind::MemberDown
+            | AlertKind::Disk
+            | AlertKind::GatewaySilent
+            | AlertKind::Overloaded
+            | AlertKind::FramesDropped
+    )
+}
+
+/// Returns the id by which callers name an alert.
+pub fn id_of(alert: &Alert) -> String {
+    let seconds = alert.since.unix_micros() / 1_000_000;
+    format!("{}-{}-{seconds}", kind_name(alert.key.kind), subject_of(&alert.key).1)
+}
+
+/// Returns the MQTT topic of an alert and of its all-clear.
+pub fn topic_of(key: &AlertKey) -> String {
+    let tenant = key.tenant.map_or_else(|| "cluster".to_owned(), |id| id.to_string());
+    format!("$SYS/alerts/{tenant}/{}/{}", kind_name(key.kind), subject_of(key).1)
+}
+
+fn subject_of(key: &AlertKey) -> (crate::AlertSubject, String) {
+    match key.subject {
+        AlertSubject::Cluster => (crate::AlertSubject::Cluster, "cluster".to_owned()),
+        AlertSubject::Node(id) => (crate::AlertSubject::Node, id.0.to_string()),
+        AlertSubject::Group => {
+            (crate::AlertSubject::Group, key.tenant.map(|id| id.to_string()).unwrap_or_default())
+        }
+        AlertSubject::Gateway(eui) => (crate::AlertSubject::Gateway, eui.to_string()),
+        AlertSubject::Device(eui) => (crate::AlertSubject::Device, eui.to_string()),
+    }
+}
+
+/// Replaces all that could end a line, so that a name cannot add a header to an e-mail.
+pub fn one_line(text: &str) -> String {
+    let breaks = |letter: char| letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}');
+    text.chars().map(|letter| if breaks(letter) { ' ' } else { letter }).collect()
+}
+
+fn title_of(alert: &Alert) -> String {
+    let (name, count) = (&alert.name, alert.count);
+    match (alert.key.kind, alert.key.subject == AlertSubject::Group) {
+        (AlertKind::NoMajority, _) => format!("Node {name} has no majority"),
+        (AlertKind::MemberDown, _) => format!("Member {name} is down"),
+        (AlertKind::Disk, _) => format!("The disk of {name} is running full"),
+        (AlertKind::Overloaded, _) => format!("Member {name} is overloaded and drops frames"),
+        (AlertKind::FramesDropped, _) => format!("Member {name} has dropped frames"),
+        (AlertKind::CodecFailing, _) => format!("Codecs of {name} that keep failing: {count}"),
+        (AlertKind::Clock, _) => format!("The clock of {name} is wrong"),
+        (AlertKind::Certificate, _) => format!("The certificate of {name} is near its end"),
+        (AlertKind::HistoryCopies, _) => "The history has too few copies".to_owned(),
+        (AlertKind::IntegrationBehind, _) => format!("Integrations of {name} that wait: {count}"),
+        (AlertKind::IntegrationSetAside, _) => {
+            format!("Integrations of {name} that have set events aside: {count}")
+        }
+        (AlertKind::GatewaySilent, false) => format!("Gateway {name} is silent"),
+        (AlertKind::GatewayAirtime, false) => format!("Gateway {name} is out of air time"),
+        (AlertKind::DeviceSilent, false) => format!("Device {name} is silent"),
+        (AlertKind::BatteryLow, false) => format!("The battery of {name} is low"),
+        (AlertKind::JoinsRefused, false) => format!("The joins of {name} are refused"),
+        (AlertKind::GatewaySilent, true) => format!("Silent gateways of {name}: {count}"),
+        (AlertKind::GatewayAirtime, true) => format!("Gateways of {name} out of air time: {count}"),
+        (AlertKind::DeviceSilent, true) => format!("Silent devices of {name}: {count}"),
+        (AlertKind::BatteryLow, true) => format!("Low batteries of {name}: {count}"),
+        (AlertKind::JoinsRefused, true) => format!("Devices of {name} that cannot join: {count}"),
+    }
+}
+
+/// Returns an alert as the API, MQTT and the web hook show it.
+pub fn describe(alert: &Alert, ended_at: Option<WallTime>) -> crate::Alert {
+    let (kind, (subject, subject_id)) = (alert.key.kind, subject_of(&alert.key));
+    crate::Alert {
+        id: id_of(alert),
+        kind: KINDS[kind as usize].2,
+        severity: if is_critical(kind) { AlertSeverity::Critical } else { AlertSeverity::Warning },
+        subject,
+        subject_id,
+        name: alert.name.clone(),
+        tenant_id: alert.key.tenant.map(|id| id.to_string()).unwrap_or_default(),
+        title: one_line(&title_of(alert)),
+        detail: one_line(&alert.detail),
+        count: alert.count,
+        since: alert.since,
+        ended_at,
+        acknowledgement: None,
+        can_acknowledge: false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kind_has_one_name() {
+        for (kind, name, on_the_wire) in KINDS {
+            assert_eq!(kind_name(kind), name);
+            assert_eq!(serde_json::to_value(on_the_wire).unwrap(), name);
+        }
+    }
+}
