@@ -334,6 +334,7 @@ impl Bench {
             | Effect::RunScript { .. }
             | Effect::TransferLeadership
             | Effect::Restart
+            | Effect::Shutdown { .. }
             | Effect::DeleteRecord { .. } => {}
             Effect::Drained => self.drained = true,
             Effect::SendDatagram { to, bytes, .. } => self.deliver(to, &bytes),

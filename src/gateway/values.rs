@@ -118,6 +118,11 @@ pub enum Output {
         /// The connection.
         stream: u64,
     },
+    /// Write no more to a station, and tell it so. Go on reading until it closes the connection.
+    Shutdown {
+        /// The connection.
+        stream: u64,
+    },
     /// A command for one MQTT client, at QoS 0.
     Publish {
         /// The client's connection.

@@ -48,6 +48,11 @@ pub enum Effect {
         /// The MQTT connection to close.
         stream: StreamId,
     },
+    /// Finish all earlier writes to a connection, then end only its writing half.
+    Shutdown {
+        /// The connection.
+        stream: StreamId,
+    },
     /// Propose a command for the Raft log. If the command is committed, the node receives it in a
     /// log entry through [`crate::Node::apply`]. If the proposal fails, the node receives
     /// [`crate::Input::ProposalFailed`].

@@ -233,6 +233,7 @@ impl Loopback {
                 | Effect::Drained
                 | Effect::Withdraw(_)
                 | Effect::Close { .. }
+                | Effect::Shutdown { .. }
                 | Effect::PauseReading { .. }
                 | Effect::ReadEvents { .. }
                 | Effect::RunScript { .. }

@@ -11,6 +11,8 @@ use crate::station::upstream::{self, Upstream};
 use crate::station::{Line, MESSAGE_BYTES_MAX, Request, cups, discovery, router_config};
 use crate::{BeaconPlan, Output};
 
+/// How long a station has to close its connection when it is asked to.
+const CLOSING_MAX: Duration = Duration::from_secs(2);
 /// Time for the request and the first message.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// `router_config` restarts the radio, which takes seconds. In this time a station does not answer,
@@ -38,6 +40,8 @@ pub(super) struct Stream {
     rest: Vec<u8>,
     unsent: usize,
     silent_at: Instant,
+    /// When this node has asked the station to close the connection.
+    shut_down_at: Option<Instant>,
 }
 
 /// A station that has its `router_config`.
@@ -118,19 +122,36 @@ impl Connections {
         !self.streams.is_empty()
     }
 
-    /// Takes no more stations, and closes connections so that they go to another node.
+    /// Takes no more stations, and ends the connections of those without a downlink under way. With
+    /// `all`, it ends every connection at once.
     ///
-    /// * `all`: also those with a downlink under way.
+    /// A station gets no acknowledgements, so it never sends a frame again. It is therefore asked
+    /// to close, and what it has sent until then is still read. Call this again for one that does
+    /// not.
+    /// Source: RFC 6455 §7.1.2 (the closing handshake).
     pub fn close_stations(&mut self, now: Instant, all: bool) {
         self.takes_stations = false;
-        let is_idle = |stream: &Stream| match stream.stage {
-            Stage::Frames(gateway) => self.flights_of(gateway) == 0,
-            Stage::Opened | Stage::Discovery(_) | Stage::AwaitsVersion(..) => true,
-        };
-        let idle = self.streams.iter().filter(|(_, stream)| all || is_idle(stream));
-        for stream in idle.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.close(stream);
-            self.handle_closed(now, stream);
+        for stream in self.streams.keys().copied().collect::<Vec<_>>() {
+            let Some(own) = self.streams.get(&stream) else { continue };
+            match (&own.stage, own.shut_down_at) {
+                (Stage::Frames(_), Some(at)) if !all && now.since(at) < CLOSING_MAX => {}
+                (Stage::Frames(gateway), None) if !all => {
+                    if self.flights_of(*gateway) == 0 {
+                        self.shut_down(now, stream);
+                    }
+                }
+                _ => {
+                    self.close(stream);
+                    self.handle_closed(now, stream);
+                }
+            }
+        }
+    }
+
+    fn shut_down(&mut self, now: Instant, stream: u64) {
+        if let Some(own) = self.streams.get_mut(&stream) {
+            own.shut_down_at = Some(now);
+            self.outputs.push_back(Output::Shutdown { stream });
         }
     }
 
@@ -160,7 +181,14 @@ impl Connections {
         self.timers.insert((silent_at, Timer::Silence(stream)));
         self.streams.insert(
             stream,
-            Stream { from, stage: Stage::Opened, rest: Vec::new(), unsent: 0, silent_at },
+            Stream {
+                from,
+                stage: Stage::Opened,
+                rest: Vec::new(),
+                unsent: 0,
+                silent_at,
+                shut_down_at: None,
+            },
         );
     }
 

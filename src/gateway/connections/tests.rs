@@ -112,6 +112,24 @@ fn a_connected_station_begins_and_ends_its_beacons() {
 }
 
 #[test]
+fn a_station_that_is_sent_away_is_read_until_it_closes() {
+    let mut all = station(false);
+    all.close_stations(at(1_000).instant, false);
+    assert_eq!(Vec::from(core::mem::take(&mut all.outputs)), [Output::Shutdown { stream: 1 }]);
+    let under_way = json!({
+        "msgtype": "updf", "MHdr": 64, "DevAddr": 1, "FCtrl": 0, "FCnt": 1, "FOpts": "",
+        "FPort": 1, "FRMPayload": "01", "MIC": 1, "DR": 5, "Freq": 868_100_000,
+        "upinfo": {"rctx": 0, "xtime": 1_u64 << 48, "gpstime": 0, "rssi": -60, "snr": 9},
+    });
+    say(&mut all, 1_020, &under_way);
+    assert!(all.outputs.iter().any(|output| matches!(output, Output::Uplink(_))));
+    all.close_stations(at(2_999).instant, false);
+    assert!(all.has_stations());
+    all.close_stations(at(3_000).instant, false);
+    assert!(!all.has_stations() && all.outputs.contains(&Output::Close { stream: 1 }));
+}
+
+#[test]
 fn a_station_acknowledges_a_ping_slot_three_seconds_ahead() {
     let mut all = station(true);
     let dnmsg = message(send(&mut all, 9_860, Some(12_860)).unwrap()).unwrap();

@@ -196,6 +196,11 @@ impl<W: World> EventLoop<W> {
                         control.pause.send_if_different(pause);
                     }
                 }
+                Effect::Shutdown { stream } => {
+                    if let Some(control) = self.controls.get(&stream) {
+                        control.outbox.push(Outgoing::Shutdown);
+                    }
+                }
                 Effect::Close { stream } => {
                     if let Some(control) = self.controls.remove(&stream) {
                         control.outbox.push(Outgoing::Close);

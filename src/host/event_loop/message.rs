@@ -161,6 +161,8 @@ pub(crate) enum Outgoing {
     Bytes(Bytes),
     /// Close the connection after all queued bytes have been sent.
     Close,
+    /// End the writing half after all queued bytes have been sent, and go on reading.
+    Shutdown,
 }
 
 /// The reason why a running node has stopped.

@@ -138,7 +138,7 @@ impl<W: World> Connections<W> {
         finished: WatchTx<W::Runtime, bool>,
     ) {
         let mut waiting = Waiting::default();
-        while !waiting.closing {
+        while !waiting.closing && !waiting.shuts_down {
             let Some(items) = inbox.take().await else { break };
             waiting.extend(items);
             if !self.send_waiting(stream, &mut writer, &mut inbox, &mut waiting).await {
@@ -146,6 +146,10 @@ impl<W: World> Connections<W> {
             }
         }
         let _ = W::Runtime::timeout(CLOSE_GRACE, writer.shutdown()).await;
+        while waiting.shuts_down && !waiting.closing {
+            let Some(items) = inbox.take().await else { break };
+            waiting.closing = items.iter().any(|item| matches!(item, Outgoing::Close));
+        }
         let _ = finished.send(true);
         if sabotage::planted(Bug::ConnectionLeak) {
             std::future::pending::<()>().await;
@@ -195,6 +199,7 @@ fn ok(result: std::io::Result<()>) -> bool {
 struct Waiting {
     bytes: BytesMut,
     closing: bool,
+    shuts_down: bool,
 }
 
 impl Waiting {
@@ -204,6 +209,7 @@ impl Waiting {
                 Outgoing::Bytes(bytes) if self.bytes.is_empty() => self.bytes = bytes.into(),
                 Outgoing::Bytes(bytes) => self.bytes.extend_from_slice(&bytes),
                 Outgoing::Close => self.closing = true,
+                Outgoing::Shutdown => self.shuts_down = true,
             }
         }
     }

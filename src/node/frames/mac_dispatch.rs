@@ -64,6 +64,9 @@ impl Node {
             Output::Write { stream, bytes } => {
                 self.effects.push_back(Effect::Write { stream: StreamId(stream), bytes })
             }
+            Output::Shutdown { stream } => {
+                self.effects.push_back(Effect::Shutdown { stream: StreamId(stream) })
+            }
             Output::Close { stream } => {
                 self.effects.push_back(Effect::Close { stream: StreamId(stream) })
             }

@@ -6,13 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use api::wire::{FrameKind, FrameResult};
 use clock::{Duration, Instant};
 use eventual::Counts;
 use gateway::Output;
 use history::{Owner, field};
 use lorawan::{Direction, GatewayEui, Modulation, Region, TxStatus};
 use mac::AnswerTrace;
+use reports::{FrameKind, FrameResult};
 use store::State;
 
 use super::History;
@@ -79,6 +79,7 @@ impl Counters {
             Output::Send { .. }
             | Output::Write { .. }
             | Output::Close { .. }
+            | Output::Shutdown { .. }
             | Output::Publish { .. }
             | Output::LinkChanged { .. }
             | Output::NextCredentialUsed { .. }
