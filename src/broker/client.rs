@@ -97,6 +97,10 @@ pub(crate) struct Client {
     pub(crate) session: Session<QueuedMessage>,
     pub(crate) subscriptions: BTreeMap<String, ClientSubscription>,
     pub(crate) will: Option<Box<LastWill>>,
+    /// Whether it publishes for a gateway at QoS 0, and so never sends a frame again.
+    pub(crate) sends_frames_once: bool,
+    /// When a draining node has ended the writing half of the connection.
+    pub(crate) shut_down_at: Option<Instant>,
     /// The sequence numbers of the messages that the broker has just forwarded to other nodes for
     /// this client. Each destination node uses these sequence numbers to confirm receipt. The
     /// client's next acknowledgement is delayed until all of these forwarded messages are
@@ -175,6 +179,8 @@ impl Client {
             session,
             subscriptions: BTreeMap::new(),
             will: None,
+            sends_frames_once: false,
+            shut_down_at: None,
             tickets: Tickets::new(),
             pending_acks: Vec::new(),
             ordering: PacketOrder::default(),

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use clock::Duration;
 use mqtt::ReasonCode;
 
 use super::client::{Client, LoginPhase};
 use super::deliver::is_queued;
-use super::{Broker, BrokerView, StreamId, Waiter};
+use super::{Broker, BrokerView, Effect, StreamId, Waiter};
+
+/// How long a gateway that publishes at QoS 0 has to close its half of the connection.
+const CLOSING_MAX: Duration = Duration::from_secs(2);
 
 impl Broker {
     /// Returns whether any client connection is open. A connection that is being closed is
@@ -21,6 +25,10 @@ impl Broker {
     }
 
     /// Disconnects clients. MQTT 5.0 clients are notified that the server is shutting down.
+    ///
+    /// A gateway that publishes at QoS 0 would lose the frames that are on their way. Only the
+    /// writing half of its connection ends, and it is read until it closes. Call this again for one
+    /// that does not.
     ///
     /// * `all`: if `true`, every client is disconnected. If `false`, only idle clients are
     ///   disconnected. An idle client has no pending requests and no unacknowledged messages.
@@ -44,7 +52,14 @@ impl Broker {
             // subscribers would wrongly conclude that the client is offline. A server that is
             // shutting down is not required to publish wills (MQTT 5.0 §3.1.2.5).
             let will = client.will.take();
+            let is_overdue = |at| view.now.instant.since(at) >= CLOSING_MAX;
             match client.phase {
+                _ if client.sends_frames_once && !client.shut_down_at.is_some_and(is_overdue) => {
+                    if client.shut_down_at.is_none() {
+                        client.shut_down_at = Some(view.now.instant);
+                        self.effects.push_back(Effect::Shutdown { stream });
+                    }
+                }
                 LoginPhase::Silent | LoginPhase::Open => {
                     self.end(view, stream, ReasonCode::ServerShuttingDown);
                 }

@@ -40,6 +40,11 @@ pub enum Effect {
         /// The connection.
         stream: StreamId,
     },
+    /// Finish all earlier writes to a connection, then end only its writing half.
+    Shutdown {
+        /// The connection.
+        stream: StreamId,
+    },
     /// Propose a command for the Raft log.
     Propose(Proposal),
     /// Cancel a pending proposal.

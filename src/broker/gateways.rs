@@ -212,6 +212,9 @@ impl Broker {
         let is_subscribed = TopicName::parse(&command_topic).is_ok_and(|name| {
             self.routes.lookup(&name, LOOKUP_BUDGET).matches.iter().any(|(one, _)| *one == stream)
         });
+        if let Some(client) = self.clients.get_mut(&stream).filter(|_| topic.kind == "up") {
+            client.sends_frames_once = publish.delivery == Delivery::AtMostOnce;
+        }
         let (kind, payload) = (topic.kind.to_owned(), publish.payload.clone());
         self.tell_gateway(
             stream,
@@ -234,7 +237,8 @@ impl Broker {
             check.is_some_and(|check| identity.is_admitted(check))
         };
         let Ok(topic) = TopicName::parse(topic) else { return false };
-        if !client.identity.as_ref().is_some_and(may) || !client.connection.is_writable() {
+        let is_writable = client.connection.is_writable() && client.shut_down_at.is_none();
+        if !client.identity.as_ref().is_some_and(may) || !is_writable {
             return false;
         }
         let (payload, properties) = (payload.into(), mqtt::MessageProperties::default());

@@ -313,6 +313,7 @@ impl Fixture {
                         self.broker.handle_events_read(view, token, &events);
                     }
                     other @ (Effect::Reply { .. }
+                    | Effect::Shutdown { .. }
                     | Effect::RunScript { .. }
                     | Effect::Send { .. }
                     | Effect::CheckPassword { .. }) => panic!("{other:?}"),

@@ -138,6 +138,7 @@ impl Node {
                 Effect::RunScript { token: Token::Broker(token), job }
             }
             broker::Effect::Close { stream } => Effect::Close { stream },
+            broker::Effect::Shutdown { stream } => Effect::Shutdown { stream },
             broker::Effect::Propose(proposal) => Effect::Propose(proposal),
             broker::Effect::Withdraw(request) => Effect::Withdraw(request),
             broker::Effect::ReadEvents { token, from, limit } => {

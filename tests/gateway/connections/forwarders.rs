@@ -8,7 +8,7 @@ use tests::Tern;
 use tests::mqtt_client::MqttClient;
 use tests::traffic::data;
 
-use super::{CHANNEL_HZ, GATEWAY, OTHER, cluster, events, failure, start, state_is, stats};
+use super::{CHANNEL_HZ, GATEWAY, OTHER, SOON, cluster, events, failure, start, state_is, stats};
 
 fn log_in(tern: &Tern, version: Version, (user, password): (&str, &Value)) -> MqttClient {
     let config = ClientConfig::new(version, GATEWAY).account(user, password.as_str().unwrap());
@@ -94,6 +94,24 @@ fn an_orderly_stop_keeps_each_frame_that_has_a_puback_with_all_that_its_gateway_
         [&heard["metadata"]["mast"], &heard["location"]["latitude"]],
         [&json!("north"), &json!(52.5)]
     );
+}
+
+#[test]
+fn an_orderly_stop_keeps_the_frames_that_are_on_their_way_at_qos_0() {
+    let (mut tern, _) = start(&[]);
+    let mut bridge = account(&tern, "bridge", &["--tenant", "tern"]);
+    let topic = format!("gateway/{GATEWAY}/event/up");
+    let send = |bridge: &mut MqttClient, f_cnt| {
+        bridge.publish(&topic, &message(GATEWAY, &data(0, f_cnt, false)), Qos::AtMostOnce);
+    };
+    send(&mut bridge, 1);
+    events(&tern, "up", 1);
+    tern.signal("TERM");
+    bridge.miss_the_end();
+    (2..=4).for_each(|f_cnt| send(&mut bridge, f_cnt));
+    tern.ended(SOON);
+    tern.start_again();
+    assert_eq!(events(&tern, "up", 4).len(), 4);
 }
 
 #[test]
