@@ -153,6 +153,18 @@ impl Station {
         }
     }
 
+    /// Waits for the node's Close frame. The station does not learn of it, and goes on as one on a
+    /// slow line would. Only pings may come before.
+    pub fn miss_the_close(&mut self) {
+        const CLOSE: u8 = 0x88;
+        let mut head = [0; 2];
+        while head[0] != CLOSE {
+            let stream = self.0.get_mut();
+            stream.read_exact(&mut head).expect("a frame");
+            stream.read_exact(&mut vec![0; head[1].into()]).expect("its payload");
+        }
+    }
+
     /// Sends a data frame of [`crate::traffic::data`], heard at DR5.
     pub fn uplink(&mut self, frame: &[u8], frequency_hz: u32, xtime: i64) {
         let signed =

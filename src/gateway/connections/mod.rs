@@ -98,7 +98,7 @@ struct Entry {
 /// A timer of a path names its stream, and means nothing once that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    Silence(u64),
+    Stream(u64),
     Confirm(GatewayEui, u64),
     Ping(GatewayEui, u64),
     Flight(GatewayEui, u16),
@@ -274,7 +274,7 @@ impl Connections {
         }
     }
 
-    /// Ends the path of a gateway, and the connection of a station.
+    /// Ends the path of a gateway. A station is asked to close, and is read until it has.
     fn end_path(&mut self, now: Instant, gateway: GatewayEui, failure: Option<Failure>) {
         let Some(entry) = self.gateways.get_mut(&gateway) else { return };
         let Some(Path { stream, dialect, .. }) = entry.path.take() else { return };
@@ -284,10 +284,18 @@ impl Connections {
         self.paths.remove(&(stream, gateway));
         if let Dialect::Station(station) = dialect {
             entry.earlier_session = station.session;
-            self.close(stream);
+            self.shut_down(now, stream, station.region());
         }
         self.outputs.push_back(Output::LinkChanged { gateway });
         failure.into_iter().for_each(|failure| self.fail(now, from, Some(gateway), failure));
+    }
+
+    /// Ends the path of a gateway that is dead or no longer trusted. A station is read no more.
+    fn disconnect(&mut self, now: Instant, gateway: GatewayEui, failure: Option<Failure>) {
+        if let Some(stream) = self.stream_of(gateway) {
+            self.close(stream);
+        }
+        self.end_path(now, gateway, failure);
     }
 
     /// Call this when the connection of a station or an MQTT client has ended.
@@ -314,10 +322,14 @@ impl Connections {
     /// Checks a path against the registry. Call this when a gateway has changed.
     pub fn review(&mut self, now: Now, gateway: GatewayEui, registry: &dyn Registry) {
         if registry.revision(gateway).is_none() {
-            self.end_path(now.instant, gateway, None);
+            self.disconnect(now.instant, gateway, None);
             self.gateways.remove(&gateway);
-        } else if let Err(failure) = self.review_station(now, gateway, registry) {
-            self.end_path(now.instant, gateway, Some(failure));
+            return;
+        }
+        match self.review_station(now, gateway, registry) {
+            Ok(()) => {}
+            Err(failure @ Failure::Plan(_)) => self.end_path(now.instant, gateway, Some(failure)),
+            Err(failure) => self.disconnect(now.instant, gateway, Some(failure)),
         }
     }
 
@@ -344,7 +356,7 @@ impl Connections {
                     self.confirm(now.instant, gateway);
                 }
                 Timer::Ping(gateway, stream) => self.ping(now.instant, gateway, stream),
-                Timer::Silence(stream) => self.refuse(now.instant, stream, None, Failure::Silent),
+                Timer::Stream(stream) => self.expire(now.instant, stream),
                 Timer::Flight(gateway, id) => self.give_up(gateway, id),
             }
         }

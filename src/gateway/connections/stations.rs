@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use clock::{Duration, GpsTime, Instant, Now, WallTime};
-use lorawan::{Downlink, DownlinkTiming, GatewayEui, Region, TxStatus};
+use lorawan::{Downlink, DownlinkTiming, GatewayEui, Region, TxStatus, Uplink};
 
 use super::{Admission, Blocked, Connections, Dialect, Failure, Proof, Registry, Timer};
 use crate::station::bands::Bands;
@@ -29,6 +29,8 @@ enum Stage {
     Discovery(Box<Request>),
     AwaitsVersion(GatewayEui, Proof),
     Frames(GatewayEui),
+    /// The path has ended, and the station is asked to close. Its frames are still read.
+    Closing(GatewayEui, &'static Region),
 }
 
 /// A connection to a listener for stations.
@@ -39,9 +41,8 @@ pub(super) struct Stream {
     /// The beginning of the next line.
     rest: Vec<u8>,
     unsent: usize,
-    silent_at: Instant,
-    /// When this node has asked the station to close the connection.
-    shut_down_at: Option<Instant>,
+    /// When it is closed, unless it is in [`Stage::Frames`] by then.
+    deadline: Instant,
 }
 
 /// A station that has its `router_config`.
@@ -122,36 +123,42 @@ impl Connections {
         !self.streams.is_empty()
     }
 
-    /// Takes no more stations, and ends the connections of those without a downlink under way. With
-    /// `all`, it ends every connection at once.
+    /// Takes no more stations, and asks those that are connected to close.
     ///
-    /// A station gets no acknowledgements, so it never sends a frame again. It is therefore asked
-    /// to close, and what it has sent until then is still read. Call this again for one that does
-    /// not.
-    /// Source: RFC 6455 §7.1.2 (the closing handshake).
+    /// * `all`: also those with a downlink under way.
     pub fn close_stations(&mut self, now: Instant, all: bool) {
         self.takes_stations = false;
         for stream in self.streams.keys().copied().collect::<Vec<_>>() {
-            let Some(own) = self.streams.get(&stream) else { continue };
-            match (&own.stage, own.shut_down_at) {
-                (Stage::Frames(_), Some(at)) if !all && now.since(at) < CLOSING_MAX => {}
-                (Stage::Frames(gateway), None) if !all => {
-                    if self.flights_of(*gateway) == 0 {
-                        self.shut_down(now, stream);
-                    }
+            match self.streams.get(&stream).map(|own| &own.stage) {
+                Some(&Stage::Frames(gateway)) if all || self.flights_of(gateway) == 0 => {
+                    self.end_path(now, gateway, None);
                 }
-                _ => {
+                Some(Stage::Opened | Stage::Discovery(_) | Stage::AwaitsVersion(..)) => {
                     self.close(stream);
-                    self.handle_closed(now, stream);
                 }
+                Some(Stage::Frames(_) | Stage::Closing(..)) | None => {}
             }
         }
     }
 
-    fn shut_down(&mut self, now: Instant, stream: u64) {
-        if let Some(own) = self.streams.get_mut(&stream) {
-            own.shut_down_at = Some(now);
-            self.outputs.push_back(Output::Shutdown { stream });
+    /// Asks a station to close its connection, and goes on reading its frames until it has.
+    ///
+    /// A station gets no acknowledgements, so it never sends a frame again.
+    /// Source: RFC 6455 §7.1.2 (the closing handshake).
+    pub(super) fn shut_down(&mut self, now: Instant, stream: u64, region: &'static Region) {
+        let Some(own) = self.streams.get_mut(&stream) else { return };
+        let Stage::Frames(gateway) = own.stage else { return };
+        (own.stage, own.deadline) = (Stage::Closing(gateway, region), now + CLOSING_MAX);
+        self.timers.insert((own.deadline, Timer::Stream(stream)));
+        self.outputs.push_back(Output::Shutdown { stream });
+    }
+
+    /// Closes a connection that has not begun or not ended in time.
+    pub(super) fn expire(&mut self, now: Instant, stream: u64) {
+        if self.streams.get(&stream).is_some_and(|own| matches!(own.stage, Stage::Closing(..))) {
+            self.close(stream);
+        } else {
+            self.refuse(now, stream, None, Failure::Silent);
         }
     }
 
@@ -177,19 +184,10 @@ impl Connections {
         if !self.takes_stations {
             return self.outputs.push_back(Output::Close { stream });
         }
-        let silent_at = now + SILENCE_MAX;
-        self.timers.insert((silent_at, Timer::Silence(stream)));
-        self.streams.insert(
-            stream,
-            Stream {
-                from,
-                stage: Stage::Opened,
-                rest: Vec::new(),
-                unsent: 0,
-                silent_at,
-                shut_down_at: None,
-            },
-        );
+        let deadline = now + SILENCE_MAX;
+        self.timers.insert((deadline, Timer::Stream(stream)));
+        let own = Stream { from, stage: Stage::Opened, rest: Vec::new(), unsent: 0, deadline };
+        self.streams.insert(stream, own);
     }
 
     /// Records that the socket has taken bytes.
@@ -248,8 +246,14 @@ impl Connections {
                     self.fail(now.instant, from, Some(gateway), failure);
                 }
             }
+            (Line::Message(json), &Stage::Closing(gateway, region)) => {
+                let from = own.from;
+                if let Err(failure) = self.handle_last_message(now.instant, gateway, region, json) {
+                    self.fail(now.instant, from, Some(gateway), failure);
+                }
+            }
             (Line::Pong, &Stage::Frames(gateway)) => self.handle_pong(now.instant, gateway),
-            (Line::Pong, Stage::Opened | Stage::Discovery(_) | Stage::AwaitsVersion(..)) => {}
+            (Line::Pong, _) => {}
         }
         Ok(())
     }
@@ -290,7 +294,7 @@ impl Connections {
         let config = router_config::encode(&plan, beacons, now.wall).map_err(Failure::Plan)?;
         let Some(own) = self.streams.get_mut(&stream) else { return Ok(()) };
         own.stage = Stage::Frames(gateway);
-        let (from, silent_at) = (own.from, own.silent_at);
+        let (from, deadline) = (own.from, own.deadline);
         let station = Station {
             proof,
             software,
@@ -305,7 +309,7 @@ impl Connections {
             pinged_at: None,
             has_answered: false,
         };
-        self.timers.remove(&(silent_at, Timer::Silence(stream)));
+        self.timers.remove(&(deadline, Timer::Stream(stream)));
         let first_ping = RADIO_STARTS.min(self.settings.ping_interval);
         self.timers.insert((now.instant + first_ping, Timer::Ping(gateway, stream)));
         self.open_path(now.instant, (stream, from), gateway, Dialect::Station(Box::new(station)));
@@ -391,6 +395,25 @@ impl Connections {
         Ok(())
     }
 
+    /// Handles a message that a station has sent before it learnt that its connection ends.
+    fn handle_last_message(
+        &mut self,
+        now: Instant,
+        gateway: GatewayEui,
+        region: &'static Region,
+        json: &[u8],
+    ) -> Result<(), Failure> {
+        let message = Upstream::parse(json)?;
+        if let Upstream::Frame(frame) = &message {
+            // The station restarts its radio with the next connection, so no answer can be timed.
+            let uplink = Uplink { tmst: None, ..frame.uplink(now, gateway, region)? };
+            self.outputs.push_back(Output::Uplink(uplink));
+        } else if let Upstream::Sent { diid, xtime } = message {
+            self.handle_dntxed(now, gateway, diid, xtime);
+        }
+        Ok(())
+    }
+
     fn handle_pong(&mut self, now: Instant, gateway: GatewayEui) {
         let Some(entry) = self.gateways.get_mut(&gateway) else { return };
         entry.known.last_seen = now;
@@ -408,7 +431,7 @@ impl Connections {
         let interval = self.settings.ping_interval;
         let silent_since = station.pinged_at.filter(|_| station.has_answered);
         if silent_since.is_some_and(|at| now.since(at.max(heard_at)) >= interval) {
-            return self.end_path(now, gateway, Some(Failure::NoAnswer));
+            return self.disconnect(now, gateway, Some(Failure::NoAnswer));
         }
         station.pinged_at = silent_since.or(Some(now));
         self.timers.insert((now + interval, Timer::Ping(gateway, stream)));
@@ -448,7 +471,9 @@ impl Connections {
     ) {
         let Some(own) = self.streams.get(&stream) else { return };
         let gateway = match own.stage {
-            Stage::AwaitsVersion(gateway, _) | Stage::Frames(gateway) => Some(gateway),
+            Stage::AwaitsVersion(gateway, _)
+            | Stage::Frames(gateway)
+            | Stage::Closing(gateway, _) => Some(gateway),
             Stage::Opened | Stage::Discovery(_) => gateway,
         };
         self.fail(now, own.from, gateway, failure);
@@ -464,6 +489,6 @@ impl Connections {
 
     pub(super) fn forget(&mut self, stream: u64) -> bool {
         let own = self.streams.remove(&stream);
-        own.map(|own| self.timers.remove(&(own.silent_at, Timer::Silence(stream)))).is_some()
+        own.map(|own| self.timers.remove(&(own.deadline, Timer::Stream(stream)))).is_some()
     }
 }

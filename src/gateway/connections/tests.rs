@@ -108,25 +108,34 @@ fn a_connected_station_begins_and_ends_its_beacons() {
     all.handle_timeout(at(40_000), &UsesClassB(true));
     assert!(written(&mut all).is_empty(), "the radio is restarted once");
     all.handle_timeout(at(60_000), &UsesClassB(false));
-    assert!(all.outputs.contains(&Output::Close { stream: 1 }));
+    assert!(all.outputs.contains(&Output::Shutdown { stream: 1 }));
 }
 
 #[test]
-fn a_station_that_is_sent_away_is_read_until_it_closes() {
-    let mut all = station(false);
-    all.close_stations(at(1_000).instant, false);
-    assert_eq!(Vec::from(core::mem::take(&mut all.outputs)), [Output::Shutdown { stream: 1 }]);
+fn a_station_whose_path_ends_is_read_until_it_closes() {
+    let ends: [fn(&mut Connections, Now); 4] = [
+        |all, now| all.close_stations(now.instant, false),
+        |all, now| all.close_stations(now.instant, true),
+        |all, now| all.handle_connected_elsewhere(now.instant, GATEWAY, Duration::ZERO),
+        |all, now| all.review(now, GATEWAY, &UsesClassB(false)),
+    ];
     let under_way = json!({
         "msgtype": "updf", "MHdr": 64, "DevAddr": 1, "FCtrl": 0, "FCnt": 1, "FOpts": "",
         "FPort": 1, "FRMPayload": "01", "MIC": 1, "DR": 5, "Freq": 868_100_000,
         "upinfo": {"rctx": 0, "xtime": 1_u64 << 48, "gpstime": 0, "rssi": -60, "snr": 9},
     });
-    say(&mut all, 1_020, &under_way);
-    assert!(all.outputs.iter().any(|output| matches!(output, Output::Uplink(_))));
-    all.close_stations(at(2_999).instant, false);
-    assert!(all.has_stations());
-    all.close_stations(at(3_000).instant, false);
-    assert!(!all.has_stations() && all.outputs.contains(&Output::Close { stream: 1 }));
+    for end in ends {
+        let mut all = station(true);
+        end(&mut all, at(31_000));
+        assert!(all.outputs.contains(&Output::Shutdown { stream: 1 }));
+        assert_eq!(all.stream_of(GATEWAY), None, "a downlink would be written in vain");
+        say(&mut all, 31_020, &under_way);
+        assert!(all.outputs.iter().any(|output| matches!(output, Output::Uplink(_))));
+        all.handle_timeout(at(32_999), &UsesClassB(true));
+        assert!(all.has_stations());
+        all.handle_timeout(at(33_000), &UsesClassB(true));
+        assert!(!all.has_stations() && all.outputs.contains(&Output::Close { stream: 1 }));
+    }
 }
 
 #[test]

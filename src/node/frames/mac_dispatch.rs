@@ -25,8 +25,8 @@ impl Node {
     fn handle_uplink(&mut self, now: Now, uplink: Uplink) {
         let takes_frames = match &self.phase {
             Phase::Starting => false,
-            Phase::Serving => true,
-            Phase::Draining(drain) => drain.takes_frames(),
+            Phase::Serving => !self.halted,
+            Phase::Draining(drain) => drain.takes_frames() && !self.halted,
         };
         if !takes_frames {
             return self.keep_acknowledged(now, &uplink);

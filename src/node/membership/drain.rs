@@ -16,8 +16,8 @@
 //!    uplink that it has accepted is committed and any resulting downlink is sent. What a
 //!    gateway's connection still brings is acknowledged by then, so it is kept as a late uplink.
 //! 3. `DrainStep::Disconnecting`: as the last step of the shutdown, the node disconnects its MQTT
-//!    clients. If another node can take the MQTT clients immediately, the draining node disconnects
-//!    them in an earlier step.
+//!    clients and stations. If another node can take them immediately, the draining node
+//!    disconnects them in an earlier step.
 //!
 //! Each shutdown step has a time limit, because a node without a quorum would otherwise wait
 //! forever for its uplinks to be committed. An operator can also take a node out of service without
@@ -315,7 +315,9 @@ impl Node {
             // when it learns that the node has rebooted.
             DrainStep::Disconnecting => {
                 let writes = self.broker.is_writing() || self.mac.buffer_stats().frames > 0;
-                self.broker.has_connections() || self.quorum && writes
+                let reads =
+                    self.broker.has_connections() || self.gateways.connections.has_stations();
+                reads || self.quorum && writes
             }
             DrainStep::Done => false,
         }

@@ -9,7 +9,7 @@ use tests::site::{self, Site, otaa};
 use tests::station::Files;
 use tests::traffic::data;
 
-use super::{CHANNEL_HZ, GATEWAY, OTHER, XTIME, cluster, events, start, state_is};
+use super::{CHANNEL_HZ, GATEWAY, OTHER, SOON, XTIME, cluster, events, start, state_is};
 
 const THIRD: &str = "0016c001ff10a237";
 const DEVICE: &str = "70b3d57ed1001234";
@@ -135,4 +135,26 @@ fn a_drain_closes_a_station_so_that_it_moves() {
     station.sent(&dnmsg, 1);
     assert_eq!(station.receive(), None);
     assert!(files[1].connect(GATEWAY).is_none() && files[2].connect(GATEWAY).is_some());
+}
+
+#[test]
+fn an_orderly_stop_keeps_the_frames_that_a_station_has_on_their_way() {
+    let (mut tern, files) = start(&[]);
+    let (mut station, _) = files.connect(GATEWAY).unwrap();
+    tern.signal("TERM");
+    station.miss_the_close();
+    (1..=3).for_each(|f_cnt| station.uplink(&data(0, f_cnt, false), CHANNEL_HZ, XTIME));
+    tern.ended(SOON);
+    tern.start_again();
+    assert_eq!(events(&tern, "up", 3).len(), 3);
+}
+
+#[test]
+fn frames_that_a_replaced_connection_still_brings_become_events() {
+    let (tern, files) = start(&[]);
+    let (mut old, _) = files.connect(GATEWAY).unwrap();
+    let _new = files.connect(GATEWAY).unwrap();
+    old.miss_the_close();
+    old.uplink(&data(0, 1, false), CHANNEL_HZ, XTIME);
+    assert_eq!(events(&tern, "up", 1)[0]["fCnt"], 1);
 }
