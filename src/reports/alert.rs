@@ -41,7 +41,7 @@ pub enum AlertKind {
     IntegrationSetAside,
     /// Payload codecs of a tenant keep failing.
     CodecFailing,
-    /// A member has dropped frames in the last ten minutes for lack of room.
+    /// A member has dropped frames in the last ten minutes.
     FramesDropped,
 }
 

@@ -105,7 +105,7 @@ pub struct MemberReport {
     pub load: u32,
     /// Whether the member has dropped frames in the last 10 s because it could not keep up.
     pub overloaded: bool,
-    /// Which frames it has dropped in the last ten minutes for lack of room; empty if none.
+    /// Which frames it has dropped in the last ten minutes; empty if none.
     pub recent_loss: String,
     /// Where the member serves HTTP, like `http://10.0.0.11:8080`; empty if that is not known.
     pub url: String,

@@ -68,7 +68,7 @@ pub enum AlertKind {
     /// Codecs of a tenant keep failing. Needs [`crate::Feature::LossAlerts`].
     #[n(14)]
     CodecFailing = 14,
-    /// A member has dropped frames for lack of room. Needs [`crate::Feature::LossAlerts`].
+    /// A member has dropped frames. Needs [`crate::Feature::LossAlerts`].
     #[n(15)]
     FramesDropped = 15,
 }
