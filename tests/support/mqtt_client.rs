@@ -110,8 +110,8 @@ impl MqttClient {
         self.unsubscribe("nothing").is_some()
     }
 
-    /// Waits until the broker has ended its half of the connection. The client does not learn of it,
-    /// and goes on as one on a slow line would.
+    /// Waits until the broker has ended its half of the connection. The client does not learn of
+    /// it, and goes on as one on a slow line would.
     pub fn miss_the_end(&mut self) {
         self.stream.read_to_end(&mut Vec::new()).expect("the end of the connection");
     }
