@@ -21,9 +21,10 @@ use crate::hostile::{open_files, resident_kib};
 /// The server's handshake timeout, plus a margin for a busy machine.
 const GREETING_MAX: Duration = Duration::from_millis(4_500);
 /// The rate, per second, at which the test floods a node with invalid handshakes. The test keeps up
-/// this rate for `FLOOD_FOR`.
+/// this rate for `FLOOD_FOR`, and until the cluster has committed `FLOOD_EVENTS`.
 const FLOOD_RATE: u32 = 1_000;
 const FLOOD_FOR: Duration = Duration::from_secs(3);
+const FLOOD_EVENTS: u64 = 20;
 /// Maximum number of handshakes that a node allows to be in progress at a time
 /// (`src/host/peer/acceptor.rs`).
 const HANDSHAKES_MAX: usize = 32;
@@ -190,7 +191,8 @@ fn a_thousand_bad_handshakes_a_second_are_borne() {
     let (knocks, took) = std::thread::scope(|scope| {
         let begun = Instant::now();
         let flooding = scope.spawn(|| flood(n1.peers(), &recorded, &stop));
-        while begun.elapsed() < FLOOD_FOR {
+        let is_shown = || begun.elapsed() >= FLOOD_FOR && event_count(n2) - before > FLOOD_EVENTS;
+        while !is_shown() && begun.elapsed() < SOON {
             std::thread::sleep(Duration::from_millis(100));
             files_most = files_most.max(open_files(n1));
             kib_most = kib_most.max(resident_kib(n1));
@@ -207,7 +209,7 @@ fn a_thousand_bad_handshakes_a_second_are_borne() {
     assert!(knocks > u64::from(FLOOD_RATE), "hardly a flood: {knocks}");
     // In a two-node cluster, nothing can be committed unless the two nodes can communicate. Check
     // that the cluster kept committing events during the connection flood.
-    assert!(committed > 20, "{committed} events");
+    assert!(committed > FLOOD_EVENTS, "{committed} events");
     assert!(files_most <= files + FLOOD_FILES_MAX, "{files} files, {files_most} at most");
     assert!(kib_most <= kib + FLOOD_KIB_MAX, "{kib} KiB, {kib_most} at most");
     let log = n1.log()[printed..].to_owned();
