@@ -189,7 +189,10 @@ fn start_logging(level: &str) -> Result<(), CliError> {
         .into_iter()
         .filter(|name| !level.contains(name));
     let quiet = quiet.map(|name| [",", name, "=error"].concat()).collect::<Vec<_>>().concat();
-    let filter = tracing_subscriber::EnvFilter::try_new(format!("{level}{quiet}"))
+    // These modules log an error for each call that is under way at an orderly stop. The host
+    // reports a Raft that has failed, with its cause.
+    let at_stop = "openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
+    let filter = tracing_subscriber::EnvFilter::try_new(format!("{at_stop},{level}{quiet}"))
         .map_err(|error| CliError::Usage(format!("log.level: {error}")))?;
     let subscriber = tracing_subscriber::fmt()
         .fmt_fields(terminal::LogFields)
