@@ -284,7 +284,7 @@ impl Connections {
         self.paths.remove(&(stream, gateway));
         if let Dialect::Station(station) = dialect {
             entry.earlier_session = station.session;
-            self.shut_down(now, stream, station.region());
+            self.shut_down(now, stream, &station);
         }
         self.outputs.push_back(Output::LinkChanged { gateway });
         failure.into_iter().for_each(|failure| self.fail(now, from, Some(gateway), failure));

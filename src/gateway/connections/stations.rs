@@ -30,7 +30,7 @@ enum Stage {
     AwaitsVersion(GatewayEui, Proof),
     Frames(GatewayEui),
     /// The path has ended, and the station is asked to close. Its frames are still read.
-    Closing(GatewayEui, &'static Region),
+    Closing(GatewayEui, Proof, &'static Region),
 }
 
 /// A connection to a listener for stations.
@@ -145,10 +145,11 @@ impl Connections {
     ///
     /// A station gets no acknowledgements, so it never sends a frame again.
     /// Source: RFC 6455 §7.1.2 (the closing handshake).
-    pub(super) fn shut_down(&mut self, now: Instant, stream: u64, region: &'static Region) {
+    pub(super) fn shut_down(&mut self, now: Instant, stream: u64, station: &Station) {
         let Some(own) = self.streams.get_mut(&stream) else { return };
         let Stage::Frames(gateway) = own.stage else { return };
-        (own.stage, own.deadline) = (Stage::Closing(gateway, region), now + CLOSING_MAX);
+        own.stage = Stage::Closing(gateway, station.proof, station.region());
+        own.deadline = now + CLOSING_MAX;
         self.timers.insert((own.deadline, Timer::Stream(stream)));
         self.outputs.push_back(Output::Shutdown { stream });
     }
@@ -246,7 +247,9 @@ impl Connections {
                     self.fail(now.instant, from, Some(gateway), failure);
                 }
             }
-            (Line::Message(json), &Stage::Closing(gateway, region)) => {
+            (Line::Message(json), &Stage::Closing(gateway, proof, region)) => {
+                // It has no path any more, so no review finds it.
+                registry.admit(gateway, &proof)?;
                 let from = own.from;
                 if let Err(failure) = self.handle_last_message(now.instant, gateway, region, json) {
                     self.fail(now.instant, from, Some(gateway), failure);
@@ -473,7 +476,7 @@ impl Connections {
         let gateway = match own.stage {
             Stage::AwaitsVersion(gateway, _)
             | Stage::Frames(gateway)
-            | Stage::Closing(gateway, _) => Some(gateway),
+            | Stage::Closing(gateway, ..) => Some(gateway),
             Stage::Opened | Stage::Discovery(_) => gateway,
         };
         self.fail(now, own.from, gateway, failure);

@@ -111,6 +111,51 @@ fn a_connected_station_begins_and_ends_its_beacons() {
     assert!(all.outputs.contains(&Output::Shutdown { stream: 1 }));
 }
 
+fn uplink() -> Value {
+    json!({
+        "msgtype": "updf", "MHdr": 64, "DevAddr": 1, "FCtrl": 0, "FCnt": 1, "FOpts": "",
+        "FPort": 1, "FRMPayload": "01", "MIC": 1, "DR": 5, "Freq": 868_100_000,
+        "upinfo": {"rctx": 0, "xtime": 1_u64 << 48, "gpstime": 0, "rssi": -60, "snr": 9},
+    })
+}
+
+struct Revoked;
+
+impl Registry for Revoked {
+    fn revision(&self, _: GatewayEui) -> Option<[Option<WallTime>; 2]> {
+        Some([None; 2])
+    }
+
+    fn admit(&self, _: GatewayEui, _: &Proof) -> Result<Admission, Failure> {
+        Err(Failure::Revoked)
+    }
+
+    fn radio_plan(&self, gateway: GatewayEui) -> Result<RadioPlan, String> {
+        UsesClassB(false).radio_plan(gateway)
+    }
+
+    fn uses_class_b(&self, _: &Region) -> bool {
+        false
+    }
+
+    fn trust(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn next_identity(&self, _: GatewayEui) -> Option<Vec<u8>> {
+        None
+    }
+}
+
+#[test]
+fn a_station_that_is_revoked_while_it_closes_is_read_no_more() {
+    let mut all = station(false);
+    all.close_stations(at(31_000).instant, true);
+    all.handle_bytes(at(31_020), 1, &Line::encode(&uplink().to_string()), &Revoked);
+    assert!(!all.outputs.iter().any(|output| matches!(output, Output::Uplink(_))));
+    assert!(all.outputs.contains(&Output::Close { stream: 1 }));
+}
+
 #[test]
 fn a_station_whose_path_ends_is_read_until_it_closes() {
     let ends: [fn(&mut Connections, Now); 4] = [
@@ -119,17 +164,12 @@ fn a_station_whose_path_ends_is_read_until_it_closes() {
         |all, now| all.handle_connected_elsewhere(now.instant, GATEWAY, Duration::ZERO),
         |all, now| all.review(now, GATEWAY, &UsesClassB(false)),
     ];
-    let under_way = json!({
-        "msgtype": "updf", "MHdr": 64, "DevAddr": 1, "FCtrl": 0, "FCnt": 1, "FOpts": "",
-        "FPort": 1, "FRMPayload": "01", "MIC": 1, "DR": 5, "Freq": 868_100_000,
-        "upinfo": {"rctx": 0, "xtime": 1_u64 << 48, "gpstime": 0, "rssi": -60, "snr": 9},
-    });
     for end in ends {
         let mut all = station(true);
         end(&mut all, at(31_000));
         assert!(all.outputs.contains(&Output::Shutdown { stream: 1 }));
         assert_eq!(all.stream_of(GATEWAY), None, "a downlink would be written in vain");
-        say(&mut all, 31_020, &under_way);
+        say(&mut all, 31_020, &uplink());
         assert!(all.outputs.iter().any(|output| matches!(output, Output::Uplink(_))));
         all.handle_timeout(at(32_999), &UsesClassB(true));
         assert!(all.has_stations());
