@@ -13,6 +13,9 @@ pub(super) enum AlertCommand {
         /// List the alerts that have ended.
         #[arg(long)]
         ended: bool,
+        /// Only alerts of these kinds, like `disk,codec_failing`.
+        #[arg(long)]
+        kinds: Option<String>,
         #[arg(long)]
         tenant: Option<String>,
         /// Maximum number of alerts.
@@ -51,9 +54,10 @@ fn warn(response: &Value) {
 
 pub(super) fn run(command: AlertCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
     match command {
-        AlertCommand::List { ended, tenant, limit, offset } => {
+        AlertCommand::List { ended, kinds, tenant, limit, offset } => {
             let query = query(&[
                 ("ended", ended.then(|| "true".to_owned())),
+                ("kinds", kinds),
                 ("tenantId", tenant),
                 ("limit", Some(limit.to_string())),
                 ("offset", Some(offset.to_string())),

@@ -119,6 +119,9 @@ fn a_codec_that_fails_on_every_other_uplink_is_an_alert() {
     set_codec(&node, "if (bytes[3] % 2) throw 'odd'; return { data: {} };");
     (1..=6).for_each(|f_cnt| send(&node, 1, f_cnt));
     await_alert(&node, "codec_failing", true);
+    let count = |kinds| node.json(&["alert", "list", "--kinds", kinds])["totalCount"].take();
+    assert_eq!([count("clock, Codec-Failing"), count("clock")], [1, 0]);
+    assert!(refused(&node, &["alert", "list", "--kinds", "codec"]).contains("codec_failing"));
 }
 
 #[test]

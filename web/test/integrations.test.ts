@@ -65,6 +65,9 @@ test.firstTier('an event that is set aside is shown and sent again', async (worl
     await radio.send(device);
     return (await button(page, 'Show 1').count()) > 0;
   });
+  const overview = await world.open('/', { user: await site.user('reader') });
+  await overview.getByRole('heading', { name: /have set events aside: 1$/ }).waitFor();
+  await assertAccessible(overview);
   await button(page, 'Show 1').click();
   await page.getByRole('dialog').getByText('status 400').waitFor();
   await assertAccessible(page);

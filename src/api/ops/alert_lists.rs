@@ -15,7 +15,8 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use store::levels::FINISH_FIRST;
 use store::{Feature, Id, NodeId, State};
 
-use crate::context::RequestContext;
+use super::alerts::ListAlerts;
+use crate::context::{PAGE_MAX, RequestContext};
 use crate::{ApiError, wire};
 
 /// Maximum number of reads for the acknowledgements of one list.
@@ -82,14 +83,15 @@ pub(super) async fn list(
     history: &dyn History,
     view: &View,
     scope: &AlertScope,
-    ended: bool,
-    offset: u32,
-    limit: u32,
+    request: &ListAlerts,
 ) -> wire::AlertList {
+    let ListAlerts { query, ended, kinds } = request;
+    let offset = query.offset;
+    let limit = query.limit.min(PAGE_MAX);
     let cluster = view.state.alerts();
     let mut all: Vec<(&Alert, Option<WallTime>)> = Vec::new();
     for alerts in [&cluster, &view.own] {
-        if ended {
+        if *ended {
             let changes = alerts.changes_after(0).filter(|(_, one)| one.ended_at.is_some());
             all.extend(changes.map(|(_, one)| (&one.alert, one.ended_at)));
         } else {
@@ -97,6 +99,7 @@ pub(super) async fn list(
         }
     }
     all.retain(|(alert, _)| scope.sees(&alert.key));
+    all.retain(|(alert, _)| kinds.is_empty() || kinds.contains(&alert.key.kind));
     all.sort_by_key(|(alert, ended_at)| Reverse(ended_at.unwrap_or(alert.since)));
     let keys: Vec<_> = all.iter().map(|(alert, _)| key_of(&view.state, alert)).collect();
     let (notes, warning) = acknowledgements(history, &view.state, &keys).await;

@@ -1,13 +1,15 @@
 //! Operations on alerts. None needs a quorum: a node that is cut off shows its own alerts, and
 //! takes acknowledgements.
 
+use reports::alert_text::KINDS;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use store::Id;
+use store::alerts::AlertKind;
 
 use super::alert_lists::{self, AlertScope, view_of};
 use crate::ApiError;
-use crate::context::{PAGE_MAX, RequestContext, denied};
+use crate::context::{RequestContext, denied};
 use crate::endpoint::{Access, Endpoint, Handled, Kind};
 use crate::http::{Binding, delete, get, post, put, schema};
 use crate::wire::{self, Empty, ListQuery};
@@ -30,6 +32,19 @@ fn scope(cx: &RequestContext, tenant: &str) -> Result<AlertScope, ApiError> {
     Ok(AlertScope { rights: tenants.chain(cluster).collect() })
 }
 
+/// Parses a list like `disk,codec_failing`.
+fn parse_kinds(text: &str) -> Result<Vec<AlertKind>, ApiError> {
+    let parse = |word: &str| {
+        let word = word.to_ascii_lowercase().replace('-', "_");
+        let known = KINDS.iter().find(|(_, name, _)| *name == word);
+        known.map(|(kind, ..)| *kind).ok_or_else(|| {
+            let names = KINDS.map(|(_, name, _)| name).join(", ");
+            ApiError::invalid("kinds", format!("the kinds of alert are {names}"))
+        })
+    };
+    text.split([',', ' ']).filter(|word| !word.is_empty()).map(parse).collect()
+}
+
 /// List the alerts that the caller can see.
 #[derive(Clone, Debug, Default)]
 pub struct ListAlerts {
@@ -37,6 +52,8 @@ pub struct ListAlerts {
     pub query: ListQuery,
     /// Whether to list the alerts that have ended, and not the open ones.
     pub ended: bool,
+    /// Only alerts of these kinds; all if it is empty.
+    pub kinds: Vec<AlertKind>,
 }
 
 impl Endpoint for ListAlerts {
@@ -47,18 +64,18 @@ impl Endpoint for ListAlerts {
     fn routes() -> Vec<Binding<Self>> {
         vec![
             get("/api/v1/alerts", "List the open alerts, or those that have ended.", |p| {
-                Ok(Self { query: p.list()?, ended: p.flag("ended")? })
+                let kinds = parse_kinds(&p.text("kinds"))?;
+                Ok(Self { query: p.list()?, ended: p.flag("ended")?, kinds })
             })
-            .query(&["limit", "offset", "tenantId", "ended"]),
+            .query(&["limit", "offset", "tenantId", "ended", "kinds"]),
         ]
     }
 
-    async fn handle(cx: RequestContext, Self { query, ended }: Self) -> Handled<Self> {
-        let (offset, limit) = (query.offset, query.limit.min(PAGE_MAX));
-        let scope = scope(&cx, &query.tenant_id)?;
+    async fn handle(cx: RequestContext, request: Self) -> Handled<Self> {
+        let scope = scope(&cx, &request.query.tenant_id)?;
         let view = view_of(&cx).await?;
         let history = cx.backend.history()?;
-        let mut list = alert_lists::list(history, &view, &scope, ended, offset, limit).await;
+        let mut list = alert_lists::list(history, &view, &scope, &request).await;
         let is_enabled = cx.backend.outbound()?.alert_settings().is_some();
         list.warnings.extend(alert_lists::warning(&view, is_enabled));
         Ok(list)

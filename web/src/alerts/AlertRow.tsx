@@ -2,40 +2,12 @@
 import { Check, UserCheck } from 'lucide-preact';
 import { api, call, type Schema, toApiError } from '../api/client.ts';
 import { useAction } from '../api/useAction.ts';
-import { link } from '../app/router.ts';
-import { isAdmin } from '../app/session.ts';
 import { dateAndTime, duration, sentence } from '../text/format.ts';
 import { TONE_ICONS } from '../ui/feedback.tsx';
 import { Ago, Badge, Button, Name, type Tone, toast } from '../ui/index.ts';
+import { placeOf } from './place.ts';
 
 export type Alert = Schema<'Alert'>;
-
-const GROUPS: Partial<Record<Alert['kind'], string>> = {
-  gateway_silent: link(['gateways'], { state: 'OFFLINE' }),
-  gateway_airtime: link(['gateways']),
-  device_silent: link(['devices'], { state: 'SILENT' }),
-  battery_low: link(['devices'], { battery: 'LOW' }),
-  integration_behind: link(['applications']),
-  integration_set_aside: link(['applications']),
-  codec_failing: link(['profiles']),
-  joins_refused: link(['frames'], { tab: 'past', kind: 'join', outcome: 'refused' }),
-};
-
-/** The page with the details. */
-function placeOf({ kind, subject, subjectId, name }: Alert): string | undefined {
-  switch (subject) {
-    case 'gateway':
-      return link(['gateways', subjectId]);
-    case 'device':
-      return link(['devices', subjectId], { tab: kind === 'joins_refused' ? 'frames' : '' });
-    case 'group':
-      return GROUPS[kind];
-    case 'node':
-      return isAdmin.value ? link(['cluster', name]) : undefined;
-    case 'cluster':
-      return isAdmin.value ? link(['db', 'cluster']) : undefined;
-  }
-}
 
 function toneOf({ endedAt, severity, acknowledgement }: Alert): Tone {
   if (endedAt) return 'good';

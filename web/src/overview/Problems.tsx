@@ -38,8 +38,8 @@ export function ProblemList({ problems }: { problems: readonly Problem[] }) {
 
 /** Says that all is well only if every check has a present answer from all nodes. */
 function Verdict({ network }: { network: Network }) {
-  const { summary, gateways, unknownGateways, heard, cluster, node, traffic } = network;
-  const checks = [summary, gateways, unknownGateways, heard, cluster, node, traffic];
+  const { summary, gateways, unknownGateways, heard, cluster, node, traffic, alerts } = network;
+  const checks = [summary, gateways, unknownGateways, heard, cluster, node, traffic, alerts];
   const error = checks.find((one) => one.error)?.error;
   const unreachable = heard.data?.unreachable.length;
   if (error || unreachable || checks.some((one) => one.isStale)) {

@@ -1,6 +1,7 @@
 // Turns what the overview has read into problems, each with its cause and its remedy.
 import type { ComponentChildren } from 'preact';
 import { Fragment } from 'preact';
+import { placeOf } from '../alerts/place.ts';
 import type { Schema } from '../api/client.ts';
 import { serverNow } from '../api/connection.ts';
 import { link } from '../app/router.ts';
@@ -184,11 +185,33 @@ function drops(dropped: readonly Schema<'DropInfo'>[]): Problem[] {
     }));
 }
 
+/** An alert that is acknowledged is a problem all the same: its readings are still missing. */
+function deliveryProblems({ result, totalCount }: Schema<'AlertList'>): Problem[] {
+  const problems = result.map(
+    (alert): Problem => ({
+      key: alert.id,
+      tone: alert.severity === 'critical' ? 'bad' : 'warning',
+      title: alert.title,
+      cause: <Name value={sentence(alert.detail.replaceAll('`', ''))} />,
+      remedy: ['See the details', placeOf(alert) ?? link(['alerts'])],
+    }),
+  );
+  const rest: Problem = {
+    key: 'more alerts',
+    tone: 'warning',
+    title: `${subject(totalCount - result.length, 'more alert', 'is', 'are')} open`,
+    cause: 'Readings or their values do not reach a target.',
+    remedy: ['See the alerts', link(['alerts'])],
+  };
+  return totalCount > result.length ? [...problems, rest] : problems;
+}
+
 /** The worst first. */
 export function findProblems(network: Network): Problem[] {
-  const { summary, gateways, cluster, heard, traffic, node } = network;
+  const { summary, gateways, cluster, heard, traffic, node, alerts } = network;
   const problems = [
     ...clusterProblems(cluster.data),
+    ...(alerts.data ? deliveryProblems(alerts.data) : []),
     ...silentGateways(gateways.data?.result ?? [], 'OFFLINE'),
     ...unknownGateways(network.unknownGateways.data?.result ?? []),
     ...refusedJoins(heard.data?.refusedJoins ?? []),

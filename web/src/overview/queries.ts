@@ -35,6 +35,14 @@ function useTraffic(): QueryState<Schema<'Traffic'>> {
   return useQuery(read, [query], { everyMs: LIVE_MS });
 }
 
+/** The alerts that keep readings or their values from a target. No other read shows these. */
+function useDeliveryAlerts(): QueryState<Schema<'AlertList'>> {
+  const kinds = 'frames_dropped,codec_failing,integration_behind,integration_set_aside';
+  const query = { kinds, limit: ROWS_MAX, tenantId: tenantId.value };
+  const read = (signal: AbortSignal) => api.GET('/api/v1/alerts', { params: { query }, signal });
+  return useQuery(read, [query], { everyMs: LIVE_MS });
+}
+
 export function useCluster(): QueryState<Schema<'ClusterMembers'>> {
   return useQuery((signal) => api.GET('/api/v1/cluster/members', { signal }), [], {
     everyMs: LIVE_MS,
@@ -68,6 +76,7 @@ export function useNetwork(summary: QueryState<Summary>) {
       isEnabled: isAdmin.value,
     }),
     traffic: useTraffic(),
+    alerts: useDeliveryAlerts(),
     silent: useDevices({ state: 'SILENT', ...newestFirst }, devices?.silent),
     lowBattery: useDevices({ battery: 'LOW', orderBy: 'BATTERY' }, battery?.low),
   };
