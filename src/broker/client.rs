@@ -99,8 +99,8 @@ pub(crate) struct Client {
     pub(crate) will: Option<Box<LastWill>>,
     /// Whether it publishes for a gateway at QoS 0, and so never sends a frame again.
     pub(crate) sends_frames_once: bool,
-    /// When a draining node has ended the writing half of the connection.
-    pub(crate) shut_down_at: Option<Instant>,
+    /// When the connection is closed, if the node has ended its writing half.
+    pub(crate) closes_at: Option<Instant>,
     /// The sequence numbers of the messages that the broker has just forwarded to other nodes for
     /// this client. Each destination node uses these sequence numbers to confirm receipt. The
     /// client's next acknowledgement is delayed until all of these forwarded messages are
@@ -180,7 +180,7 @@ impl Client {
             subscriptions: BTreeMap::new(),
             will: None,
             sends_frames_once: false,
-            shut_down_at: None,
+            closes_at: None,
             tickets: Tickets::new(),
             pending_acks: Vec::new(),
             ordering: PacketOrder::default(),
@@ -232,6 +232,6 @@ impl Client {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let connection = self.connection.poll_timeout().map(|(at, _)| at);
         let pending = self.pending_acks.iter().find_map(|pending| pending.until);
-        connection.into_iter().chain(self.dequeue_at).chain(pending).min()
+        [connection, self.dequeue_at, pending, self.closes_at].into_iter().flatten().min()
     }
 }

@@ -27,8 +27,7 @@ impl Broker {
     /// Disconnects clients. MQTT 5.0 clients are notified that the server is shutting down.
     ///
     /// A gateway that publishes at QoS 0 would lose the frames that are on their way. Only the
-    /// writing half of its connection ends, and it is read until it closes. Call this again for one
-    /// that does not.
+    /// writing half of its connection ends, and it is read until it closes.
     ///
     /// * `all`: if `true`, every client is disconnected. If `false`, only idle clients are
     ///   disconnected. An idle client has no pending requests and no unacknowledged messages.
@@ -52,14 +51,8 @@ impl Broker {
             // subscribers would wrongly conclude that the client is offline. A server that is
             // shutting down is not required to publish wills (MQTT 5.0 §3.1.2.5).
             let will = client.will.take();
-            let is_overdue = |at| view.now.instant.since(at) >= CLOSING_MAX;
             match client.phase {
-                _ if client.sends_frames_once && !client.shut_down_at.is_some_and(is_overdue) => {
-                    if client.shut_down_at.is_none() {
-                        client.shut_down_at = Some(view.now.instant);
-                        self.effects.push_back(Effect::Shutdown { stream });
-                    }
-                }
+                _ if client.sends_frames_once => self.shut_down(view, stream),
                 LoginPhase::Silent | LoginPhase::Open => {
                     self.end(view, stream, ReasonCode::ServerShuttingDown);
                 }
@@ -68,6 +61,24 @@ impl Broker {
                 }
             }
             will.into_iter().for_each(|last| self.end_will(view, *last, false));
+        }
+    }
+
+    /// Ends the writing half of a connection, and reads on for at most [`CLOSING_MAX`].
+    pub(super) fn shut_down(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        if client.closes_at.is_none() {
+            client.closes_at = Some(view.now.instant + CLOSING_MAX);
+            self.effects.push_back(Effect::Shutdown { stream });
+            self.arm(stream);
+        }
+    }
+
+    /// Closes a connection whose client has not closed its own half in time.
+    pub(super) fn close_if_overdue(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        if client.closes_at.take_if(|at| *at <= view.now.instant).is_some() {
+            self.end(view, stream, ReasonCode::ServerShuttingDown);
         }
     }
 }

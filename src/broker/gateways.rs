@@ -143,7 +143,8 @@ impl Broker {
     }
 
     /// Sets whether the node delivers frames. If it does not, a gateway that publishes one is
-    /// disconnected without an acknowledgement, and so sends it again.
+    /// disconnected without an acknowledgement, and so sends it again. One at QoS 0 does not, so
+    /// its frames still reach the node, which counts them.
     pub const fn set_taking_frames(&mut self, takes_frames: bool) {
         self.takes_frames = takes_frames;
     }
@@ -212,8 +213,9 @@ impl Broker {
         let is_subscribed = TopicName::parse(&command_topic).is_ok_and(|name| {
             self.routes.lookup(&name, LOOKUP_BUDGET).matches.iter().any(|(one, _)| *one == stream)
         });
-        if let Some(client) = self.clients.get_mut(&stream).filter(|_| topic.kind == "up") {
-            client.sends_frames_once = publish.delivery == Delivery::AtMostOnce;
+        // A forwarder has one QoS for all its messages, and tells its state before its first frame.
+        if let Some(client) = self.clients.get_mut(&stream) {
+            client.sends_frames_once |= publish.delivery == Delivery::AtMostOnce;
         }
         let (kind, payload) = (topic.kind.to_owned(), publish.payload.clone());
         self.tell_gateway(
@@ -237,7 +239,7 @@ impl Broker {
             check.is_some_and(|check| identity.is_admitted(check))
         };
         let Ok(topic) = TopicName::parse(topic) else { return false };
-        let is_writable = client.connection.is_writable() && client.shut_down_at.is_none();
+        let is_writable = client.connection.is_writable() && client.closes_at.is_none();
         if !client.identity.as_ref().is_some_and(may) || !is_writable {
             return false;
         }

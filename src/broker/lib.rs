@@ -428,6 +428,7 @@ impl Broker {
             if let Some(client) = self.clients.get_mut(&stream) {
                 client.connection.handle_timeout(view.now.instant);
                 self.propose_dequeue(view, stream);
+                self.close_if_overdue(view, stream);
                 self.settle(view, stream);
             }
         }

@@ -33,7 +33,10 @@ impl Broker {
     ) {
         if !self.takes_frames && super::gateways::is_of_gateway(view.state, publish.topic.as_str())
         {
-            return self.end(view, stream, ReasonCode::ServerShuttingDown);
+            if publish.delivery.qos() != mqtt::Qos::AtMostOnce {
+                return self.end(view, stream, ReasonCode::ServerShuttingDown);
+            }
+            self.shut_down(view, stream);
         }
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let Some(identity) = client.identity.clone() else { return };

@@ -116,7 +116,11 @@ impl Node {
         {
             let connections = &mut self.gateways.connections;
             match what {
-                GatewayNews::Message { .. } if self.halted => {}
+                GatewayNews::Message { kind, .. } if self.halted => {
+                    if kind == "up" && self.state.gateway(gateway).is_some() {
+                        self.count_unserved_uplink(now, gateway);
+                    }
+                }
                 GatewayNews::Message { kind, command_topic, is_subscribed, payload } => {
                     let (kind, command_topic, payload) = (&*kind, &*command_topic, &*payload);
                     let event = gateway::mqtt::Event {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use broker::Incident;
 use clock::{Duration, GpsTime, Instant, Now, WallTime};
-use lorawan::Uplink;
+use lorawan::{GatewayEui, Uplink};
 use mac::transition::GAP_DEPTH;
 use mac::{FrameOutcome, FrameReport, UplinkError};
 use reports::metrics::catalog;
@@ -34,6 +34,7 @@ pub(crate) enum DropReason {
     UplinkOverload,
     UplinkDeviceGone,
     UplinkTooOld,
+    UplinkNotServing,
     DownlinkDiscarded,
     MulticastMissed,
     MulticastFCntForgotten,
@@ -75,6 +76,11 @@ impl DropReason {
                 "uplink_too_old",
                 "uplinks of a backlog that were too old to be told from recordings",
                 "allow more with `tern cluster set --late-max 3d`, or check the gateway's clock",
+            ),
+            Self::UplinkNotServing => (
+                "uplink_not_serving",
+                "frames that came by MQTT at QoS 0 while the node served no gateways",
+                "`tern cluster status` says why; at QoS 1 a forwarder sends such frames again",
             ),
             Self::DownlinkDiscarded => (
                 "downlink_discarded",
@@ -200,6 +206,7 @@ impl Drops {
         of(DropReason::UplinkBufferFull)
             .or_else(|| of(DropReason::UplinkOverload))
             .or_else(|| of(DropReason::UplinkTooOld))
+            .or_else(|| of(DropReason::UplinkNotServing))
             .unwrap_or_default()
     }
 
@@ -272,6 +279,12 @@ impl Node {
                 self.metrics.drops.add(now, DropReason::DownlinkDiscarded, 1, &device);
             }
         }
+    }
+
+    /// Counts a frame that a halted node cannot take, and that its gateway does not send again.
+    pub(crate) fn count_unserved_uplink(&mut self, now: Now, gateway: GatewayEui) {
+        self.metrics.uplinks_refused.count("not_serving");
+        self.metrics.drops.add(now, DropReason::UplinkNotServing, 1, &gateway.to_string());
     }
 
     /// Counts a refused frame as dropped, if its reading may be lost.

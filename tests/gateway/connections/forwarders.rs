@@ -4,11 +4,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use mqtt::{ClientConfig, Publish, Qos, ReasonCode, TopicName, Version};
 use serde_json::{Value, json};
-use tests::Tern;
 use tests::mqtt_client::MqttClient;
 use tests::traffic::data;
+use tests::{Tern, eventually};
 
-use super::{CHANNEL_HZ, GATEWAY, OTHER, SOON, cluster, events, failure, start, state_is, stats};
+use super::{
+    CHANNEL_HZ, GATEWAY, OTHER, SOON, cluster, events, failure, provision, start, state_is, stats,
+};
+use crate::cluster::cluster_with;
 
 fn log_in(tern: &Tern, version: Version, (user, password): (&str, &Value)) -> MqttClient {
     let config = ClientConfig::new(version, GATEWAY).account(user, password.as_str().unwrap());
@@ -96,22 +99,61 @@ fn an_orderly_stop_keeps_each_frame_that_has_a_puback_with_all_that_its_gateway_
     );
 }
 
+/// Connects a bridge that publishes at QoS 0, and has sent no frame yet.
+fn bridge_at_qos_0(tern: &Tern) -> MqttClient {
+    let mut bridge = account(tern, "bridge", &["--tenant", "tern"]);
+    bridge.subscribe(&format!("gateway/{GATEWAY}/command/#"), Qos::AtMostOnce);
+    let online = json!({"gatewayId": GATEWAY, "state": "ONLINE"}).to_string();
+    bridge.publish(&format!("gateway/{GATEWAY}/state/conn"), &online, Qos::AtMostOnce);
+    state_is(tern, GATEWAY, "ONLINE");
+    bridge
+}
+
+fn send_at_qos_0(bridge: &mut MqttClient, f_cnt: u32) {
+    let uplink = message(GATEWAY, &data(0, f_cnt, false));
+    bridge.publish(&format!("gateway/{GATEWAY}/event/up"), &uplink, Qos::AtMostOnce);
+}
+
 #[test]
 fn an_orderly_stop_keeps_the_frames_that_are_on_their_way_at_qos_0() {
     let (mut tern, _) = start(&[]);
-    let mut bridge = account(&tern, "bridge", &["--tenant", "tern"]);
-    let topic = format!("gateway/{GATEWAY}/event/up");
-    let send = |bridge: &mut MqttClient, f_cnt| {
-        bridge.publish(&topic, &message(GATEWAY, &data(0, f_cnt, false)), Qos::AtMostOnce);
-    };
-    send(&mut bridge, 1);
-    events(&tern, "up", 1);
+    let mut bridge = bridge_at_qos_0(&tern);
     tern.signal("TERM");
     bridge.miss_the_end();
-    (2..=4).for_each(|f_cnt| send(&mut bridge, f_cnt));
+    (1..=4).for_each(|f_cnt| send_at_qos_0(&mut bridge, f_cnt));
     tern.ended(SOON);
     tern.start_again();
     assert_eq!(events(&tern, "up", 4).len(), 4);
+}
+
+#[test]
+fn a_half_closed_connection_ends_also_if_the_drain_is_taken_back() {
+    let [tern, _second, _third] = cluster();
+    let mut bridge = bridge_at_qos_0(&tern);
+    tern.ok(&["drain"]);
+    bridge.miss_the_end();
+    tern.ok(&["drain", "--undo"]);
+    state_is(&tern, GATEWAY, "OFFLINE");
+}
+
+#[test]
+fn frames_at_qos_0_that_a_halted_node_cannot_take_are_counted_and_an_alert() {
+    let [mut recovered, mut old] = cluster_with(|node| node.set("alerts.delay", "1s"));
+    provision(&recovered);
+    old.kill();
+    let recover = ["cluster", "recover", "--accept-data-loss"];
+    eventually("it is recovered", SOON, || recovered.run(&recover).status.success().then_some(()));
+    recovered.wait_ready();
+    let mut bridge = bridge_at_qos_0(&recovered);
+    old.spawn();
+    eventually("it has met the old cluster", SOON, || {
+        recovered.get("/health/ready").filter(|(status, _)| *status == 503)
+    });
+    (1..=3).for_each(|f_cnt| send_at_qos_0(&mut bridge, f_cnt));
+    eventually("the alert counts the frames", SOON, || {
+        let alerts = recovered.json(&["alert", "list", "--kinds", "frames_dropped"]);
+        alerts["result"][0]["detail"].as_str()?.contains("no gateways, 3 since").then_some(())
+    });
 }
 
 #[test]
