@@ -32,7 +32,11 @@ fn collect(value: &Value, path: &str, found: &mut Vec<(String, f64)>) {
         Value::Number(number) => number.as_f64(),
         Value::Bool(is_on) => Some(f64::from(*is_on)),
         Value::String(text) if text.contains('.') => text.parse().ok(),
-        Value::String(_) | Value::Null => None,
+        // With leading zeros or many digits, it is an identifier.
+        Value::String(text) => {
+            text.parse::<i32>().ok().filter(|whole| whole.to_string() == *text).map(f64::from)
+        }
+        Value::Null => None,
     };
     let number = number.filter(|number: &f64| number.is_finite() && !path.is_empty());
     found.extend(number.map(|number| (path.to_owned(), number)));
@@ -47,6 +51,11 @@ mod tests {
         let json = r#"{"a": {"b": [1, null, -2.5]}, "id": "0012", "on": true, "t": "21.50"}"#;
         let expected = [("a_b_0", 1.0), ("a_b_2", -2.5), ("on", 1.0), ("t", 21.5)];
         assert_eq!(numbers(json), expected.map(|(path, number)| (path.to_owned(), number)));
+    }
+
+    #[test]
+    fn a_text_counts_also_when_its_number_happens_to_be_whole() {
+        assert_eq!(numbers(r#"{"imei": "356938035643809", "t": "-2"}"#), [("t".to_owned(), -2.0)]);
     }
 
     #[test]
