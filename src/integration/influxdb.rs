@@ -3,6 +3,7 @@
 //! Sources: `influxdb3_server/src/http.rs` of influxdata/influxdb, and its branch 1.8 for
 //! `PartialWriteError` in `tsdb/shard.go`.
 
+use clock::Duration;
 use serde_json::Value;
 use store::{Event, EventRecord};
 
@@ -13,6 +14,8 @@ use crate::{event_json, line_protocol};
 const BODY_BYTES_MAX: usize = 2 << 20;
 /// A test writes a point, because version 3 refuses a write without one.
 const TEST_LINE: &str = "tern_integration_test value=1i\n";
+/// An uplink that is so much older than its arrival has the time of its gateway.
+const ARRIVES_WITHIN: Duration = Duration::from_secs(2);
 
 /// Returns the lines of the first events, and for each event how many lines end with its last.
 pub fn lines(events: &[EventRecord]) -> (String, Vec<usize>) {
@@ -21,7 +24,7 @@ pub fn lines(events: &[EventRecord]) -> (String, Vec<usize>) {
         let own = if matches!(record.event, Event::Log { .. }) {
             TEST_LINE.to_owned()
         } else {
-            line_protocol::lines(&event_json::body(record), record.time)
+            line_protocol::lines(&event_json::body(record), nanos_of(record))
         };
         ends.push(ends.last().unwrap_or(&0) + own.matches('\n').count());
         text.push_str(&own);
@@ -30,6 +33,16 @@ pub fn lines(events: &[EventRecord]) -> (String, Vec<usize>) {
         }
     }
     (text, ends)
+}
+
+/// Returns the Unix time of an event's points. A gateway can give one time to uplinks that two
+/// nodes take, and a point replaces one of the same time. The frame counter keeps them apart.
+fn nanos_of(record: &EventRecord) -> i128 {
+    let nanos = i128::from(record.time.unix_micros()) * 1_000;
+    let Event::Up(up) = &record.event else { return nanos };
+    let arrival = up.receptions.iter().map(|one| one.ns_time).min();
+    let is_dated_by_gateway = arrival.is_some_and(|at| at.since(record.time) > ARRIVES_WITHIN);
+    if is_dated_by_gateway { nanos + i128::from(up.f_cnt % 1_000) } else { nanos }
 }
 
 /// Returns what has become of each event of a write that was answered with an error.

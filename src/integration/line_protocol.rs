@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use clock::WallTime;
 use serde_json::Value;
 
 struct Lines {
@@ -16,8 +15,8 @@ struct Lines {
     nanos: i128,
 }
 
-/// Returns the lines for the JSON of an `up` or a `status` event.
-pub(crate) fn lines(event: &Value, time: WallTime) -> String {
+/// Returns the lines for the JSON of an `up` or a `status` event, with this Unix time.
+pub(crate) fn lines(event: &Value, nanos: i128) -> String {
     let device = &event["deviceInfo"];
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let own = device["tags"].as_object().into_iter().flatten();
@@ -28,7 +27,6 @@ pub(crate) fn lines(event: &Value, time: WallTime) -> String {
         ("dev_eui", "devEui"),
     ];
     tags.extend(names.map(|(tag, field)| (tag.to_owned(), text(&device[field]))));
-    let nanos = i128::from(time.unix_micros()) * 1_000;
     let mut lines = Lines { text: String::new(), tags, measurements: BTreeSet::new(), nanos };
     if event.get("fCnt").is_some() {
         lines.uplink(event);
@@ -144,7 +142,7 @@ mod tests {
     #[test]
     fn two_paths_with_one_name_keep_both_values() {
         let event = json!({"fCnt": 7, "fPort": 2, "object": {"a": {"b": 1}, "a_b": 2}});
-        let text = lines(&event, WallTime::UNIX_EPOCH);
+        let text = lines(&event, 0);
         assert!(text.contains("_a_b,f_port=2 value=1") && text.contains("_a_b_,f_port=2 value=2"));
     }
 
@@ -157,7 +155,7 @@ mod tests {
             "rxInfo": [{"rssi": -90, "snr": 5.5}, {"rssi": -80}],
             "object": {"a b": [21, "\"\\\0"], "latitude": 57.64911, "longitude": 10.40744},
         });
-        let text = lines(&event, WallTime::from_unix_secs(1));
+        let text = lines(&event, 1_000_000_000);
         let text =
             text.replace(r",dev_eui=01,device_name=a\ b\,c\=d__", "").replace(",tag_time=1", "");
         let expected = [
