@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use clock::{Duration, Instant, WallTime};
 use sabotage::Bug;
 use store::integrations::{DeliveryStep, Integration, Progress};
-use store::{EventRecord, Feature, NodeId, State};
+use store::{Event, EventRecord, Feature, NodeId, State};
 
 pub use self::outcome::{Cause, Outcome};
 pub use self::owners::Owners;
@@ -234,7 +234,9 @@ impl Delivery {
             let only = one.redecode.as_ref().filter(|redecode| redecode.is_only);
             let is_left_out = replay.is_some_and(|(end, at)| {
                 let is_other = || only.is_some_and(|it| it.device_of(state, &record).is_none());
-                record.sequence < end && (record.time < at || is_other())
+                // A late uplink has reached the target after its own time.
+                let is_late = matches!(&record.event, Event::Up(up) if up.late);
+                record.sequence < end && (record.time < at && !is_late || is_other())
             });
             let is_own = record.device.application_id == one.application_id;
             if is_own && !is_left_out && self.target.takes(&record) {
