@@ -43,7 +43,10 @@ impl Gaps {
             coverage.warn(&format!("may be outdated: no answer from {}", missing.join(", ")));
         }
         if self.is_incomplete {
-            coverage.warn("may be incomplete: no member that answered has a whole copy");
+            coverage.warn(
+                "may be incomplete: no member that answered has a whole copy, or the sums of \
+                 late frames are still being made",
+            );
         }
         // The factor is 2 by default, and a single server is not meant to have a second copy.
         let is_single = |one: &Shortage| {
