@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use broker::Incident;
 use clock::{Duration, GpsTime, Instant, Now, WallTime};
 use lorawan::{GatewayEui, Uplink};
-use mac::transition::GAP_DEPTH;
+use mac::transition::{GAP_DEPTH, gap_of};
 use mac::{FrameOutcome, FrameReport, UplinkError};
 use reports::metrics::catalog;
 use reports::{DropInfo, Metric};
@@ -34,6 +34,7 @@ pub(crate) enum DropReason {
     UplinkOverload,
     UplinkDeviceGone,
     UplinkTooOld,
+    UplinkFCnt,
     UplinkNotServing,
     DownlinkDiscarded,
     MulticastMissed,
@@ -76,6 +77,11 @@ impl DropReason {
                 "uplink_too_old",
                 "uplinks of a backlog that were too old to be told from recordings",
                 "allow more with `tern cluster set --late-max 3d`, or check the gateway's clock",
+            ),
+            Self::UplinkFCnt => (
+                "uplink_f_cnt",
+                "uplinks of known devices whose frame counter did not fit their session",
+                "`tern watch` names the device and the remedy",
             ),
             Self::UplinkNotServing => (
                 "uplink_not_serving",
@@ -206,6 +212,7 @@ impl Drops {
         of(DropReason::UplinkBufferFull)
             .or_else(|| of(DropReason::UplinkOverload))
             .or_else(|| of(DropReason::UplinkTooOld))
+            .or_else(|| of(DropReason::UplinkFCnt))
             .or_else(|| of(DropReason::UplinkNotServing))
             .unwrap_or_default()
     }
@@ -292,13 +299,23 @@ impl Node {
         if matches!(error, UplinkError::Overloaded { .. }) {
             self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
         }
+        if let UplinkError::FCntGap { dev_eui, .. } = error {
+            self.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());
+        }
         let UplinkError::FCntTooLow { dev_eui, f_cnt, last } = *error else { return };
-        let Some(heard) = rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time) else { return };
-        let late_max_s = self.state.gap_horizon().map_or(0, |horizon| horizon.late_max_s);
-        let (age, late_max) = (now.wall.since(heard), Duration::from_secs(late_max_s.into()));
+        let late_max = Duration::from_secs(self.state.late_max_s().into());
+        if late_max.is_zero() {
+            return;
+        }
+        let heard = rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time);
+        let age = heard.map_or(Duration::ZERO, |heard| now.wall.since(heard));
         let is_too_deep = last.saturating_sub(f_cnt) > GAP_DEPTH && age > LIVE_WITHIN;
-        if late_max_s > 0 && (age > late_max || is_too_deep) {
+        let session = self.state.device(dev_eui).and_then(|device| device.session.as_ref());
+        let was_skipped = session.is_some_and(|one| gap_of(one.gaps.as_deref(), f_cnt).is_some());
+        if age > late_max || is_too_deep {
             self.metrics.drops.add(now, DropReason::UplinkTooOld, 1, &dev_eui.to_string());
+        } else if was_skipped {
+            self.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());
         }
     }
 
@@ -307,7 +324,13 @@ impl Node {
         let reason = if matches!(verdict.outcome, FrameOutcome::Dropped { .. }) {
             DropReason::UplinkBufferFull
         } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
-            DropReason::UplinkDeviceGone
+            // A restart of the device ends its session, too, and no operator knows of that.
+            let may_restart = self.state.device(verdict.dev_eui).is_some_and(|device| {
+                device.skip_f_cnt_check && device.session.is_some() && !device.is_disabled
+            });
+            if may_restart { DropReason::UplinkFCnt } else { DropReason::UplinkDeviceGone }
+        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::FCntGap { .. })) {
+            DropReason::UplinkFCnt
         } else {
             return;
         };
