@@ -5,6 +5,7 @@
 //! traffic between nodes, hostile connections and network faults.
 
 mod alerts;
+mod backlogs;
 mod clocks;
 mod cookie;
 mod discovery;

@@ -21,7 +21,7 @@ pub(super) fn set_codec(node: &Tern, body: &str) {
     node.ok(&["profile", "update", "load", "--codec", file.to_str().unwrap()]);
 }
 
-fn push(node: &Tern, datagram: &[u8]) {
+pub(super) fn push(node: &Tern, datagram: &[u8]) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_read_timeout(Some(SOON)).unwrap();
     socket.send_to(datagram, node.udp()).unwrap();

@@ -14,7 +14,7 @@ pub struct Post {
     pub line: String,
     /// The headers, by their name in lower case.
     pub headers: BTreeMap<String, String>,
-    /// The JSON body.
+    /// The JSON body. Any other body is one text.
     pub body: Value,
 }
 
@@ -77,7 +77,9 @@ fn serve(mut stream: &TcpStream, endpoint: &Mutex<Endpoint>) -> Option<()> {
         let headers: BTreeMap<String, String> = head.filter_map(header).collect();
         let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
         reader.read_exact(&mut body).ok()?;
-        let (body, mut endpoint) = (serde_json::from_slice(&body).ok()?, endpoint.lock().ok()?);
+        let as_text = |_| String::from_utf8_lossy(&body).into();
+        let body = serde_json::from_slice(&body).unwrap_or_else(as_text);
+        let mut endpoint = endpoint.lock().ok()?;
         let status = (endpoint.rule)(&body);
         endpoint.requests += 1;
         endpoint.taken.extend((status == 200).then_some(Post { line, headers, body }));

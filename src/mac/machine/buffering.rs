@@ -351,6 +351,7 @@ impl Mac {
     pub(super) fn handle_buffered_reply(
         &mut self,
         now: Now,
+        devices: &impl Devices,
         request: RequestId,
         is_open: bool,
         reply: &UplinkReply,
@@ -360,23 +361,35 @@ impl Mac {
             let accepted = !matches!(reply, UplinkReply::Gone | UplinkReply::Conflict);
             self.handle_committed(&id, accepted);
         } else {
-            self.committed_late(now, id, reply);
+            self.committed_late(now, devices, id, reply);
         }
     }
 
     /// Handles a late reply in which the cluster accepts or rejects a buffered uplink. The
     /// cluster's decision comes too late to affect the downlink: the node has already answered the
     /// device or missed the receive windows.
-    pub(super) fn committed_late(&mut self, now: Now, id: FrameId, reply: &UplinkReply) {
+    fn committed_late(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        id: FrameId,
+        reply: &UplinkReply,
+    ) {
         let Some(entry) = self.buffer.get_mut(&id) else { return };
         let (is_late, next_f_cnt) = (core::mem::replace(&mut entry.late, true), entry.next_f_cnt);
         let Some(accept) = decode(&entry.frame) else { return self.handle_committed(&id, false) };
         let (dev_eui, f_cnt) = (id.dev_eui, id.f_cnt);
         let refused = match *reply {
             // The cluster rejected this uplink because it had already accepted newer uplinks from
-            // the device. Propose the uplink again with the `late` flag, which allows it to be
-            // accepted out of order.
-            UplinkReply::FCntTooLow { .. } if !is_late => return self.schedule_scan(now.instant),
+            // the device, which may have ended its session. Propose the uplink again with the
+            // `late` flag, which allows it to be accepted out of order.
+            UplinkReply::FCntTooLow { .. } | UplinkReply::Gone if !is_late => {
+                if let Some(late) = self.late_proposal(now, devices, &accept, reply) {
+                    self.buffer.replace_frame(&id, encode(&late));
+                    return self.schedule_scan(now.instant);
+                }
+                Some(UplinkError::Gone { dev_eui })
+            }
             UplinkReply::Accepted { session_epoch, range } => {
                 if let Some(range) = range {
                     let epoch = id.session_epoch;

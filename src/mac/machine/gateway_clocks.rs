@@ -12,7 +12,7 @@ use lorawan::{GatewayEui, Uplink};
 use crate::Reception;
 
 /// No receive window opens so long after an uplink. RX2 has at most 16 s.
-const LATE_AFTER: Duration = Duration::from_secs(20);
+pub(super) const LATE_AFTER: Duration = Duration::from_secs(20);
 /// Two clocks agree if they differ by no more, beside their drift.
 const TOLERANCE: Duration = Duration::from_secs(2);
 /// Two clocks drift apart by at most one part in so many.
@@ -73,9 +73,11 @@ impl GatewayClocks {
         (u64::from(off_us) <= tolerance_us && is_late).then_some(heard)
     }
 
-    /// Returns when the gateway says that it heard a frame, unless its clock is known to be wrong.
-    pub(super) fn claimed(&self, rx: &Uplink) -> Option<WallTime> {
-        let is_wrong = matches!(self.0.get(&rx.gateway), Some(GatewayClock::Wrong));
-        time_of(rx.gps_time, rx.gateway_time).filter(|_| !is_wrong)
+    /// Returns a reception's GPS time and the time of its gateway's own clock, unless that gateway
+    /// is known to tell wrong times.
+    pub(super) fn claims(&self, reception: &Reception) -> impl Iterator<Item = WallTime> {
+        let is_wrong = matches!(self.0.get(&reception.gateway), Some(GatewayClock::Wrong));
+        let gps = reception.gps_micros.map(|micros| GpsTime::from_micros(micros).to_wall());
+        gps.into_iter().chain(reception.gw_time).filter(move |_| !is_wrong)
     }
 }

@@ -10,9 +10,11 @@ use lorawan::{DataFrame, DevEui, Uplink};
 use super::Mac;
 use super::error::UplinkError;
 use super::flow::FlowKey;
+use super::gateway_clocks::LATE_AFTER;
 use super::verify::{FCntPolicy, VerifiedUplink, authenticate, authenticate_among};
 use super::views::Devices;
 use crate::transition::gap_of;
+use crate::{AcceptUplink, UplinkReply};
 
 /// How far behind the device's newest uplink a frame can be, in frames and in time, if nothing else
 /// tells it from a recording of an earlier session, or from a restart.
@@ -63,15 +65,54 @@ impl Mac {
         let VerifiedUplink { dev_eui, epoch, f_cnt, digest, .. } = late;
         let mut accept = self.data_body(now, devices, frame, rx, late).accept;
         accept.receptions = vec![self.rx_info(now, rx, None).reception];
-        let oldest = Duration::from_secs(devices.gap_horizon().late_max_s.into()) * 2;
-        let is_possible = |heard: &WallTime| *heard < now.wall && now.wall.since(*heard) < oldest;
-        let heard = proven.or_else(|| self.clocks.claimed(rx)).filter(is_possible);
+        let proven = proven.filter(|heard| *heard < now.wall);
+        let heard = proven.or_else(|| self.claimed_time(now, devices, &accept));
         let heard = heard.map(|heard| self.gateway_times.next(heard, dev_eui));
         accept.received_at = heard.unwrap_or(accept.received_at);
         let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
         self.recent.note_logged(now, &key, now.wall, &accept.receptions);
         self.keep_late(now, &accept);
         Ok(true)
+    }
+
+    /// Returns the second proposal of an uplink that was refused because another one of its device
+    /// was committed first; `None` if its session has ended, and no other can take it.
+    pub(super) fn late_proposal(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        accept: &AcceptUplink,
+        reply: &UplinkReply,
+    ) -> Option<AcceptUplink> {
+        let AcceptUplink { dev_eui, session_epoch, f_cnt, .. } = *accept;
+        let mut accept = accept.clone();
+        if *reply == UplinkReply::Gone {
+            let session =
+                devices.current_session(dev_eui).filter(|view| !view.is_disabled)?.session;
+            // With this flag it continues the session that a restart of the device has begun.
+            accept.f_cnt_reset &= session.abp && session.uplink.last.is_some_and(|at| at < f_cnt);
+            if !accept.f_cnt_reset && !devices.lacks_uplink(dev_eui, session_epoch, f_cnt) {
+                return None;
+            }
+        }
+        // Two live frames can also change places on their way to the log.
+        let is_of_backlog = |heard: &WallTime| accept.received_at.since(*heard) > LATE_AFTER;
+        if let Some(heard) = self.claimed_time(now, devices, &accept).filter(is_of_backlog) {
+            accept.received_at = self.gateway_times.next(heard, dev_eui);
+        }
+        Some(accept)
+    }
+
+    /// Returns when a gateway says that it has heard an uplink, if that time is plausible.
+    fn claimed_time(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        accept: &AcceptUplink,
+    ) -> Option<WallTime> {
+        let oldest = Duration::from_secs(devices.gap_horizon().late_max_s.into()) * 2;
+        let mut claims = accept.receptions.iter().flat_map(|one| self.clocks.claims(one));
+        claims.find(|heard| *heard < now.wall && now.wall.since(*heard) < oldest)
     }
 
     /// Refuses a join-request whose receive windows are over. It carries no reading, and an answer

@@ -129,7 +129,7 @@ impl Mac {
                     uplink;
                 let f_cnt_reset = self.is_f_cnt_reset(now, devices, &uplink, data.confirmed);
                 let mut body = self.data_body(now, devices, data, rx, uplink);
-                body.accept.f_cnt_reset = f_cnt_reset;
+                body.accept.f_cnt_reset = f_cnt_reset || body.resets;
                 // If the same frame is already in this node's buffer of uncommitted uplinks, treat
                 // this copy as a retransmission.
                 body.repeat |= self.buffer.get(&FrameId::of(&body.accept)).is_some();
@@ -343,10 +343,11 @@ impl Mac {
     ) {
         let taken = self.flows.take(Pending::Request(request));
         let committing = taken.as_ref().is_some_and(|(_, flow)| flow.awaits(request));
-        self.handle_buffered_reply(now, request, committing, &reply);
+        self.handle_buffered_reply(now, devices, request, committing, &reply);
         let Some((id, mut flow)) = taken else { return };
         if let (Body::Data(body), true) = (&mut flow.body, committing) {
             let (dev_eui, f_cnt) = (body.accept.dev_eui, body.accept.f_cnt);
+            let is_identical = body.accept.f_cnt_reset && !body.resets;
             let refused = match reply {
                 UplinkReply::Accepted { session_epoch, range } => {
                     // After a failed proposal, the buffer does not know of this second one.
@@ -370,7 +371,7 @@ impl Mac {
                 // device had restarted. By the cluster's clock, the interval was short enough for a
                 // retransmission, so treat the frame as one.
                 UplinkReply::Duplicate { winner }
-                    if winner == self.config.owner && body.accept.f_cnt_reset =>
+                    if winner == self.config.owner && is_identical =>
                 {
                     body.repeat = true;
                     self.respond_to_repeat(now, devices, &mut flow);
@@ -393,24 +394,20 @@ impl Mac {
                     }
                     None
                 }
-                UplinkReply::Gone => Some(UplinkError::Gone { dev_eui }),
                 UplinkReply::Conflict => {
-                    // The replicated state machine has already notified the application with an
-                    // event of type `log`.
-                    let outcome =
-                        FrameOutcome::Refused(UplinkError::FCntConflict { dev_eui, f_cnt });
-                    flow.trace.decide(now, &outcome);
-                    self.report_frame(now, dev_eui, None, outcome);
-                    self.done(now, &mut flow);
+                    self.report_conflict(now, &mut flow, f_cnt);
                     None
                 }
                 // A newer frame was committed first. The node retries this frame with the `late`
                 // flag, which lets the cluster accept an older frame after a newer one.
-                UplinkReply::FCntTooLow { .. } => {
-                    let accept = body.accept.clone();
-                    self.keep_late(now, &accept);
-                    self.done(now, &mut flow);
-                    None
+                UplinkReply::FCntTooLow { .. } | UplinkReply::Gone => {
+                    if let Some(late) = self.late_proposal(now, devices, &body.accept, &reply) {
+                        self.keep_late(now, &late);
+                        self.done(now, &mut flow);
+                        None
+                    } else {
+                        Some(UplinkError::Gone { dev_eui })
+                    }
                 }
                 UplinkReply::FCntGapTooLarge { last } => {
                     Some(UplinkError::FCntGap { dev_eui, f_cnt, last })
@@ -421,6 +418,15 @@ impl Mac {
             }
         }
         self.flows.put(id, flow);
+    }
+
+    /// The replicated state machine has already told the application, with a `log` event.
+    fn report_conflict(&mut self, now: Now, flow: &mut Flow, f_cnt: u32) {
+        let dev_eui = flow.key.dev_eui();
+        let outcome = FrameOutcome::Refused(UplinkError::FCntConflict { dev_eui, f_cnt });
+        flow.trace.decide(now, &outcome);
+        self.report_frame(now, dev_eui, None, outcome);
+        self.done(now, flow);
     }
 
     fn accepted(

@@ -371,6 +371,14 @@ impl UplinkBuffer {
         })
     }
 
+    /// Changes what is proposed for an uplink. The copy on disk stays as it is.
+    pub(super) fn replace_frame(&mut self, id: &FrameId, frame: Bytes) {
+        if let Some(uplink) = self.frames.get_mut(id) {
+            self.bytes = self.bytes - uplink.frame.len() + frame.len();
+            uplink.frame = frame;
+        }
+    }
+
     /// Returns whether any buffered uplink still needs to be proposed or retried.
     pub(super) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()

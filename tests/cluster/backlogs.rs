@@ -1,0 +1,149 @@
+//! Frames that a gateway brings all at once, or that wait for a majority, become events whatever
+//! their counters are. Those that cannot are an alert.
+
+use std::collections::BTreeSet;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use clock::WallTime;
+use serde_json::{Value, json};
+use tests::webhook::Webhook;
+use tests::{Tern, eventually, traffic};
+
+use super::integrations::{GATEWAY, add, await_alert, provision, send, single, status_when};
+use super::readings::push;
+use super::{SOON, cluster_of};
+
+/// Sends uplinks of the first device in one datagram. Each `rxpk` also gets the fields `more`.
+fn push_all(node: &Tern, f_cnts: &[u32], more: &Value) {
+    let gateway = GATEWAY.parse().unwrap();
+    let datagram = |f_cnt| traffic::push(gateway, 1, f_cnt, traffic::data(0, f_cnt, false));
+    let rxpk = |f_cnt: &u32| {
+        let report: Value = serde_json::from_slice(&datagram(*f_cnt)[12..]).unwrap();
+        let mut fields = report["rxpk"][0].as_object().unwrap().clone();
+        fields.extend(more.as_object().cloned().unwrap_or_default());
+        fields
+    };
+    let report = json!({"rxpk": f_cnts.iter().map(rxpk).collect::<Vec<_>>()}).to_string();
+    push(node, &[&datagram(0)[..12], report.as_bytes()].concat());
+}
+
+/// Waits for a number of uplinks, and returns them in the order of their counters.
+fn uplinks(node: &Tern, count: usize) -> Vec<Value> {
+    eventually("the uplinks are in the log", SOON, || {
+        let (_, page) = node.call("GET", "/api/v1/events?event=up&limit=50", "");
+        let events = page["events"].as_array()?;
+        let mut all: Vec<_> = events.iter().map(|event| event["body"].clone()).collect();
+        all.sort_by_key(|up| up["fCnt"].as_u64());
+        (all.len() >= count).then_some(all)
+    })
+}
+
+fn counters(node: &Tern, count: usize) -> Vec<Value> {
+    uplinks(node, count).iter().map(|up| up["fCnt"].clone()).collect()
+}
+
+fn allow_restarts(node: &Tern) {
+    node.ok(&["device", "update", &traffic::dev_eui(0).to_string(), "--skip-fcnt-check", "true"]);
+}
+
+fn minutes_ago(minutes: u64) -> Value {
+    let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() - 60 * minutes;
+    json!(WallTime::from_unix_secs(seconds.try_into().unwrap()))
+}
+
+#[test]
+fn a_backlog_that_looks_like_a_restart_is_kept_in_any_order() {
+    for backlog in [[1, 2, 3, 4], [3, 1, 4, 2]] {
+        let node = single();
+        allow_restarts(&node);
+        send(&node, 1, 5);
+        push_all(&node, &backlog, &Value::Null);
+        assert_eq!(counters(&node, 5), [1, 2, 3, 4, 5]);
+    }
+}
+
+#[test]
+fn a_device_that_restarts_while_there_is_no_majority_loses_no_reading() {
+    let [mut node, mut other] = cluster_of();
+    provision(&node, 1);
+    allow_restarts(&node);
+    // These are confirmed, so that the later ones are no copies of them.
+    for (f_cnt, count) in (0..=3).zip(1..) {
+        let frame = traffic::data(0, f_cnt, true);
+        push(&node, &traffic::push(GATEWAY.parse().unwrap(), 1, f_cnt, frame));
+        uplinks(&node, count);
+    }
+    other.kill();
+    push_all(&node, &[0, 1, 2], &Value::Null);
+    eventually("the frames are buffered", SOON, || {
+        (node.call("GET", "/api/v1/cluster", "").1["kept"]["frames"] == 3).then_some(())
+    });
+    node.kill();
+    other.spawn();
+    node.start_again();
+    assert_eq!(counters(&node, 7), [0, 0, 1, 1, 2, 2, 3]);
+}
+
+#[test]
+fn a_late_uplink_has_the_plausible_one_of_its_times_and_is_part_of_a_replay() {
+    let (node, hook) = (single(), Webhook::start(|_| 200));
+    add(&node, "hook", &hook.url(), &[]);
+    send(&node, 1, 2);
+    let heard = minutes_ago(120);
+    push_all(&node, &[1], &json!({"time": heard, "tmms": 1_379_840_000}));
+    assert_eq!(uplinks(&node, 2)[0]["time"], heard);
+    status_when(&node, "hook", |status| status["delivered"] == 2);
+    node.ok(&["integration", "replay", "hook", "--since", minutes_ago(60).as_str().unwrap()]);
+    status_when(&node, "hook", |status| status["delivered"] == 4);
+}
+
+#[test]
+fn a_backlog_that_begins_with_its_newest_frame_has_the_gateway_s_times() {
+    let node = single();
+    let heard = minutes_ago(10);
+    push_all(&node, &[2, 1], &json!({"time": heard}));
+    assert_eq!(uplinks(&node, 2)[0]["time"], heard);
+}
+
+#[test]
+fn uplinks_with_one_time_of_their_gateway_are_separate_points_also_across_a_restart() {
+    let (mut node, influxdb) = (single(), Webhook::start(|_| 200));
+    let url = format!("http://127.0.0.1:{}/write?db=lora", influxdb.port);
+    add(&node, "influx", &url, &["--influxdb"]);
+    send(&node, 1, 3);
+    let frozen = json!({"time": minutes_ago(5)});
+    push_all(&node, &[1], &frozen);
+    uplinks(&node, 2);
+    node.stop();
+    node.start_again();
+    push_all(&node, &[2], &frozen);
+    eventually("the points have three times", SOON, || {
+        let writes = &influxdb.endpoint().taken;
+        let lines = writes.iter().filter_map(|post| post.body.as_str()).flat_map(str::lines);
+        let times: BTreeSet<_> = lines.map(|line| line.rsplit(' ').next()).collect();
+        (times.len() == 3).then_some(())
+    });
+}
+
+#[test]
+fn a_counter_that_jumps_too_far_is_an_alert() {
+    let node = single();
+    send(&node, 1, 1);
+    push_all(&node, &[20_000], &Value::Null);
+    await_alert(&node, "frame counter did not fit", true);
+}
+
+#[test]
+fn a_skipped_frame_that_is_no_longer_awaited_is_an_alert_also_without_a_time() {
+    let node = single();
+    node.ok(&["cluster", "set", "--late-max", "1s"]);
+    send(&node, 1, 5_000);
+    let mut skipped = 1..;
+    eventually("a frame is refused", SOON, || {
+        // The cluster's clock advances with its log.
+        node.ok(&["gateway", "update", GATEWAY, "--description", &skipped.start.to_string()]);
+        push_all(&node, &[skipped.next()?], &Value::Null);
+        node.get("/metrics")?.1.contains("uplink_f_cnt").then_some(())
+    });
+    await_alert(&node, "frames_dropped", true);
+}
