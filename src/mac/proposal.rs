@@ -195,8 +195,8 @@ pub struct AcceptUplink {
     /// node responsible for the device received the frame through one of its own gateways.
     #[n(19)]
     pub received_by: Option<NodeId>,
-    /// Whether the device seems to have restarted its frame counter. Either the counter has gone
-    /// back, or an identical frame has arrived too late to be a retransmission.
+    /// Whether the device seems to have restarted its frame counter. Either the counter was used
+    /// before, or an identical frame has arrived too late to be a retransmission.
     #[n(20)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub f_cnt_reset: bool,

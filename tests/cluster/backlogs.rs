@@ -62,6 +62,32 @@ fn a_backlog_that_looks_like_a_restart_is_kept_in_any_order() {
     }
 }
 
+/// Lets `node` buffer uplinks while `other` is down, and then starts both again.
+fn push_without_majority(node: &mut Tern, other: &mut Tern, f_cnts: &[u32]) {
+    other.kill();
+    eventually("the majority is missed", SOON, || {
+        node.log().contains("no majority of the cluster").then_some(())
+    });
+    push_all(node, f_cnts, &Value::Null);
+    eventually("the frames are buffered", SOON, || {
+        (node.call("GET", "/api/v1/cluster", "").1["kept"]["frames"] == f_cnts.len()).then_some(())
+    });
+    // A frame counts as buffered before it is on the disk, so a kill could come too early.
+    node.stop();
+    other.spawn();
+    node.start_again();
+}
+
+#[test]
+fn a_backlog_that_looks_like_a_restart_is_kept_while_there_is_no_majority() {
+    let [mut node, mut other] = cluster_of();
+    provision(&node, 1);
+    allow_restarts(&node);
+    send(&node, 1, 5);
+    push_without_majority(&mut node, &mut other, &[3, 1, 4, 2]);
+    assert_eq!(counters(&node, 5), [1, 2, 3, 4, 5]);
+}
+
 #[test]
 fn a_device_that_restarts_while_there_is_no_majority_loses_no_reading() {
     let [mut node, mut other] = cluster_of();
@@ -73,14 +99,7 @@ fn a_device_that_restarts_while_there_is_no_majority_loses_no_reading() {
         push(&node, &traffic::push(GATEWAY.parse().unwrap(), 1, f_cnt, frame));
         uplinks(&node, count);
     }
-    other.kill();
-    push_all(&node, &[0, 1, 2], &Value::Null);
-    eventually("the frames are buffered", SOON, || {
-        (node.call("GET", "/api/v1/cluster", "").1["kept"]["frames"] == 3).then_some(())
-    });
-    node.kill();
-    other.spawn();
-    node.start_again();
+    push_without_majority(&mut node, &mut other, &[0, 1, 2]);
     assert_eq!(counters(&node, 7), [0, 0, 1, 1, 2, 2, 3]);
 }
 

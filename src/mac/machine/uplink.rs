@@ -128,8 +128,9 @@ impl Mac {
                 let VerifiedUplink { dev_eui, epoch, f_cnt, digest, region, frequency_hz, .. } =
                     uplink;
                 let f_cnt_reset = self.is_f_cnt_reset(now, devices, &uplink, data.confirmed);
+                let reuses_f_cnt = uplink.resets && !was_skipped(devices, &uplink);
                 let mut body = self.data_body(now, devices, data, rx, uplink);
-                body.accept.f_cnt_reset = f_cnt_reset || body.resets;
+                body.accept.f_cnt_reset = f_cnt_reset || reuses_f_cnt;
                 // If the same frame is already in this node's buffer of uncommitted uplinks, treat
                 // this copy as a retransmission.
                 body.repeat |= self.buffer.get(&FrameId::of(&body.accept)).is_some();
@@ -472,6 +473,13 @@ impl Mac {
         self.report_frame(now, flow.key.dev_eui(), best, outcome);
         self.done(now, flow);
     }
+}
+
+/// Returns whether the session has skipped this counter. Such an uplink fills its gap if it is
+/// committed late. As a reset, it would make those with lower counters look like duplicates.
+fn was_skipped(devices: &impl Devices, uplink: &VerifiedUplink) -> bool {
+    let view = devices.session(uplink.dev_eui, uplink.epoch);
+    view.is_some_and(|view| gap_of(view.session.gaps.as_deref(), uplink.f_cnt).is_some())
 }
 
 impl Flow {
