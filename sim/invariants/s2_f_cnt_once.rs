@@ -26,20 +26,25 @@
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use lorawan::{DevAddr, DevEui};
 use mac::FCntRange;
 
 use super::f_cnt_ranges::{FCntRanges, Owner, SessionId, owner_of};
+use super::gateway_queues::GatewayQueues;
 use super::lateness::Lateness;
 use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
-use crate::oracle::{Ciphertext, Fact, FramePart, Judgement, Observation};
+use crate::oracle::{Ciphertext, Fact, FramePart, Judgement, Observation, Transmission};
 
 /// A device older than LoRaWAN 1.0.4 rejects a downlink whose frame counter is at least this far
 /// ahead of the last accepted counter.
 const GAP_MAX: u32 = 16_384;
+/// TCP repeats a lost segment three times within this time. The world sees a frame over TCP only
+/// when it arrives, so it may have left its node first.
+const RESENT_WITHIN: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Default)]
 struct SessionFCnts {
@@ -50,6 +55,8 @@ struct SessionFCnts {
     /// Raft id of the node that owns the frame counters, and the sequence number of their
     /// reservation.
     highest: BTreeMap<Owner, u32>,
+    /// When the latest of those was sent.
+    highest_at: Duration,
     /// The highest frame counter that the device has accepted.
     taken: Option<u32>,
 }
@@ -61,6 +68,7 @@ pub struct FCntOnce {
     counters: BTreeMap<SessionId, SessionFCnts>,
     frames: BTreeMap<(DevEui, Bytes), (SessionId, u32)>,
     lateness: Lateness,
+    queues: GatewayQueues,
     rollbacks: Rollbacks<(DevEui, DevAddr)>,
     cases: Cases,
 }
@@ -71,7 +79,8 @@ impl FCntOnce {
         of: SessionId,
         f_cnt: u32,
         parts: &[Ciphertext],
-        late: bool,
+        at: Duration,
+        how: &Transmission,
     ) -> Option<String> {
         let whole = parts.iter().find(|part| part.part == FramePart::Frame)?;
         self.frames.insert((of.0, whole.bytes.clone()), (of, f_cnt));
@@ -85,7 +94,16 @@ impl FCntOnce {
         let Some(owner) = f_cnts.reserved.owner(f_cnt) else {
             return Some(format!("{f_cnt} of {of:?} left, and it was reserved for no node"));
         };
-        if !self.cases.applies(Rule::FCnts, Exemption::MissedWindow.when(late)) {
+        let is_held = how.over_tcp
+            && how.tmst.is_none()
+            && at < f_cnts.highest_at + RESENT_WITHIN
+            && self.queues.is_unknown(how.gateway, at)
+            && f_cnts.highest.get(&owner).is_some_and(|highest| *highest > f_cnt);
+        let exemption = Exemption::first([
+            (self.lateness.is_late(at, how), Exemption::MissedWindow),
+            (is_held, Exemption::HeldInStream),
+        ]);
+        if !self.cases.applies(Rule::FCnts, exemption) {
             return None;
         }
         let highest = f_cnts.highest.entry(owner).or_insert(f_cnt);
@@ -93,6 +111,7 @@ impl FCntOnce {
             return Some(format!("{f_cnt} of {of:?} left after {highest}, both of {owner:?}"));
         }
         *highest = f_cnt;
+        f_cnts.highest_at = at;
         let gap = f_cnt.saturating_sub(f_cnts.taken.unwrap_or(0));
         (gap >= GAP_MAX).then(|| format!("{f_cnt} of {of:?}: the device took {:?}", f_cnts.taken))
     }
@@ -125,6 +144,7 @@ impl Invariant for FCntOnce {
             return Vec::new();
         }
         self.lateness.observe(seen);
+        self.queues.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         let wrong = match &seen.fact {
             Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {
@@ -138,8 +158,7 @@ impl Invariant for FCntOnce {
                 })
             }
             Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, ciphertexts, .. } => {
-                let late = self.lateness.is_late(seen.at, how);
-                self.handed((*device, *dev_addr, *counter), *f_cnt, ciphertexts, late)
+                self.handed((*device, *dev_addr, *counter), *f_cnt, ciphertexts, seen.at, how)
             }
             Fact::Judged { device, phy_payload, judgement: Judgement::Taken } => {
                 self.taken(*device, phy_payload);

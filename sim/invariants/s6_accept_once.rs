@@ -20,24 +20,29 @@
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use lorawan::{DevAddr, DevEui};
 use scenario::FaultKind;
 
+use super::periods::Periods;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{Event, Fact, Observation, Reading, ResettingDevices, UplinkId};
 
 /// Checks that the server creates at most one event for each uplink (invariant S6).
 #[derive(Debug, Default)]
 pub struct AcceptOnce {
-    sent: BTreeSet<Reading>,
+    /// When each uplink was first sent.
+    sent: BTreeMap<Reading, Duration>,
     resets: ResettingDevices,
     /// The uplinks that a device has sent more than once.
     sent_again: BTreeSet<UplinkId>,
     /// The uplinks that a gateway has delayed.
     delayed: BTreeSet<UplinkId>,
-    /// Whether a fault has begun after which any uplink can seem to come at a second time.
-    has_false_times: bool,
+    /// When frames were replayed, or waited in the sockets of a paused node.
+    replays: Periods,
+    /// A clock that has jumped stays wrong, and gives one uplink two times.
+    has_wrong_clock: bool,
     /// Maps each accepted uplink to the index of its record in the event log. The key consists of
     /// the DevEUI, DevAddr, session number and frame counter.
     accepted: BTreeMap<(DevEui, DevAddr, u64, u32), u64>,
@@ -52,7 +57,7 @@ pub struct AcceptOnce {
 
 impl AcceptOnce {
     fn genuine(&mut self, event: &Event) -> Option<String> {
-        if !self.sent.contains(&event.reading) {
+        if !self.sent.contains_key(&event.reading) {
             return Some(format!("phantom: no device sent {event:?}"));
         }
         let known = self.contents.entry(event.id.clone()).or_insert_with(|| event.reading.clone());
@@ -69,8 +74,10 @@ impl AcceptOnce {
         let reading = &event.reading;
         let first = *self.readings.entry(reading.clone()).or_insert(index);
         let may_reset = self.resets.contains(reading.device);
-        let is_delayed =
-            may_reset && (self.has_false_times || self.delayed.contains(&reading.into()));
+        let is_replayed =
+            self.sent.get(reading).is_some_and(|sent| self.replays.touch(*sent, Duration::MAX));
+        let is_delayed = may_reset
+            && (is_replayed || self.has_wrong_clock || self.delayed.contains(&reading.into()));
         let is_sent_again = may_reset && self.sent_again.contains(&reading.into());
         let exemption = Exemption::SkipFCntCheck.when(is_delayed || is_sent_again);
         if self.cases.applies(Rule::Acceptances, exemption) && first != index {
@@ -109,8 +116,8 @@ impl Invariant for AcceptOnce {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::UplinkSent { reading, .. } => {
-                let is_first = self.sent.insert(reading.clone());
-                self.sent_again.extend((!is_first).then(|| reading.into()));
+                let first_at = *self.sent.entry(reading.clone()).or_insert(seen.at);
+                self.sent_again.extend((first_at != seen.at).then(|| reading.into()));
             }
             Fact::ForwardsAgain(uplink) | Fact::HeldInStream(uplink) => {
                 self.delayed.insert(uplink.clone());
@@ -120,10 +127,11 @@ impl Invariant for AcceptOnce {
                     FaultKind::Replay
                     | FaultKind::BitFlips
                     | FaultKind::ForgedGateways
-                    | FaultKind::Pause
-                    | FaultKind::ClockJump,
+                    | FaultKind::Pause,
+                begins,
                 ..
-            } => self.has_false_times = true,
+            } => self.replays.switch(seen.at, *begins),
+            Fact::Fault { kind: FaultKind::ClockJump, .. } => self.has_wrong_clock = true,
             Fact::Begins(setting) => self.resets = setting.resets,
             Fact::DiskLost { wiped: true, .. } => self.reset(),
             Fact::Accepted { index, session_epoch, event } => {
@@ -189,7 +197,11 @@ mod tests {
         let resets = ResettingDevices { last: Some(reading(1, "21.5").device) };
         let may_reset = Fact::Begins(Setting { resets, ..SETTING });
         let timely = [may_reset.clone(), sent(1, "21.5"), first.clone(), again.clone()];
-        assert_eq!(judge(&mut AcceptOnce::default(), timely).len(), 1);
+        assert_eq!(judge(&mut AcceptOnce::default(), timely.clone()).len(), 1);
+        let replay =
+            |begins| Fact::Fault { kind: FaultKind::Replay, target: String::new(), begins };
+        let after_replay = [replay(true), replay(false)].into_iter().chain(timely);
+        assert_eq!(judge(&mut AcceptOnce::default(), after_replay).len(), 1);
         let delayed = Fact::ForwardsAgain((&reading(1, "21.5")).into());
         let late = [may_reset, sent(1, "21.5"), delayed, first.clone(), again.clone()];
         assert!(judge(&mut AcceptOnce::default(), late).is_empty());
