@@ -158,19 +158,85 @@ fn a_backlog_that_begins_with_its_newest_frame_has_the_gateway_s_times() {
     assert_eq!(uplinks(&node, 2)[0]["time"], heard);
 }
 
-#[test]
-fn a_backlog_that_meets_a_node_after_its_restart_has_the_gateway_s_times() {
-    let mut node = single();
+/// Shows the node that the gateway's clock is right. Returns the number of uplinks that it took,
+/// and the time at which `tmst` was 900 s.
+fn prove_clock(node: &Tern) -> (u32, WallTime) {
     // The gateway's clock counts as right only if the frame is not held up on a busy machine.
     let mut f_cnt = 0;
     let right = eventually("a frame arrives in time", SOON, || {
         let time = wall_time();
         f_cnt += 1;
-        push_all(&node, &[f_cnt], &json!({"time": time, "tmst": 900_000_000}));
-        let arrival = uplinks(&node, f_cnt as usize).pop()?["time"].take();
+        push_all(node, &[f_cnt], &json!({"time": time, "tmst": 900_000_000}));
+        let arrival = uplinks(node, f_cnt as usize).pop()?["time"].take();
         let arrival: WallTime = serde_json::from_value(arrival).unwrap();
         (arrival.since(time) < Duration::from_secs(1)).then_some(time)
     });
+    (f_cnt, right)
+}
+
+#[test]
+fn a_backlog_with_the_bytes_of_live_uplinks_has_readings_of_its_own() {
+    let node = single();
+    allow_restarts(&node);
+    let (f_cnt, right) = prove_clock(&node);
+    let push_old = |minutes: i64| {
+        let time = WallTime::from_unix_secs(right.unix_micros() / 1_000_000 - 60 * minutes);
+        push_all(&node, &[0], &json!({"time": time, "tmst": (15 - minutes) * 60_000_000}));
+    };
+    // The first meets the deduplication window of the live uplink, the second its memory.
+    push_all(&node, &[0], &json!({"tmst": 850_000_000}));
+    push_old(5);
+    uplinks(&node, f_cnt as usize + 2);
+    push_all(&node, &[100], &Value::Null);
+    uplinks(&node, f_cnt as usize + 3);
+    push_old(1);
+    assert_eq!(counters(&node, f_cnt as usize + 4)[..3], [0, 0, 0]);
+}
+
+#[test]
+fn two_frames_in_turn_are_no_retransmissions_while_there_is_no_majority() {
+    let [node, mut other] = cluster_of();
+    provision(&node, 1);
+    allow_restarts(&node);
+    // A confirmed frame can be retransmitted for ten minutes.
+    let mut tmst = 0;
+    let mut push_confirmed = |f_cnt| {
+        tmst += 100_000;
+        let frame = traffic::data(0, f_cnt, true);
+        push(&node, &traffic::push(GATEWAY.parse().unwrap(), 1, tmst, frame));
+    };
+    push_confirmed(1);
+    uplinks(&node, 1);
+    other.kill();
+    for (f_cnt, count) in [0, 1, 0].into_iter().zip(1..) {
+        eventually("the frame is buffered", SOON, || {
+            push_confirmed(f_cnt);
+            let (_, cluster) = node.call("GET", "/api/v1/cluster", "");
+            (cluster["kept"]["frames"] == count).then_some(())
+        });
+    }
+    other.spawn();
+    assert_eq!(counters(&node, 4), [0, 0, 1, 1]);
+}
+
+#[test]
+fn the_same_bytes_after_a_time_without_a_leader_are_a_second_reading() {
+    let mut node = single();
+    allow_restarts(&node);
+    push_all(&node, &[1], &Value::Null);
+    uplinks(&node, 1);
+    node.stop();
+    // The device's time for retransmissions passes.
+    std::thread::sleep(Duration::from_secs(13));
+    node.start_again();
+    push_all(&node, &[1], &json!({"tmst": 20_000_000}));
+    assert_eq!(counters(&node, 2), [1, 1]);
+}
+
+#[test]
+fn a_backlog_that_meets_a_node_after_its_restart_has_the_gateway_s_times() {
+    let mut node = single();
+    let (f_cnt, right) = prove_clock(&node);
     node.stop();
     node.start_again();
     let heard = WallTime::from_unix_secs(right.unix_micros() / 1_000_000 - 600);

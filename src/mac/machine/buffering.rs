@@ -226,7 +226,7 @@ impl Mac {
         }
     }
 
-    /// Call this when the cluster has accepted or rejected an uplink that another node proposed.
+    /// Removes an uplink from the buffer, after the cluster has accepted or rejected it.
     ///
     /// * `accepted`: true if the cluster accepted the uplink, either now or earlier.
     pub fn handle_committed(&mut self, id: &FrameId, accepted: bool) {

@@ -31,6 +31,14 @@ enum GatewayClock {
     Wrong,
 }
 
+/// A frame that is late, unless this node's wall clock is ahead.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ProbablyLate {
+    pub(super) heard: WallTime,
+    /// The gateway's first frame had another delay, which no wrong clock explains.
+    pub(super) catches_up: bool,
+}
+
 /// The clocks of the registered gateways.
 #[derive(Debug, Default)]
 pub(super) struct GatewayClocks(BTreeMap<GatewayEui, GatewayClock>);
@@ -56,11 +64,22 @@ impl GatewayClocks {
 
     /// Returns when the gateway heard a frame, if its receive windows are over for certain.
     pub(super) fn proven_late(&self, now: Instant, rx: &Uplink) -> Option<WallTime> {
+        let (heard, delay) = self.proven_delay(now, rx)?;
+        (delay > LATE_AFTER).then_some(heard)
+    }
+
+    /// Returns whether the gateway has heard the frame just now, for certain.
+    pub(super) fn proven_live(&self, now: Instant, rx: &Uplink) -> bool {
+        self.proven_delay(now, rx).is_some_and(|(_, delay)| delay.is_zero())
+    }
+
+    /// Returns when the gateway heard a frame, and its delay beyond the tolerance of the clocks.
+    fn proven_delay(&self, now: Instant, rx: &Uplink) -> Option<(WallTime, Duration)> {
         let GatewayClock::Right { at, reading } = *self.0.get(&rx.gateway)? else { return None };
         let heard = ClockReading::of(rx).filter(|heard| heard.continues(reading))?;
         let advance_us = heard.time.unix_micros().checked_sub(reading.time.unix_micros())?;
-        let delay_us = micros(now.since(at)).checked_sub_signed(advance_us)?;
-        (delay_us > micros(LATE_AFTER + heard.tolerance(reading))).then_some(heard.time)
+        let delay = Duration::from_micros(micros(now.since(at)).saturating_sub_signed(advance_us));
+        Some((heard.time, delay.saturating_sub(heard.tolerance(reading))))
     }
 
     /// Returns when the gateway heard a frame that is late by the node's wall clock. This serves a
@@ -72,7 +91,7 @@ impl GatewayClocks {
         now: Now,
         rx: &Uplink,
         stored: ClockReading,
-    ) -> Option<WallTime> {
+    ) -> Option<ProbablyLate> {
         let heard = ClockReading::of(rx).filter(|heard| {
             heard.continues(stored)
                 && now.wall.since(heard.time) > LATE_AFTER + heard.tolerance(stored)
@@ -83,9 +102,9 @@ impl GatewayClocks {
             .or_insert(GatewayClock::Unproven { since: now.instant, first: heard.time });
         let GatewayClock::Unproven { since, first } = *known else { return None };
         let elapsed = now.instant.since(since);
-        let is_live =
-            elapsed > CATCHES_UP_WITHIN && agree(first.saturating_add(elapsed), heard.time);
-        (elapsed < BACKLOG_LASTS_MAX && !is_live).then_some(heard.time)
+        let catches_up = !agree(first.saturating_add(elapsed), heard.time);
+        let lasts = if catches_up { BACKLOG_LASTS_MAX } else { CATCHES_UP_WITHIN };
+        (elapsed < lasts).then_some(ProbablyLate { heard: heard.time, catches_up })
     }
 
     /// Returns a reception's GPS time and the time of its gateway's own clock, unless that gateway

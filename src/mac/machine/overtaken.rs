@@ -10,10 +10,11 @@ use lorawan::{DataFrame, DevEui, Uplink};
 use super::Mac;
 use super::error::UplinkError;
 use super::flow::FlowKey;
-use super::gateway_clocks::LATE_AFTER;
+use super::gateway_clocks::{LATE_AFTER, ProbablyLate};
 use super::uplink_buffer::FrameId;
 use super::verify::{FCntPolicy, VerifiedUplink, authenticate, authenticate_among};
 use super::views::Devices;
+use crate::clock_reading::agree;
 use crate::transition::{gap_of, repeats_for};
 use crate::{AcceptUplink, Digest, UplinkReply};
 
@@ -38,8 +39,9 @@ impl Mac {
             // The same bytes can be several readings, which a deduplication window would merge.
             let uplink = verified.as_ref().ok().filter(|uplink| uplink.may_reset)?;
             let wants_answer = frame.confirmed || !uplink.mac_commands.is_empty();
-            let heard = self.clocks.probably_late(now, rx, devices.gateway_clock(rx.gateway)?);
-            heard.filter(|_| uplink.resets || uplink.repeat || !wants_answer)
+            let late = self.probably_late(now, devices, rx)?;
+            let is_of_backlog = late.catches_up && (uplink.resets || uplink.repeat);
+            (is_of_backlog || !wants_answer).then_some(late.heard)
         });
         let late = match (verified, proven) {
             // The cluster tells by content and time whether it has this frame.
@@ -56,6 +58,7 @@ impl Mac {
                 let is_older = view.and_then(|view| view.session.uplink.at) > Some(heard);
                 Some(one.clone()).filter(|one| is_older && is_awaited(devices, one))
             }
+            (Ok(_), None) if frame.confirmed && self.clocks.proven_live(now.instant, rx) => None,
             (Ok(one), None) if one.resets && is_awaited_midway(devices, one) => Some(one.clone()),
             // A device that has restarted would repeat a confirmed frame that gets no answer.
             (Ok(one), None) => Some(one.clone()).filter(|one| {
@@ -83,13 +86,30 @@ impl Mac {
         accept.received_at = heard.unwrap_or(accept.received_at);
         accept.digest = self.occurrence(devices, &late, frame.confirmed, accept.received_at);
         let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
-        self.recent.note_logged(now, &key, now.wall, &accept.receptions);
+        // A live frame with the same bytes is no copy of an old one, if the device can restart.
+        let noted_at = proven.filter(|_| late.may_reset).unwrap_or(now.wall);
+        self.recent.note_logged(now, &key, noted_at, &accept.receptions);
         self.keep_late(now, &accept);
         Ok(true)
     }
 
-    /// Gives a frame of the first backlog after this node's start its gateway's time. The frame is
-    /// still answered, because the node's own clock may be the wrong one.
+    fn probably_late(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        rx: &Uplink,
+    ) -> Option<ProbablyLate> {
+        self.clocks.probably_late(now, rx, devices.gateway_clock(rx.gateway)?)
+    }
+
+    /// Returns whether the gateway's clock puts a frame into the past.
+    pub(super) fn is_dated_back(&mut self, now: Now, devices: &impl Devices, rx: &Uplink) -> bool {
+        self.clocks.proven_late(now.instant, rx).is_some()
+            || self.probably_late(now, devices, rx).is_some()
+    }
+
+    /// Gives a frame of the first backlog after this node's start its gateway's time. The frame
+    /// keeps its receive windows, because the node's own clock may be the wrong one.
     pub(super) fn mark_if_late(
         &mut self,
         now: Now,
@@ -97,9 +117,11 @@ impl Mac {
         rx: &Uplink,
         accept: &mut AcceptUplink,
     ) {
-        let stored = devices.gateway_clock(rx.gateway);
-        if let Some(heard) = stored.and_then(|stored| self.clocks.probably_late(now, rx, stored)) {
-            accept.received_at = self.gateway_times.next(heard, accept.dev_eui);
+        // If the cluster orders a device's uplinks by time, a wrong time costs the answer.
+        if let Some(late) = self.probably_late(now, devices, rx)
+            && (late.catches_up || !is_judged_by_time(devices, accept.dev_eui))
+        {
+            accept.received_at = self.gateway_times.next(late.heard, accept.dev_eui);
             accept.late = true;
         }
     }
@@ -118,10 +140,9 @@ impl Mac {
         if *reply == UplinkReply::Gone {
             let view = devices.current_session(dev_eui).filter(|view| !view.is_disabled)?;
             let session = view.session;
-            let is_unchecked = view.skip_f_cnt_check && devices.supports_recent_uplinks();
             // With this flag it continues the session that a restart of the device has begun.
             accept.f_cnt_reset &= session.abp && session.uplink.last.is_some_and(|at| at < f_cnt);
-            if !is_unchecked
+            if !is_judged_by_time(devices, dev_eui)
                 && !accept.f_cnt_reset
                 && !devices.lacks_uplink(dev_eui, session_epoch, f_cnt)
             {
@@ -149,16 +170,37 @@ impl Mac {
     ) -> Digest {
         let VerifiedUplink { dev_eui, epoch, f_cnt, digest, may_reset, .. } = *uplink;
         let id = FrameId { dev_eui, session_epoch: epoch, f_cnt, digest };
-        if may_reset
-            && devices.supports_recent_uplinks()
-            && let Some((last, at)) = self.buffer.last_occurrence(id)
-            && let Some(view) = devices.session(dev_eui, epoch).filter(|view| view.session.abp)
-        {
-            let apart = heard.since(at).max(at.since(heard));
-            let is_repeat = apart < repeats_for(view.session, confirmed);
+        if !may_reset || !devices.supports_recent_uplinks() {
+            return digest;
+        }
+        let Some(view) = devices.session(dev_eui, epoch).filter(|view| view.session.abp) else {
+            return digest;
+        };
+        if let Some((last, at)) = self.buffer.last_occurrence(id) {
+            let (from, to) = (at.min(heard), at.max(heard));
+            let is_repeat = to.since(from) < repeats_for(view.session, confirmed)
+                && !self.buffer.has_between(dev_eui, from, to);
             return if is_repeat { last } else { last.next_occurrence() };
         }
-        digest
+        // The session does not know the uplinks that have followed its last one into the buffer.
+        let committed_at = view.session.uplink.at.filter(|_| uplink.repeat);
+        let is_new = committed_at.is_some_and(|at| self.buffer.has_between(dev_eui, at, heard));
+        if is_new { digest.next_occurrence() } else { digest }
+    }
+
+    /// Call this when the cluster has accepted or rejected an uplink that another node proposed.
+    /// An uplink in this node's buffer can have the same bytes, and be another reading.
+    pub fn handle_committed_elsewhere(
+        &mut self,
+        devices: &impl Devices,
+        accept: &AcceptUplink,
+        accepted: bool,
+    ) {
+        let id = FrameId::of(accept);
+        let Some(own) = self.buffer.get(&id) else { return };
+        if agree(own.received_at, accept.received_at) || !is_judged_by_time(devices, id.dev_eui) {
+            self.handle_committed(&id, accepted);
+        }
     }
 
     /// Returns when a gateway says that it has heard an uplink, if that time is plausible.
@@ -197,6 +239,13 @@ impl Mac {
         view.is_some_and(|view| self.recent.lacks_gateway(one.dev_eui, view.session, rx.gateway))
             && is_just_behind(now, devices, one)
     }
+}
+
+/// Returns whether the device can send the same bytes as several readings. The cluster tells them
+/// apart by their times, so a node must not discard one for its bytes alone.
+pub(super) fn is_judged_by_time(devices: &impl Devices, dev_eui: DevEui) -> bool {
+    devices.supports_recent_uplinks()
+        && devices.current_session(dev_eui).is_some_and(|view| view.skip_f_cnt_check)
 }
 
 fn late_copy(now: Now, rx: &Uplink, dev_eui: DevEui, heard: WallTime) -> UplinkError {

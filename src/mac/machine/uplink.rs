@@ -16,13 +16,14 @@ use super::downlink::gateway_count;
 use super::effect::{Effect, FrameOutcome, Milestone};
 use super::error::UplinkError;
 use super::flow::{Body, DataBody, FLOWS_MAX, Flow, FlowKey, JoinBody, Pending, RxInfo, Stage};
+use super::overtaken::is_judged_by_time;
 use super::rejoin::verify_rejoin;
 use super::trace::FlowTrace;
 use super::uplink_buffer::FrameId;
 use super::verify::{FCntPolicy, VerifiedUplink, authenticate, check_gateway, verify_join};
 use super::views::Devices;
 use super::{Mac, PROPOSAL_TIMEOUT};
-use crate::transition::{gap_of, is_past_repeats};
+use crate::transition::{gap_of, is_past_repeats, is_past_repeats_at};
 use crate::{
     AcceptUplink, MissingMetadata, NodeId, RECEPTIONS_MAX, Reception, RequestId, UplinkReply,
 };
@@ -80,7 +81,9 @@ impl Mac {
         if via.is_some() {
             self.become_owner(now, &rx.phy_payload);
         }
-        if let Some(flow) = self.flows.of_frame(&rx.phy_payload) {
+        if !self.may_be_earlier_reading(now, devices, &rx)
+            && let Some(flow) = self.flows.of_frame(&rx.phy_payload)
+        {
             check_gateway(devices, rx.gateway, flow.key.dev_eui())?;
             let owner = flow.add_copy(copy);
             self.forward_copy(owner, &rx);
@@ -107,6 +110,13 @@ impl Mac {
         taken
     }
 
+    /// Returns whether a frame has the bytes of an uplink in progress, but may be no copy of it.
+    fn may_be_earlier_reading(&mut self, now: Now, devices: &impl Devices, rx: &Uplink) -> bool {
+        let key = self.flows.of_frame(&rx.phy_payload).map(|flow| flow.key);
+        let Some(FlowKey::Data { dev_eui, .. }) = key else { return false };
+        self.is_dated_back(now, devices, rx) && is_judged_by_time(devices, dev_eui)
+    }
+
     /// Verifies a frame that has just arrived for the first time, and opens its deduplication
     /// window.
     fn open(
@@ -120,15 +130,17 @@ impl Mac {
         let frame = Frame::parse(&rx.phy_payload)?;
         let (key, region, frequency_hz, body) = match &frame {
             Frame::Data(data) if data.direction == Direction::Up => {
-                let verified = self.verify_data(now.instant, devices, data, rx);
+                let verified = self.verify_data(now, devices, data, rx);
                 if self.take_late(now, devices, (data, rx), &verified)? {
                     return Ok(());
                 }
                 let mut uplink = verified?;
-                uplink.digest = self.occurrence(devices, &uplink, data.confirmed, now.wall);
+                let occurrence = self.occurrence(devices, &uplink, data.confirmed, now.wall);
+                let f_cnt_reset = uplink.repeat && occurrence != uplink.digest
+                    || self.is_f_cnt_reset(now, devices, &uplink, data.confirmed);
+                uplink.digest = occurrence;
                 let VerifiedUplink { dev_eui, epoch, f_cnt, digest, region, frequency_hz, .. } =
                     uplink;
-                let f_cnt_reset = self.is_f_cnt_reset(now, devices, &uplink, data.confirmed);
                 let reuses_f_cnt = uplink.resets && !was_skipped(devices, &uplink);
                 let mut body = self.data_body(now, devices, data, rx, uplink);
                 body.accept.f_cnt_reset = f_cnt_reset || reuses_f_cnt;
@@ -159,7 +171,8 @@ impl Mac {
         if let FlowKey::Join { dev_eui, .. } = key {
             self.refuse_late_join(now, rx, dev_eui)?;
         }
-        if let Some(flow) = self.flows.of_key(&key) {
+        let known = self.flows.of_frame(&rx.phy_payload).map_or(key, |flow| flow.key);
+        if let Some(flow) = self.flows.of_key(&known) {
             let owner = flow.add_copy(copy);
             self.forward_copy(owner, rx);
             return Ok(());
@@ -188,13 +201,13 @@ impl Mac {
     /// Finds the session of a data frame, and refuses a late copy of an earlier frame.
     fn verify_data(
         &mut self,
-        now: Instant,
+        now: Now,
         devices: &impl Devices,
         frame: &lorawan::DataFrame<'_>,
         rx: &Uplink,
     ) -> Result<VerifiedUplink, UplinkError> {
         let dev_addr = frame.dev_addr;
-        self.mic_budget.check(now, rx.gateway, dev_addr)?;
+        self.mic_budget.check(now.instant, rx.gateway, dev_addr)?;
         let own = &self.config.dev_addr_prefixes;
         let verified = authenticate(devices, own, frame, rx, FCntPolicy::New);
         // A gateway's backlog must not use up its budget.
@@ -206,7 +219,14 @@ impl Mac {
         if verified.as_ref().is_err_and(|error| !is_awaited(error)) {
             self.mic_budget.spend(rx.gateway, dev_addr, devices.sessions(dev_addr).len());
         }
-        self.recent.check_data(now, frame, rx, verified)
+        // With the time of its reception, the cluster knows better whether it is a copy.
+        if verified.as_ref().is_ok_and(|uplink| uplink.may_reset)
+            && devices.supports_recent_uplinks()
+            && (self.clocks.proven_live(now.instant, rx) || self.is_dated_back(now, devices, rx))
+        {
+            return verified;
+        }
+        self.recent.check_data(now.instant, frame, rx, verified)
     }
 
     /// Returns whether the device seems to have restarted. If an identical frame arrives too late
@@ -219,12 +239,14 @@ impl Mac {
         verified: &VerifiedUplink,
         confirmed: bool,
     ) -> bool {
-        let Some(ticks) = self.log_time.ticks(now.instant).filter(|_| verified.repeat) else {
+        if !verified.repeat || !verified.may_reset {
             return false;
-        };
-        devices.session(verified.dev_eui, verified.epoch).is_some_and(|view| {
-            is_past_repeats(view.session, view.skip_f_cnt_check, confirmed, now.wall, ticks)
-        })
+        }
+        let Some(view) = devices.session(verified.dev_eui, verified.epoch) else { return false };
+        let by_ticks = |ticks| is_past_repeats(view.session, true, confirmed, now.wall, ticks);
+        self.log_time.ticks(now.instant).is_some_and(by_ticks)
+            || devices.supports_recent_uplinks()
+                && is_past_repeats_at(view.session, confirmed, now.wall)
     }
 
     pub(super) fn rx_info(&mut self, now: Now, rx: &Uplink, via: Option<NodeId>) -> RxInfo {

@@ -180,6 +180,8 @@ pub(super) struct UplinkBuffer {
     /// The uplinks that can be evicted, oldest first. The node has not acknowledged these uplinks,
     /// so dropping them breaks no promise to a device.
     droppable: BTreeSet<(WallTime, FrameId)>,
+    /// When the uplinks of each device were received.
+    times: BTreeSet<(DevEui, WallTime)>,
     by_request: BTreeMap<RequestId, FrameId>,
     by_token: BTreeMap<u64, FrameId>,
     /// The devices whose buffered uplink is currently being proposed to Raft.
@@ -201,6 +203,7 @@ impl UplinkBuffer {
             frames: BTreeMap::new(),
             waiting: BTreeSet::new(),
             droppable: BTreeSet::new(),
+            times: BTreeSet::new(),
             by_request: BTreeMap::new(),
             by_token: BTreeMap::new(),
             busy: BTreeSet::new(),
@@ -252,6 +255,11 @@ impl UplinkBuffer {
         self.frames.range(above..).next().is_none_or(|(other, _)| other.dev_eui != id.dev_eui)
     }
 
+    /// Returns whether an uplink of the device was received after `from` and before `to`.
+    pub(super) fn has_between(&self, dev_eui: DevEui, from: WallTime, to: WallTime) -> bool {
+        self.times.range(..(dev_eui, to)).next_back().is_some_and(|last| *last > (dev_eui, from))
+    }
+
     /// Finds the last buffered uplink with the bytes of this one, and returns its digest and time.
     pub(super) fn last_occurrence(&self, id: FrameId) -> Option<(Digest, WallTime)> {
         let mut end = id;
@@ -297,6 +305,7 @@ impl UplinkBuffer {
         } else {
             self.waiting.insert(at);
         }
+        self.times.insert((id.dev_eui, uplink.received_at));
         self.frames.insert(id, uplink);
     }
 
@@ -313,6 +322,7 @@ impl UplinkBuffer {
         let at = (uplink.received_at, *id);
         self.waiting.remove(&at);
         self.droppable.remove(&at);
+        self.times.remove(&(id.dev_eui, uplink.received_at));
         if let Some(request) = uplink.request.filter(|_| uplink.in_flight) {
             self.by_request.remove(&request);
             self.busy.remove(&id.dev_eui);

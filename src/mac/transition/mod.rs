@@ -61,6 +61,6 @@ pub use requests::{downlink_dwell_time, request_name};
 pub use restart::{follow_restart, is_overtaken};
 pub(crate) use uplink::CONFIRMED_REPEATS;
 pub use uplink::{
-    FCntVerdict, accept_uplink, classify, forget_last, is_past_repeats, note_lost_channels,
-    repeats_for,
+    FCntVerdict, accept_uplink, classify, forget_last, is_past_repeats, is_past_repeats_at,
+    note_lost_channels, repeats_for,
 };

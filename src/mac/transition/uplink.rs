@@ -115,6 +115,13 @@ pub fn is_past_repeats(
     skip_f_cnt_check && session.abp && Duration::from_micros(age_micros) >= repeats
 }
 
+/// Like [`is_past_repeats`], by the wall clock. Ticks stand still while there is no leader.
+#[must_use]
+pub fn is_past_repeats_at(session: &DeviceSession, confirmed: bool, now: WallTime) -> bool {
+    let is_past = |at| now.since(at) >= repeats_for(session, confirmed);
+    session.abp && session.uplink.at.is_some_and(is_past)
+}
+
 /// Returns for how long a device may retransmit a frame.
 #[must_use]
 pub fn repeats_for(session: &DeviceSession, confirmed: bool) -> Duration {

@@ -222,7 +222,9 @@ impl Node {
             };
             if is_final {
                 let accepted = !matches!(reply, UplinkReply::Conflict);
-                self.mac.handle_committed(&FrameId::of(accept), accepted);
+                let devices =
+                    state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
+                self.mac.handle_committed_elsewhere(&devices, accept, accepted);
             }
         }
         if let (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) =

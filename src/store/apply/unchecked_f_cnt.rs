@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
+use clock::WallTime;
 use lorawan::DevAddr;
-use mac::transition::{gap_of, repeats_for};
+use mac::transition::{gap_of, is_past_repeats_at, repeats_for};
 use mac::{AcceptUplink, DeviceSession, SessionEpoch, UplinkReply};
 use sabotage::Bug;
 
@@ -34,6 +35,11 @@ pub(super) fn apply_unchecked(
         if uplink.late && !activates && !sabotage::planted(Bug::ReusedFCntRefused) {
             accept_late(device, &recent, profile, uplink, time, horizon)
         } else {
+            if let Some(session) = &mut device.session
+                && is_same_bytes_anew(session, &recent, uplink, time.now)
+            {
+                session.uplink.digest = None;
+            }
             apply_uplink(device, profile, uplink, time)
         };
     if accepted.is_some() {
@@ -61,6 +67,21 @@ fn refuse_copy(device: &Device, uplink: &AcceptUplink) -> Option<UplinkReply> {
     let recent = device.recent_uplinks.as_ref().filter(|_| uplink.late || !is_last)?;
     let is_copy = recent.has(uplink, repeats_for(session, uplink.confirmed));
     is_copy.then_some(UplinkReply::FCntTooLow { last })
+}
+
+/// Returns whether an uplink with the bytes of the last one is a new reading, by the clocks of both
+/// its node and the cluster.
+fn is_same_bytes_anew(
+    session: &DeviceSession,
+    recent: &RecentUplinks,
+    uplink: &AcceptUplink,
+    now: WallTime,
+) -> bool {
+    uplink.f_cnt_reset
+        && session.epoch == uplink.session_epoch
+        && session.uplink.last == Some(uplink.f_cnt)
+        && is_past_repeats_at(session, uplink.confirmed, now)
+        && !recent.has(uplink, repeats_for(session, uplink.confirmed))
 }
 
 /// Accepts a late uplink that is no copy, unless nothing is known of its session.
