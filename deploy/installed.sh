@@ -129,7 +129,7 @@ for step in "${steps[@]}"; do
     folder) install_from folder --path src/server ;;
     git)
       # Cargo takes sources from git for unchanged, and would use crates of an earlier build.
-      cargo clean --quiet --release $(sed -sn '2s/name = "\(.*\)"/-p \1/p' src/*/Cargo.toml)
+      cargo clean --quiet --release $(sed -sn '2s/name = "\(.*\)"/-p \1/p' src/{*,*/*}/Cargo.toml)
       install_from git --git "file://$tree" --rev "$(git rev-parse HEAD)" tern ;;
     package) package ;;
     *) echo "there is no step $step: folder, git or package" >&2; exit 2 ;;

@@ -83,7 +83,7 @@ simulate() { # scenario seed
 check() { # package seed
   local log=$dir/run.log
   # Models visit the same states each time.
-  if run "$log" env -C "src/$1" PROPTEST_RNG_SEED="$2" "$dir/$1" --test-threads=1 \
+  if run "$log" env -C src/*/"$1" PROPTEST_RNG_SEED="$2" "$dir/$1" --test-threads=1 \
     --skip f_cnt_range::model --skip bootstrap::model; then return; fi
   findings=$((findings + 1))
   cp "$log" "$found/$1_$2.log"
@@ -97,9 +97,9 @@ build "$dir/build.log" cargo sim --help
 cp target/sim/sim "$dir/sim"
 build "$dir/build.log" cargo test --locked --lib --no-run --message-format=json
 packages=()
-for manifest in $(grep -l '^proptest' src/*/Cargo.toml); do
+for manifest in $(grep -l '^proptest' src/*/*/Cargo.toml); do
   package=$(basename "$(dirname "$manifest")")
-  program=$(sed -n "s|.*/src/$package/Cargo.toml\".*\"executable\":\"\([^\"]*\)\".*|\1|p" \
+  program=$(sed -n "s|.*/src/[a-z]*/$package/Cargo.toml\".*\"executable\":\"\([^\"]*\)\".*|\1|p" \
     "$dir/build.log")
   cp "$program" "$dir/$package"
   packages+=("$package")

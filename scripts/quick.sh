@@ -27,13 +27,13 @@ view() { # name of a folder in web/src, or of a test; what has no test of its ow
 while read -r file; do
   case $file in web/* | docs/openapi.json) page=yes ;; esac
   # These tests compare the manual and docs/openapi.json with the operations.
-  case $file in src/api/* | src/reports/*) choose rest 'test(/^manual::/)' ;; esac
+  case $file in src/service/api/* | src/core/reports/*) choose rest 'test(/^manual::/)' ;; esac
   case $file in
     web/*.md) ;;
     web/src/*/* | web/test/*) view "$(cut -d/ -f3 <<<"${file%.test.ts}")" ;;
     web/*) view '' ;;
     src/server/*) choose tern 'test(/^(command_line|web)::/)' ;;
-    src/*/*) package "$(cut -d/ -f1,2 <<<"$file")" ;;
+    src/*/*/*) package "$(cut -d/ -f1-3 <<<"$file")" ;;
     sim/scenario/* | sim/environment/*) package "$(cut -d/ -f1,2 <<<"$file")" && choose sim ;;
     sim/*) choose sim ;;
     deploy/*) choose tern 'test(/^deploy::/)' ;;

@@ -33,7 +33,8 @@ fn the_binary_knows_no_bug_by_name() {
         grep.args(arguments).env("LC_ALL", "C").status().expect("grep").success()
     };
     assert!(holds("fcnt-down:"), "the check itself must be able to find a text");
-    let table = std::fs::read_to_string(tests::root().join("src/sabotage/lib.rs")).unwrap();
+    let table =
+        std::fs::read_to_string(tests::root().join("src/base/planted_bugs/lib.rs")).unwrap();
     for name in ["ack-before-fsync", "wal-not-replayed", "fsync-error-ignored"] {
         assert!(table.contains(name) && !holds(name), "{name}");
     }

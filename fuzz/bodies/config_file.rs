@@ -6,7 +6,7 @@ use runtime::config::file::{SyntaxError, parse};
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
-    let Ok(text) = lenient::text(bytes) else { return };
+    let Ok(text) = user_text::text(bytes) else { return };
     let _ = RawSettings::defaults().add_erl_flags(&text);
     match parse(&text) {
         Ok(settings) => settings.iter().for_each(|(_, value)| reads_back(value)),

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use sabotage::Bug;
+use planted_bugs::Bug;
 use scenario::Scenario;
 
 use crate::marks::Mark;

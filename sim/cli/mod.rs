@@ -26,8 +26,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use ::sabotage::Bug;
 use clap::{Args, Parser, Subcommand};
+use planted_bugs::Bug;
 
 use crate::marks::Mark;
 use subprocess::RunOptions;

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use sabotage::Bug;
+use planted_bugs::Bug;
 use scenario::Scenario;
 
 use super::{ExitStatus, complain, load, print_line};

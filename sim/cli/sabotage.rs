@@ -2,7 +2,7 @@
 //! in the node code. The output shows how many random seeds must be simulated before the checkers
 //! detect each bug.
 //!
-//! `cargo sim sabotage` enables, in turn, each bug listed in [`::sabotage`]. Each bug has a
+//! `cargo sim sabotage` enables, in turn, each bug listed in [`planted_bugs`]. Each bug has a
 //! scenario that is designed to expose it. The command simulates the bug's scenario with
 //! consecutive seeds. Each such series of simulations is called a trial. A trial ends when every
 //! checker that is expected to detect the planted bug has reported it. No two trials for the same
@@ -20,8 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Mutex;
 
-use ::sabotage::Bug;
 use clap::Args;
+use planted_bugs::Bug;
 use serde::Serialize;
 
 use super::meta;

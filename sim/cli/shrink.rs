@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use sabotage::Bug;
+use planted_bugs::Bug;
 use scenario::Scenario;
 
 use super::subprocess::{self, RunOptions};

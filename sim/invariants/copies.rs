@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use eventual::{CopyKind, Layout, MemberId, TableId};
+use eventual_store::{CopyKind, Layout, MemberId, TableId};
 
 use super::v3_replicas::is_cut;
 use crate::oracle::{HistoryFact, Look};

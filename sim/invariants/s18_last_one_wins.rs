@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use eventual::{MemberId, Receipt};
+use eventual_store::{MemberId, Receipt};
 use history::tables::NOTES;
 
 use super::copies::{Copies, SEEN_WITHIN};
@@ -189,7 +189,7 @@ impl Invariant for LastOneWins {
 
 #[cfg(test)]
 mod tests {
-    use eventual::Stamp;
+    use eventual_store::Stamp;
 
     use super::*;
     use crate::invariants::v3_replicas::tests::looks;

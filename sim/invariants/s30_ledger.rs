@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use eventual::{Counts, MemberId};
+use eventual_store::{Counts, MemberId};
 use history::tables::FRAMES;
 
 use super::copies::Copies;
@@ -150,7 +150,7 @@ impl Invariant for Ledger {
 
 #[cfg(test)]
 mod tests {
-    use eventual::Subject;
+    use eventual_store::Subject;
 
     use super::*;
     use crate::invariants::history::{device, reading};

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use eventual::{CopyKind, MemberId, Table, TableStatus};
+use eventual_store::{CopyKind, MemberId, Table, TableStatus};
 use history::{Resolution, tables};
 
 use super::{Cases, Invariant, Rule, Violation, violation};
@@ -170,7 +170,7 @@ pub(super) fn is_placed(looks: &[Arc<Look>], table: &Table, partition: u8) -> Re
 
 #[cfg(test)]
 pub(super) mod tests {
-    use eventual::{Digest, Layout, Member, Stats, Status};
+    use eventual_store::{Digest, Layout, Member, Stats, Status};
 
     use super::*;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use eventual::{Counts, Digest, Layout, MemberId, Receipt, Stamp, Status, Subject, TableId};
+use eventual_store::{Counts, Digest, Layout, MemberId, Receipt, Stamp, Status, Subject, TableId};
 use lorawan::DevEui;
 
 use super::Reading;

@@ -168,7 +168,7 @@ fn strangers_are_remembered_without_end() {
 #[test]
 #[should_panic(expected = "JSON is UTF-8")]
 fn a_body_that_is_not_utf8_panics() {
-    let _planted = sabotage::plant(Bug::PanicOnInput);
+    let _planted = planted_bugs::plant(Bug::PanicOnInput);
     let head = Header { version: Version::V2, token: 0, gateway: gateway(0) };
     let mut datagram = encode_pull_data(head);
     datagram[3] = 0;

@@ -15,12 +15,12 @@ mod frames;
 mod secrets;
 mod tasks;
 
-use sabotage::Bug;
+use planted_bugs::Bug;
 
 /// Runs the closure `look` twice: first normally, then with the deliberate defect `bug` enabled.
 /// Returns both results.
 fn both<T>(bug: Bug, look: impl Fn() -> T) -> (T, T) {
     let healthy = look();
-    let _planted = sabotage::plant(bug);
+    let _planted = planted_bugs::plant(bug);
     (healthy, look())
 }

@@ -50,7 +50,7 @@ use lorawan::{DevEui, GatewayEui};
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use openraft_rt::AsyncRuntime;
-use sabotage::Bug;
+use planted_bugs::Bug;
 use scenario::{Fault, Network, Scenario};
 
 pub use observers::decoder::{AbpSession, Decoder, FrameContent, RegisteredKeys};
@@ -98,7 +98,7 @@ fn bounds(scenario: &Scenario) -> Bounded {
 ///
 /// * `bug`: the planted bug to activate during the run, if any.
 pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) -> Report {
-    let _planted = bug.map(sabotage::plant);
+    let _planted = bug.map(planted_bugs::plant);
     let (story, shared_record) = (scenario.for_seed(seed), record.clone());
     let panics = Panics::listen();
     let ended = catch_unwind(AssertUnwindSafe(|| {

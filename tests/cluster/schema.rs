@@ -57,7 +57,7 @@ fn logged_up_to(node: &Tern, last: u8) {
         let log = String::from_utf8(output.stdout).unwrap();
         let events = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
         let ups = events.filter(|event| event["event"] == "up");
-        let logged = ups.map(|event| lenient::base64(event["body"]["data"].as_str()?));
+        let logged = ups.map(|event| user_text::base64(event["body"]["data"].as_str()?));
         logged.eq((0..=last).map(|payload| Some(vec![payload]))).then_some(())
     });
 }

@@ -74,7 +74,7 @@ impl Sensor {
             let log = node.ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
             let events = log.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
             let ups = events.filter(|event| event["event"] == "up");
-            let data = |event: Value| lenient::base64(event["body"]["data"].as_str()?);
+            let data = |event: Value| user_text::base64(event["body"]["data"].as_str()?);
             let logged = ups.map(data).collect::<Option<Vec<_>>>()?;
             let once = |one: &Vec<u8>| logged.iter().filter(|other| *other == one).count() == 1;
             self.acknowledged.iter().all(once).then_some(())

@@ -26,7 +26,7 @@ const FLOOD_RATE: u32 = 1_000;
 const FLOOD_FOR: Duration = Duration::from_secs(3);
 const FLOOD_EVENTS: u64 = 20;
 /// Maximum number of handshakes that a node allows to be in progress at a time
-/// (`src/host/peer/acceptor.rs`).
+/// (`src/service/host/peer/acceptor.rs`).
 const HANDSHAKES_MAX: usize = 32;
 /// Number of threads that send invalid handshakes.
 const THREADS: u8 = 4;

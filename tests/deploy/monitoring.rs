@@ -14,7 +14,7 @@ fn text_of(path: &str) -> String {
 /// Returns the series of the catalog, each with the text that lists its labels.
 fn series() -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();
-    for line in text_of("src/reports/metrics/catalog.rs").lines() {
+    for line in text_of("src/core/reports/metrics/catalog.rs").lines() {
         let Some((kind, rest)) = line.split_once(" = \"tern_") else { continue };
         let (name, labels) = rest.split_once('"').unwrap();
         let ends: &[&str] = if kind.contains("Durations") { &["_bucket", "_count"] } else { &[""] };

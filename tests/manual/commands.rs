@@ -152,7 +152,7 @@ fn is_known_to_the_simulator(word: &str, page: &[Block]) -> bool {
     is_number
         || word.ends_with(".html")
         || command_line.lines().any(is_verb)
-        || text_of("src/sabotage/lib.rs").contains(&format!(": \"{word}\", ["))
+        || text_of("src/base/planted_bugs/lib.rs").contains(&format!(": \"{word}\", ["))
 }
 
 /// Runs the shell script `script` in an empty folder, with the contents of `prelude.sh` prepended.

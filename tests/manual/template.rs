@@ -24,7 +24,7 @@ pub(crate) fn check_page(name: &str, template: &str, mut part: impl FnMut(&str) 
         made.push_str(named.map_or_else(|| line.to_owned(), &mut part).trim_end());
         made.push('\n');
     }
-    let from = format!("src/{}/{template}", env!("CARGO_PKG_NAME"));
+    let from = format!("src/io/{}/{template}", env!("CARGO_PKG_NAME"));
     writeln!(made, "\n<!-- Made from {from} and the code by `TERN_BLESS=1 {COMMAND}`. -->")
         .unwrap();
     page::assert_current(name, &made, COMMAND);

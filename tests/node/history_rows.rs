@@ -3,7 +3,7 @@
 use api::{Api, Credentials, Operation, ops, wire};
 use backend::BareBackend;
 use broker::BrokerConfig;
-use eventual::{Counts, Layout};
+use eventual_store::{Counts, Layout};
 use gateway::semtech::{
     Downstream, Header, PushData, Rxpk, TxReply, Version, encode_pull_data, parse_downstream,
 };

@@ -57,7 +57,7 @@ const RANDOM_FREE: [&str; 21] = [
     "api",
 ];
 
-/// Returns the module of `src/host` to which a path such as `env::net::Stream` belongs. The files
+/// Returns the module of `src/service/host` to which a path such as `env::net::Stream` belongs. The files
 /// that implement `Peers`, `Consensus` or `Database` together count as one module with their
 /// folder.
 fn host_module(path: &str) -> String {
@@ -75,12 +75,12 @@ fn host_module(path: &str) -> String {
     if separate.contains(&second) { format!("{first}::{second}") } else { first.to_owned() }
 }
 
-/// Returns a map from each module in `src/host` to the other modules that it imports. Imports in
+/// Returns a map from each module in `src/service/host` to the other modules that it imports. Imports in
 /// test code are ignored.
 fn imports_within_the_host() -> BTreeMap<String, BTreeSet<String>> {
     let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    check("src/host/*.rs", |file, text| {
-        let module = host_module(&file.trim_start_matches("src/host/").replace('/', "::"));
+    check("src/service/host/*.rs", |file, text| {
+        let module = host_module(&file.trim_start_matches("src/service/host/").replace('/', "::"));
         if module == "lib" || file.contains("/tests") {
             return Ok(());
         }
@@ -157,7 +157,7 @@ fn only_the_runtime_and_its_connectors_import_the_host() {
         // `connectors` implements two traits of `host`, and uses nothing generic.
         match (
             normal.contains("\nhost."),
-            ["src/runtime/Cargo.toml", "src/connectors/Cargo.toml"].contains(&file),
+            ["src/io/runtime/Cargo.toml", "src/io/connectors/Cargo.toml"].contains(&file),
         ) {
             (true, false) => Err("imports `host`, whose generic code it would compile".into()),
             (false, true) => Err("the check itself must be able to see an import".into()),

@@ -7,14 +7,14 @@ use std::process::Command;
 use super::{check, root};
 
 /// The maximum number of places in the code where one deliberate bug can be planted with
-/// `sabotage::planted`. A planted bug normally appears in exactly one place in the code. The test
+/// `planted_bugs::planted`. A planted bug normally appears in exactly one place in the code. The test
 /// permits a single exception to this rule.
 const PLACES_MAX: usize = 2;
 
 /// Returns the enum variant and the name of each planted bug, read from the table in
-/// `src/sabotage`.
+/// `src/base/planted_bugs`.
 pub(super) fn bugs() -> BTreeMap<String, String> {
-    let table = fs::read_to_string(root().join("src/sabotage/lib.rs")).expect("the table");
+    let table = fs::read_to_string(root().join("src/base/planted_bugs/lib.rs")).expect("the table");
     let row = |line: &str| {
         let (variant, rest) = line.trim().split_once(": \"")?;
         let (name, rest) = rest.split_once("\", [")?;
@@ -25,7 +25,7 @@ pub(super) fn bugs() -> BTreeMap<String, String> {
     bugs
 }
 
-/// Returns whether Cargo would enable the `sabotage` feature when building with the given
+/// Returns whether Cargo would enable the `plant` feature when building with the given
 /// `arguments`. That feature compiles in deliberate bugs for testing the simulator.
 fn builds_bugs(arguments: &[&str]) -> bool {
     let output = Command::new(env!("CARGO"))
@@ -36,7 +36,7 @@ fn builds_bugs(arguments: &[&str]) -> bool {
         .expect("cargo tree runs");
     let tree = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    tree.contains("sabotage feature \"sabotage\"")
+    tree.contains("planted_bugs feature \"plant\"")
 }
 
 #[test]
@@ -51,13 +51,18 @@ fn each_planted_bug_has_its_place_in_plain_code() {
     let bugs = bugs();
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
     check("*.rs", |file, text| {
-        if ["src/sabotage/", "sim/planted/", "tests/"].iter().any(|dir| file.starts_with(dir)) {
+        if ["src/base/planted_bugs/", "sim/planted/", "tests/"]
+            .iter()
+            .any(|dir| file.starts_with(dir))
+        {
             return Ok(());
         }
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         let is_test = file.contains("test");
         for (number, line) in text.lines().enumerate() {
-            let Some((before, rest)) = line.split_once("sabotage::planted(Bug::") else { continue };
+            let Some((before, rest)) = line.split_once("planted_bugs::planted(Bug::") else {
+                continue;
+            };
             let variant = rest.split(')').next().unwrap_or_default();
             let in_code = !is_test && number < code.lines().count();
             match bugs.get_key_value(variant) {

@@ -18,8 +18,8 @@ use host::storage::{
     Batch, Database, FileStamp, HistoryMedium, Medium, Memory, Meta, Op, StorageError,
 };
 use openraft_rt::{Oneshot as _, OneshotSender as _};
+use planted_bugs::Bug;
 use redb::StorageBackend;
-use sabotage::Bug;
 
 use super::Onlooker;
 use crate::clocks::virtual_now;
@@ -270,7 +270,7 @@ impl Store {
                 observer.waits(flush.done_at.saturating_sub(virtual_now()));
             }
             let mut pending: Vec<_> = answers.into_iter().zip(results).collect();
-            if sabotage::planted(Bug::AckBeforeFsync) {
+            if planted_bugs::planted(Bug::AckBeforeFsync) {
                 respond(&mut pending);
             }
             if self.disk.finish(flush).await.is_err() {

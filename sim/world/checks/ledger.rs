@@ -9,7 +9,7 @@ use api::{ApiError, FrameFilter, GraphQuery, Operation, Outcome, TimeRange, ops}
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::WallTime;
-use eventual::{Counts, Query, READ_ROWS_MAX, Span};
+use eventual_store::{Counts, Query, READ_ROWS_MAX, Span};
 use lorawan::DevEui;
 
 use crate::clocks::{Clocks, virtual_now};

@@ -23,7 +23,7 @@ use host::service::{StartError, StopReason};
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use openraft_rt::AsyncRuntime;
-use sabotage::Bug;
+use planted_bugs::Bug;
 use scenario::Scenario;
 
 use self::membership::{Membership, Standalone};
@@ -438,7 +438,7 @@ impl Machine {
     /// At the machine's second power cut, this method rolls the disk back to its state at the first
     /// power cut.
     fn turn_back(&self) {
-        if !sabotage::planted(Bug::StaleDisk) {
+        if !planted_bugs::planted(Bug::StaleDisk) {
             return;
         }
         let mut boot = locked(&self.0.boot);

@@ -28,7 +28,7 @@ const OWN: [&str; 13] = [
     "gateway",
     "mac",
     "store",
-    "lenient",
+    "user_text",
     "secrets",
     "integration",
     "broker",

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use api::wire::AlertKind;
-use eventual::{EventualStore, MemberId, Row, TableId};
+use eventual_store::{EventualStore, MemberId, Row, TableId};
 use history::{Note, Owner, Resolution, tables};
 use host::alerts::Notification;
 use host::env::world::HistoryStep;

@@ -90,7 +90,7 @@ fn session(mut stream: BufReader<impl Read + Write>, inbox: &Inbox) -> io::Resul
         let reply = match command.get(..4).unwrap_or_default() {
             "EHLO" => "250-mock\r\n250 AUTH PLAIN",
             "AUTH" => {
-                let login = command.rsplit(' ').next().and_then(lenient::base64);
+                let login = command.rsplit(' ').next().and_then(user_text::base64);
                 is_logged_in = login == Some(format!("\0{USER}\0{PASSWORD}").into_bytes());
                 if is_logged_in { "235 welcome" } else { "535 wrong password" }
             }

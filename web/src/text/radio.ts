@@ -15,7 +15,7 @@ export const pingSlotText = (periodicity: number) => `About every ${2 ** periodi
 export const rejoinTime = (maxTimeN: number) => timeSpan(2 ** (maxTimeN + 10));
 export const rejoinCount = (maxCountN: number) => 2 ** (maxCountN + 4);
 
-/** Where they differ from EU868's. Source: src/lorawan/region. */
+/** Where they differ from EU868's. Source: src/protocol/lorawan/region. */
 const USUAL_RATES: Record<string, [rx2: number, pingSlot: number]> = {
   US915: [8, 8],
   AU915: [8, 8],

@@ -1,0 +1,221 @@
+//! Publishes the wills of MQTT clients that have lost their connection.
+//!
+//! The broker commits a client's will to the Raft log before it sends the CONNACK. A later log
+//! entry triggers the will exactly once, and every node then delivers the will to its own
+//! subscribers. If a node dies, the Raft leader proposes publishing the wills of that node's
+//! clients. If the cluster could not commit a client's Last Will, only the client's node has a
+//! copy. In that case, the client's node publishes the will message directly when it loses the
+//! connection to the client. Source: MQTT 5.0 §3.1.2.5, §3.1.3.2.2.
+
+use std::collections::BTreeMap;
+
+use clock::{Duration, Instant};
+use integration::command_down;
+use mqtt::{ReasonCode, Will};
+use planted_bugs::Bug;
+use store::{Command, Feature, MqttMessage, MqttWill, NodeId, Stamp};
+
+use super::client::Identity;
+use super::message::Message;
+use super::{Broker, BrokerView, StreamId, Waiter};
+
+/// Maximum number of Last Will messages that the leader tries to publish in one call to
+/// `publish_orphaned_wills`.
+const ORPHANS_PER_CHECK: usize = 1_000;
+/// The leader publishes will messages on behalf of dead nodes. If a Last Will is still unpublished
+/// after this delay, the leader tries again.
+const ORPHAN_RETRY_AFTER: Duration = Duration::from_secs(60);
+
+/// The will of a client that connected to this node.
+#[derive(Debug)]
+pub(crate) struct LastWill {
+    pub(super) will: Will,
+    pub(super) identity: std::sync::Arc<Identity>,
+    /// Whether this will message has appeared in this node's copy of the replicated state.
+    pub(super) logged: bool,
+}
+
+impl LastWill {
+    fn is_in(&self, view: BrokerView<'_>) -> bool {
+        view.state.will(&self.identity.name).is_some_and(|one| one.stamp == self.identity.stamp)
+    }
+
+    /// Updates `self.logged`, which says whether the replicated state contains this will message.
+    /// Returns true if this will message has been removed from the replicated state since the
+    /// previous call.
+    fn has_ended(&mut self, view: BrokerView<'_>) -> bool {
+        let is_in = self.is_in(view);
+        core::mem::replace(&mut self.logged, is_in) && !is_in
+    }
+}
+
+impl Broker {
+    /// Returns the command that stores a connecting client's will. A client that connects without a
+    /// Last Will might still have one stored from its previous connection. In that case, the
+    /// returned command removes the old Last Will. The old Last Will is published before it is
+    /// removed. Publishing is skipped only if the Last Will has a delay and the client resumes its
+    /// session.
+    pub(super) fn will_command(
+        &self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        resumes: bool,
+    ) -> Option<Command> {
+        let client = self.clients.get(&stream)?;
+        let Identity { account, name, stamp, .. } = &**client.identity.as_ref()?;
+        if !self.quorum || !view.state.supports(Feature::ClusteredBroker) {
+            return None;
+        }
+        // Publishing to a `command/down` topic normally enqueues a downlink. If the replicated
+        // state machine published a Last Will to a `command/down` topic, no downlink would be
+        // enqueued. This node therefore keeps such a will message in memory and does not replicate
+        // it.
+        let is_plain = |will: &&Will| command_down::parse_topic(will.topic.as_str()).is_none();
+        let Some(will) = client.will.as_ref().map(|last| &last.will).filter(is_plain) else {
+            let old = view.state.will(name)?;
+            let publish = old.is_due_at_reconnect(resumes);
+            return Some(Command::EndWill { client_id: name.clone(), stamp: old.stamp, publish });
+        };
+        let message = Message::from_will(view.now.wall, will.clone(), name).to_stored(true, None);
+        let will = Box::new(MqttWill {
+            message: MqttMessage { expires_at: None, ..message },
+            account: account.name.clone(),
+            stamp: *stamp,
+            boot: self.boot,
+            delay_s: will.delay_secs.min(client.expiry_s),
+            expiry_s: will.properties.message_expiry_secs,
+            keep_alive_s: Some(client.connection.keep_alive_secs())
+                .filter(|secs| *secs > 0 && view.state.supports(Feature::WillKeepAlive)),
+        });
+        Some(Command::SetWill { will, resumes })
+    }
+
+    /// Schedules a will to be published when its Will Delay Interval has elapsed or the session
+    /// expires, whichever comes first.
+    pub(super) fn will_is_due(
+        &mut self,
+        view: BrokerView<'_>,
+        last: LastWill,
+        session_left_s: u32,
+    ) {
+        let delay = Duration::from_secs(u64::from(last.will.delay_secs.min(session_left_s)));
+        if delay.is_zero() {
+            return self.end_will(view, last, true);
+        }
+        let at = view.now.instant + delay;
+        self.wills_at = Some(self.wills_at.map_or(at, |next| next.min(at)));
+        self.wills.insert(last.identity.name.clone(), (at, last));
+    }
+
+    /// Publishes the wills whose delay has elapsed.
+    pub(super) fn publish_delayed_wills(&mut self, view: BrokerView<'_>) {
+        if self.wills_at.is_none_or(|at| at > view.now.instant) {
+            return;
+        }
+        let due = self.wills.extract_if(.., |_, (at, _)| *at <= view.now.instant);
+        for (_, (_, last)) in due.collect::<Vec<_>>() {
+            self.end_will(view, last, true);
+        }
+        self.wills_at = self.wills.values().map(|(at, _)| *at).min();
+    }
+
+    /// Ends the delay of a pending Last Will early. Call this when the client reconnects or its
+    /// session ends. The will is discarded if the client resumes its session (`goes_on`), and is
+    /// published otherwise.
+    pub(super) fn session_resumed(&mut self, view: BrokerView<'_>, name: &str, goes_on: bool) {
+        if let Some((_, last)) = self.wills.remove(name) {
+            self.end_will(view, last, !goes_on);
+        }
+    }
+
+    /// Publishes or discards the will of a connection that has ended.
+    pub(super) fn end_will(&mut self, view: BrokerView<'_>, mut last: LastWill, publish: bool) {
+        if last.has_ended(view) {
+            return;
+        }
+        let LastWill { will, identity, logged } = last;
+        // A replicated will message must be published through the Raft log, even if the node has to
+        // wait for a quorum. Publishing locally could wrongly announce that the client is offline,
+        // because the client might already have reconnected to another node.
+        if logged {
+            self.propose_will_end(&identity.name, identity.stamp, publish);
+        }
+        if publish && (!logged || planted_bugs::planted(Bug::WillTwice)) {
+            let message = Message::from_will(view.now.wall, will, &identity.name);
+            self.publish_will(view, &identity, message);
+        }
+    }
+
+    fn propose_will_end(&mut self, name: &str, stamp: Stamp, publish: bool) {
+        self.propose(
+            Waiter::Nobody,
+            Command::EndWill { client_id: name.to_owned(), stamp, publish },
+        );
+    }
+
+    /// Updates the broker after a client's will has been added to or removed from the replicated
+    /// state.
+    pub(super) fn will_changed(&mut self, view: BrokerView<'_>, name: &str) {
+        if self.wills.get_mut(name).is_some_and(|(_, last)| last.has_ended(view)) {
+            self.wills.remove(name);
+        }
+        let mut is_needed = self.wills.get(name).is_some_and(|(_, last)| last.logged);
+        if let Some(stream) = self.names.get(name).copied()
+            && let Some(client) = self.clients.get_mut(&stream)
+        {
+            let has_ended = client.will.take_if(|last| last.has_ended(view)).is_some();
+            is_needed |= client.will.as_ref().is_some_and(|last| last.logged);
+            if has_ended {
+                // The cluster has published this client's will message, although the client is
+                // still connected. Subscribers now wrongly believe that the client is offline.
+                // Force a reconnect so that the client can announce that it is online again, as
+                // clients typically do when they connect.
+                self.end(view, stream, ReasonCode::SessionTakenOver);
+            }
+        }
+        // A client can disconnect before its will is committed. If that happens, the stored will
+        // message is obsolete and must be discarded.
+        let is_own = |one: &&MqttWill| (one.stamp.node, one.boot) == (self.config.node, self.boot);
+        if let Some(will) = view.state.will(name).filter(is_own).filter(|_| !is_needed) {
+            self.propose_will_end(name, will.stamp, false);
+        }
+    }
+
+    /// Runs on the Raft leader, and publishes the wills of clients whose node has died, restarted
+    /// or left the cluster. Call this once a second.
+    ///
+    /// * `dead`: the cluster members that are presumed to have crashed.
+    /// * `silent`: the members that count as down, each with the time since which it is unheard.
+    ///   Their clients count as lost after one and a half keep-alives (MQTT 5.0 §3.1.2.10).
+    pub fn publish_orphaned_wills(
+        &mut self,
+        view: BrokerView<'_>,
+        dead: &[NodeId],
+        silent: &BTreeMap<NodeId, Instant>,
+    ) {
+        let alive = view.state.live_members().filter(|(id, _)| !dead.contains(id));
+        let boots: BTreeMap<NodeId, u64> = alive.map(|(id, one)| (id, one.boot)).collect();
+        let has_timed_out = |one: &MqttWill| {
+            silent.get(&one.stamp.node).zip(one.keep_alive_s).is_some_and(|(since, secs)| {
+                view.now.instant.since(*since) >= Duration::from_millis(u64::from(secs) * 1_500)
+            })
+        };
+        let is_orphan = |one: &&MqttWill| {
+            boots.get(&one.stamp.node).is_none_or(|boot| *boot > one.boot) || has_timed_out(one)
+        };
+        let before: BTreeMap<Stamp, Instant> = core::mem::take(&mut self.orphans);
+        let (now, mut proposed) = (view.now.instant, 0);
+        for will in view.state.wills().filter(is_orphan) {
+            let delay = Duration::from_secs(will.delay_s.into());
+            let mut at = before.get(&will.stamp).copied().unwrap_or(now + delay);
+            if at <= now
+                && proposed < ORPHANS_PER_CHECK
+                && !planted_bugs::planted(Bug::WillDiesWithNode)
+            {
+                self.propose_will_end(&will.message.publisher, will.stamp, true);
+                (at, proposed) = (now + ORPHAN_RETRY_AFTER, proposed + 1);
+            }
+            self.orphans.insert(will.stamp, at);
+        }
+    }
+}

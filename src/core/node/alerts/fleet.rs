@@ -1,0 +1,346 @@
+//! Finds the problems of gateways and devices. It visits every device, so it runs outside the
+//! node's loop.
+//!
+//! A device whose gateway is silent is not reported: the gateway's alert stands for it. Beyond
+//! [`SINGLES_MAX`] problems of one kind in one tenant, one alert counts the rest.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::GatewayPath;
+use clock::{Duration, WallTime};
+use imbl::OrdMap;
+use lorawan::{DevEui, GatewayEui};
+use mac::AirtimeUse;
+use planted_bugs::Bug;
+use reports::device_activity::{Activity, battery_of};
+use reports::{BatteryState, DeviceState, MemberAlert, MemberDetails};
+use store::alerts::{ALERTS_MAX, AlertKey, AlertKind, AlertSubject, Alerts};
+use store::model::Device;
+use store::{Feature, Id, State};
+
+use super::joins::JOINS_KEPT;
+use super::rules::Finding;
+use super::{Findings, View, airtime};
+
+/// Maximum number of alerts of one kind in one tenant that are about one device or gateway.
+pub(super) const SINGLES_MAX: usize = 100;
+/// A codec keeps failing if its devices together have so many recent failures.
+const CODEC_FAILURES_MIN: u32 = 3;
+/// About the longest time between a gateway's last message and the `since` of its alert.
+const NOTICED_WITHIN: Duration = Duration::from_secs(300);
+
+/// What the leader knows about gateways and devices.
+#[derive(Clone, Debug)]
+pub struct Fleet {
+    pub(super) view: View,
+    pub(super) paths: BTreeMap<GatewayEui, GatewayPath>,
+    /// The gateway that has heard each device's last uplink best, as far as this boot has seen.
+    pub(super) heard_by: OrdMap<DevEui, GatewayEui>,
+    /// The gateways that have sent in a limited sub-band within the last hour.
+    pub(super) airtime: BTreeMap<GatewayEui, Vec<AirtimeUse>>,
+}
+
+/// The problems of one kind in one tenant.
+#[derive(Default)]
+struct Bucket {
+    /// How many have an alert of their own.
+    open: usize,
+    /// How many have none.
+    others: usize,
+    /// The first of the others.
+    first: Vec<(AlertKey, Finding)>,
+}
+
+struct Search<'a> {
+    fleet: &'a Fleet,
+    state: &'a State,
+    now: WallTime,
+    alerts: Alerts,
+    findings: &'a mut Findings,
+    buckets: BTreeMap<(Id, AlertKind), Bucket>,
+    /// The length of all [`Bucket::first`] together.
+    kept: usize,
+    /// When the last alert about a gateway, or about a tenant's group of them, has ended.
+    returns: BTreeMap<AlertKey, WallTime>,
+    /// From when to when gateways had alerts.
+    outages: BTreeMap<WallTime, WallTime>,
+    /// By tenant and profile, the recent failures of the codec.
+    codec_failures: BTreeMap<(Id, Id), u32>,
+    /// The gateways that no node has heard since its start, but whose devices are silent.
+    missed: BTreeSet<GatewayEui>,
+}
+
+const fn gateway_key(tenant: Id, subject: AlertSubject) -> AlertKey {
+    AlertKey { tenant: Some(tenant), kind: AlertKind::GatewaySilent, subject }
+}
+
+impl Fleet {
+    /// Adds the problems of all gateways and devices to `findings`.
+    pub fn search(&self, members: &[MemberDetails], findings: &mut Findings) {
+        let (state, now) = (&self.view.state, self.view.now.wall);
+        findings.has_fleet = true;
+        let mut search = Search {
+            fleet: self,
+            state,
+            now,
+            alerts: state.alerts(),
+            findings,
+            buckets: BTreeMap::new(),
+            kept: 0,
+            returns: BTreeMap::new(),
+            outages: BTreeMap::new(),
+            codec_failures: BTreeMap::new(),
+            missed: BTreeSet::new(),
+        };
+        search.note_outages();
+        let own = members.iter().find(|one| one.info.node_id == self.view.node.0);
+        search.devices(own.is_none_or(|own| !own.alerts.contains(&MemberAlert::ClockSkew)));
+        search.gateways();
+        search.airtime();
+        search.joins(members);
+        search.integrations();
+        search.set_aside();
+        search.codecs();
+        search.finish();
+    }
+}
+
+impl Search<'_> {
+    fn note_outages(&mut self) {
+        let changes = self.alerts.changes_after(0);
+        let ended = changes.filter_map(|(_, one)| Some((&one.alert, one.ended_at?)));
+        let all = ended.chain(self.alerts.open().map(|alert| (alert, self.now)));
+        for (alert, until) in all.filter(|(alert, _)| alert.key.kind == AlertKind::GatewaySilent) {
+            self.returns.insert(alert.key, until);
+            self.outages.insert(alert.since, until);
+        }
+    }
+
+    fn devices(&mut self, is_clock_right: bool) {
+        let (state, now) = (self.state, self.now);
+        let activity = Activity::new(state, now);
+        // A device cannot be heard while no node runs.
+        let boots = state.live_members().map(|(_, member)| member.booted_at);
+        let running = now.since(boots.min().unwrap_or(now));
+        for device in state.devices().filter(|device| !device.is_disabled) {
+            let is_silent = activity.state(device) == DeviceState::Silent;
+            let is_low = battery_of(device) == BatteryState::Low;
+            self.count_codec_failures(device);
+            if !is_silent && !is_low {
+                continue;
+            }
+            let Some(tenant) = state.tenant_of(device.application_id) else { continue };
+            let subject = AlertSubject::Device(device.dev_eui);
+            let key = |kind| AlertKey { tenant: Some(tenant), kind, subject };
+            if let Some(status) = device.status.filter(|_| is_low) {
+                let percent = u32::from(status.battery) * 100 / 254;
+                let detail = || format!("It has reported a charge of {percent} %.");
+                self.add(key(AlertKind::BatteryLow), &device.name, detail);
+            }
+            let Some(seen_at) = device.last_seen_at.filter(|_| is_silent) else { continue };
+            let (key, limit) = (key(AlertKind::DeviceSilent), activity.limit(device));
+            if self.alerts.get(&key).is_some() {
+                self.add(key, &device.name, String::new);
+            } else if !is_clock_right || running < limit / 3 {
+                self.findings.uncertain.insert(AlertKey { subject: AlertSubject::Group, ..key });
+            } else if !self.lacks_gateway(device, seen_at, limit) {
+                self.add(key, &device.name, || format!("Its last frame came at {seen_at}."));
+            }
+        }
+    }
+
+    fn count_codec_failures(&mut self, device: &Device) -> Option<()> {
+        let failures = Some(self.state.codec_failures(device)).filter(|count| *count > 0)?;
+        let tenant = self.state.tenant_of(device.application_id)?;
+        let sum = self.codec_failures.entry((tenant, device.device_profile_id)).or_default();
+        *sum = sum.saturating_add(failures);
+        Some(())
+    }
+
+    fn codecs(&mut self) {
+        for ((tenant, profile), failures) in core::mem::take(&mut self.codec_failures) {
+            let profile = self.state.device_profile(profile);
+            let Some(profile) = profile.filter(|_| failures >= CODEC_FAILURES_MIN) else {
+                continue;
+            };
+            let detail = format!(
+                "Uplinks of the profile {} lack their values. Their `log` events say why. Mend the \
+                 codec, and run `tern codec redecode`.",
+                profile.name
+            );
+            self.add_to_group(AlertKind::CodecFailing, Some(tenant), detail);
+        }
+    }
+
+    /// Returns whether a gateway's silence explains that of a device. After the gateway's return,
+    /// the device gets its whole `limit` again.
+    fn lacks_gateway(&mut self, device: &Device, seen_at: WallTime, limit: Duration) -> bool {
+        let (state, now, due) = (self.state, self.now, seen_at.saturating_add(limit));
+        let is_recent = |until: &WallTime| now.since(*until) <= limit;
+        let Some(id) = self.fleet.heard_by.get(&device.dev_eui) else {
+            // Its gateway is not known, so take one that fell silent together with it.
+            let mut outages = self.outages.range(seen_at..=due.saturating_add(NOTICED_WITHIN));
+            return outages.any(|(_, until)| is_recent(until));
+        };
+        let Some(gateway) = state.gateway(*id) else { return false };
+        let Some(path) = self.fleet.paths.get(id) else {
+            self.missed.insert(*id);
+            return true;
+        };
+        let keys = [AlertSubject::Gateway(*id), AlertSubject::Group];
+        let keys = keys.map(|subject| gateway_key(gateway.tenant_id, subject));
+        path.last_seen_at < due
+            || !path.is_online(gateway.stats_interval_s)
+            || keys.iter().filter_map(|key| self.returns.get(key)).any(is_recent)
+    }
+
+    fn gateways(&mut self) {
+        let (state, fleet) = (self.state, self.fleet);
+        for gateway in state.gateways() {
+            let (id, tenant) = (gateway.gateway_id, gateway.tenant_id);
+            let key = gateway_key(tenant, AlertSubject::Gateway(id));
+            match fleet.paths.get(&id) {
+                Some(path) if path.is_online(gateway.stats_interval_s) => {}
+                Some(GatewayPath { last_seen_at, .. }) => self.add(key, &gateway.name, || {
+                    let at = WallTime::from_unix_secs(last_seen_at.unix_micros() / 1_000_000);
+                    format!("No node has heard it since {at}. Check its power and its network.")
+                }),
+                None if self.missed.contains(&id) || self.alerts.get(&key).is_some() => {
+                    let detail = "No node has heard it since the nodes have started.";
+                    self.add(key, &gateway.name, || detail.to_owned());
+                }
+                // It was never connected, or the cluster has forgotten it in a restart.
+                None => {}
+            }
+        }
+    }
+
+    fn airtime(&mut self) {
+        let (state, fleet) = (self.state, self.fleet);
+        // Members of an older version cannot read this kind.
+        if !state.supports(Feature::AirtimeAlerts) {
+            return;
+        }
+        for (id, uses) in &fleet.airtime {
+            let gateway = state.gateway(*id).filter(|one| one.enforce_duty_cycle != Some(false));
+            let Some(gateway) = gateway else { continue };
+            let (tenant, kind) = (Some(gateway.tenant_id), AlertKind::GatewayAirtime);
+            let key = AlertKey { tenant, kind, subject: AlertSubject::Gateway(*id) };
+            let group = AlertKey { subject: AlertSubject::Group, ..key };
+            let is_open = self.alerts.get(&key).is_some() || self.alerts.get(&group).is_some();
+            if let Some(one) = airtime::exhausted(uses, is_open) {
+                self.add(key, &gateway.name, || airtime::detail(one));
+            }
+        }
+    }
+
+    fn joins(&mut self, members: &[MemberDetails]) {
+        let (state, now, alerts) = (self.state, self.now, self.alerts.clone());
+        let reports = members.iter().filter_map(|member| member.report.as_ref());
+        let reported = reports.flat_map(|report| &report.refused_joins);
+        let refused: BTreeMap<DevEui, &str> = reported
+            .filter_map(|one| Some((one.dev_eui.parse().ok()?, one.reason.as_str())))
+            .collect();
+        // The node that has refused the joins may have restarted.
+        for alert in alerts.open().filter(|alert| alert.key.kind == AlertKind::JoinsRefused) {
+            if let AlertSubject::Device(dev_eui) = alert.key.subject
+                && let Some(device) = state.device(dev_eui).filter(|one| !one.is_disabled)
+                && state.tenant_of(device.application_id) == alert.key.tenant
+                && device.last_seen_at < Some(alert.since)
+                && now.since(alert.since) < JOINS_KEPT
+            {
+                self.findings.uncertain.insert(alert.key);
+            }
+        }
+        for (dev_eui, reason) in refused {
+            let Some(device) = state.device(dev_eui).filter(|one| !one.is_disabled) else {
+                continue;
+            };
+            let (tenant, kind) = (state.tenant_of(device.application_id), AlertKind::JoinsRefused);
+            let key = AlertKey { tenant, kind, subject: AlertSubject::Device(dev_eui) };
+            self.add(key, &device.name, || format!("The last one: {reason}."));
+        }
+    }
+
+    fn add(&mut self, key: AlertKey, name: &str, detail: impl FnOnce() -> String) {
+        let Some(tenant) = key.tenant else { return };
+        let bucket = self.buckets.entry((tenant, key.kind)).or_default();
+        if self.alerts.get(&key).is_some() {
+            bucket.open += 1;
+            self.findings.uncertain.insert(key);
+            return;
+        }
+        bucket.others += 1;
+        if bucket.first.len() < SINGLES_MAX && self.kept < ALERTS_MAX {
+            self.kept += 1;
+            bucket.first.push((key, Finding { name: name.to_owned(), detail: detail(), count: 1 }));
+        }
+    }
+
+    fn integrations(&mut self) {
+        let state = self.state;
+        for one in state.integrations() {
+            let why = if state.will_drop_event(one.progress.next) {
+                "the event log will drop what it has not delivered"
+            } else if one.is_paused || one.progress.error.is_empty() {
+                continue;
+            } else {
+                &one.progress.error
+            };
+            let detail = format!("{}: {why}. See `tern integration list`.", one.name);
+            let tenant = state.tenant_of(one.application_id);
+            self.add_to_group(AlertKind::IntegrationBehind, tenant, detail);
+        }
+    }
+
+    fn set_aside(&mut self) {
+        for one in self.state.integrations() {
+            let Some(list) = one.set_aside.as_ref().filter(|list| !list.is_empty()) else {
+                continue;
+            };
+            let unlisted = if list.expired > 0 {
+                "the event log has dropped them"
+            } else {
+                "too many to list"
+            };
+            let why = list.events.values().next().map_or(unlisted, |it| &it.reason);
+            let mut detail = format!("{}: {why}. See `tern integration set-aside`.", one.name);
+            if let Some(since) = list.unlisted_since {
+                detail =
+                    format!("{detail} A replay since {since} sends those that are not listed.");
+            }
+            let tenant = self.state.tenant_of(one.application_id);
+            if !planted_bugs::planted(Bug::SetAsideUntold) {
+                self.add_to_group(AlertKind::IntegrationSetAside, tenant, detail);
+            }
+        }
+    }
+
+    /// The integrations of a tenant share one alert of each kind, and so do its codecs.
+    fn add_to_group(&mut self, kind: AlertKind, tenant: Option<Id>, detail: String) {
+        let name = tenant.and_then(|id| self.state.tenant(id)).map(|one| one.name.clone());
+        let first = Finding { name: name.unwrap_or_default(), detail, count: 0 };
+        let key = AlertKey { tenant, kind, subject: AlertSubject::Group };
+        self.findings.found.entry(key).or_insert(first).count += 1;
+    }
+
+    fn finish(self) {
+        for ((tenant, kind), Bucket { open, others, first }) in self.buckets {
+            let key = AlertKey { tenant: Some(tenant), kind, subject: AlertSubject::Group };
+            // Two thresholds, or a group of about the maximum would end and begin all the time.
+            let max = if self.alerts.get(&key).is_some() { SINGLES_MAX / 2 } else { SINGLES_MAX };
+            if others == 0 || (open + others <= max && first.len() == others) {
+                self.findings.found.extend(first);
+                continue;
+            }
+            let name = self.state.tenant(tenant).map(|one| one.name.clone()).unwrap_or_default();
+            let names: Vec<_> = first.iter().take(3).map(|(_, one)| one.name.as_str()).collect();
+            let mut detail = "These are too many for an alert each.".to_owned();
+            if !names.is_empty() {
+                detail = format!("{detail} Among them: {}.", names.join(", "));
+            }
+            let count = u32::try_from(others).unwrap_or(u32::MAX);
+            self.findings.found.insert(key, Finding { name, detail, count });
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Finds the problems of the members and of the history, and those that a node has by itself.
+
+use eventual_store::{Shortage, Status};
+use reports::{MemberAlert, MemberDetails};
+use store::alerts::{AlertKey, AlertKind, AlertSubject};
+use store::{Feature, NodeId};
+
+use super::{Findings, View};
+
+const NO_MAJORITY: &str = "It reaches no leader, so it refuses changes and buffers frames. Bring \
+                           the other nodes back, or mend the network.";
+const DISK_FULL: &str = "Less than storage.reserve is free under the data folder. Free some space.";
+const OVERLOADED: &str = "Frames arrive faster than it can handle them. Look for a gateway that \
+                          floods it, or give it a faster machine.";
+
+const fn about(node: NodeId, kind: AlertKind) -> AlertKey {
+    AlertKey { tenant: None, kind, subject: AlertSubject::Node(node) }
+}
+
+impl Findings {
+    /// Returns the problems that keep a node from the log, so that it must tell of them itself.
+    pub fn of_own(view: &View) -> Self {
+        let mut findings = Self::default();
+        let disk = about(view.node, AlertKind::Disk);
+        if view.is_stopped_by_disk && view.state.alerts().get(&disk).is_some() {
+            findings.uncertain.insert(disk);
+        } else if view.is_stopped_by_disk {
+            findings.add(disk, &view.name, DISK_FULL.to_owned());
+            if view.leader.is_some_and(|leader| leader != view.node) {
+                findings.left_to_leader.insert(disk);
+            }
+        }
+        if view.leader.is_none() {
+            findings.add(about(view.node, AlertKind::NoMajority), &view.name, NO_MAJORITY.into());
+        }
+        findings
+    }
+
+    /// Returns the problems that the leader sees in the members' reports and in its history.
+    pub fn of_cluster(view: &View, members: &[MemberDetails], history: Option<&Status>) -> Self {
+        let mut findings = Self::default();
+        for member in members {
+            findings.add_member(member);
+            if view.state.supports(Feature::LossAlerts) {
+                findings.add_loss(member);
+            }
+        }
+        let (kind, subject) = (AlertKind::HistoryCopies, AlertSubject::Cluster);
+        let key = AlertKey { tenant: None, kind, subject };
+        let Some(history) = history else {
+            findings.uncertain.insert(key);
+            return findings;
+        };
+        // A single server has one copy of everything, and its operator knows that.
+        let is_news =
+            |one: &Shortage| members.len() > 1 || !matches!(one, Shortage::NotEnoughMembers { .. });
+        if let Some(shortage) = history.tables.iter().find_map(|one| one.shortage.filter(is_news)) {
+            let name = view.state.cluster().map_or("", |cluster| cluster.name.as_str());
+            findings.add(key, name, format!("{shortage}. See `tern db info`."));
+        }
+        findings
+    }
+
+    /// While a member is overloaded, that alert tells of its drops.
+    fn add_loss(&mut self, member: &MemberDetails) {
+        let key = about(NodeId(member.info.node_id), AlertKind::FramesDropped);
+        match member.report.as_ref().filter(|report| !report.overloaded) {
+            Some(report) if report.recent_loss.is_empty() => {}
+            Some(report) => self.add(key, &member.info.name, report.recent_loss.clone()),
+            None => self.uncertain.extend([key]),
+        }
+    }
+
+    fn add_member(&mut self, member: &MemberDetails) {
+        let (info, report) = (&member.info, member.report.as_ref());
+        let key = |kind| about(NodeId(info.node_id), kind);
+        if report.is_none() || !info.running {
+            self.uncertain
+                .extend([AlertKind::Disk, AlertKind::Certificate, AlertKind::Overloaded].map(key));
+        }
+        if report.is_some_and(|report| report.overloaded) {
+            self.add(key(AlertKind::Overloaded), &info.name, OVERLOADED.to_owned());
+        }
+        if info.clock_offset.is_none() || !info.running {
+            self.uncertain.insert(key(AlertKind::Clock));
+        }
+        match report.and_then(|report| report.history.as_ref()) {
+            Some(history) if !history.file_error.is_empty() => {
+                let detail = format!("{} has no file for it: {}", info.name, history.file_error);
+                self.add(key(AlertKind::HistoryCopies), &info.name, detail);
+            }
+            Some(history) if history.disk_full => {
+                let detail = format!("{} has no room for it. Free some space there.", info.name);
+                self.add(key(AlertKind::HistoryCopies), &info.name, detail);
+            }
+            Some(_) => {}
+            None => self.uncertain.extend([key(AlertKind::HistoryCopies)]),
+        }
+        for alert in &member.alerts {
+            let (kind, detail) = match alert {
+                MemberAlert::Disconnected => {
+                    let text = format!("The leader does not reach it at {}.", info.address);
+                    (AlertKind::MemberDown, text)
+                }
+                MemberAlert::DiskAlmostFull if info.disk_full => {
+                    (AlertKind::Disk, DISK_FULL.to_owned())
+                }
+                MemberAlert::DiskAlmostFull => {
+                    (AlertKind::Disk, "More than 80 % of it is in use. Free some space.".to_owned())
+                }
+                MemberAlert::ClockSkew => {
+                    let text = "It is more than 2 s away from the others. Set it by NTP.";
+                    (AlertKind::Clock, text.to_owned())
+                }
+                MemberAlert::CertExpiring => {
+                    let end = report.and_then(|report| report.certificate_expires_at);
+                    let end = end.map(|at| format!("It is valid until {at}. ")).unwrap_or_default();
+                    (AlertKind::Certificate, format!("{end}Renew it."))
+                }
+                MemberAlert::SystemMemoryHighWatermark
+                | MemberAlert::RaftNoLeader
+                | MemberAlert::ReplicationLag
+                | MemberAlert::Partitioned => continue,
+            };
+            self.add(key(kind), &info.name, detail);
+        }
+    }
+}

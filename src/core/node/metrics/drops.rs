@@ -1,0 +1,372 @@
+//! Accounts for the data that this node or its cluster drops. Each reason is counted in
+//! `tern_dropped_total`, logged, and listed in the node's description for `tern doctor`.
+
+use std::collections::BTreeMap;
+
+use broker::Incident;
+use clock::{Duration, GpsTime, Instant, Now, WallTime};
+use lorawan::{GatewayEui, Uplink};
+use mac::transition::{GAP_DEPTH, gap_of};
+use mac::{FrameOutcome, FrameReport, UplinkError};
+use reports::metrics::catalog;
+use reports::{DropInfo, Metric};
+use store::{Dropped, Event, EventRecord};
+
+use crate::live_view;
+use crate::machine::{Node, Phase};
+
+/// Drops of one reason are logged again only after they have paused for this long.
+const LOG_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
+
+/// A node counts as overloaded for this long after it has dropped a frame for that reason.
+const OVERLOADED_FOR: Duration = Duration::from_secs(10);
+
+/// For so long a member reports a frame that it has dropped, so that it becomes an alert.
+const LOSS_REPORTED_FOR: Duration = Duration::from_secs(600);
+
+/// A frame that its gateway has heard longer ago is from a backlog.
+const LIVE_WITHIN: Duration = Duration::from_secs(20);
+
+/// Why data was dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DropReason {
+    UplinkBufferFull,
+    UplinkOverload,
+    UplinkDeviceGone,
+    UplinkTooOld,
+    UplinkFCnt,
+    UplinkNotServing,
+    DownlinkDiscarded,
+    MulticastMissed,
+    MulticastFCntForgotten,
+    DatagramNotSent,
+    SessionQueueFull,
+    SessionExpired,
+    RetainedFull,
+    WillNotStored,
+    MessageNotAllowed,
+    MessageRefused,
+    MessageNotForwarded,
+    SlowReader,
+    EventNotFound,
+    HistoryFrameLimit,
+    HistoryOverload,
+}
+
+impl DropReason {
+    /// Returns the metric's label, what was dropped, and the remedy.
+    const fn describe(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Self::UplinkBufferFull => (
+                "uplink_buffer_full",
+                "uplinks for which the buffer had no room",
+                "bring the majority back, or raise the setting storage.hold",
+            ),
+            Self::UplinkOverload => (
+                "uplink_overload",
+                "frames that arrived faster than the node could handle them",
+                "spread the gateways over more nodes",
+            ),
+            Self::UplinkDeviceGone => (
+                "uplink_device_gone",
+                "uplinks whose device or session was deleted or disabled before their commit",
+                "delete a device only when `tern cluster status` shows no waiting frames",
+            ),
+            Self::UplinkTooOld => (
+                "uplink_too_old",
+                "uplinks of a backlog that were too old to be told from recordings",
+                "allow more with `tern cluster set --late-max 3d`, or check the gateway's clock",
+            ),
+            Self::UplinkFCnt => (
+                "uplink_f_cnt",
+                "uplinks of known devices whose frame counter did not fit their session",
+                "`tern watch` names the device and the remedy",
+            ),
+            Self::UplinkNotServing => (
+                "uplink_not_serving",
+                "frames that came by MQTT at QoS 0 while the node served no gateways",
+                "`tern cluster status` says why; at QoS 1 a forwarder sends such frames again",
+            ),
+            Self::DownlinkDiscarded => (
+                "downlink_discarded",
+                "queued downlinks that ended in a `log` event",
+                "read these events for the cause, and queue the downlinks again",
+            ),
+            Self::MulticastMissed => (
+                "multicast_missed",
+                "multicast downlinks that did not go out to all members",
+                "`tern multicast status` names the cause and the members",
+            ),
+            Self::MulticastFCntForgotten => (
+                "multicast_f_cnt_forgotten",
+                "frame counters of deleted multicast groups for which there was no room",
+                "give each new group new keys",
+            ),
+            Self::DatagramNotSent => (
+                "datagram_not_sent",
+                "datagrams to gateways that the operating system did not take",
+                "check this machine's routes, firewall and net.core.wmem_max",
+            ),
+            Self::SessionQueueFull => (
+                "session_queue_full",
+                "messages beyond the bound of a persistent MQTT session",
+                "let the client connect and read, or end its session",
+            ),
+            Self::SessionExpired => (
+                "session_expired",
+                "messages that waited for an MQTT session when it expired",
+                "let the client return sooner, or give it a longer session expiry",
+            ),
+            Self::RetainedFull => (
+                "retained_full",
+                "MQTT messages that the cluster had no room to retain",
+                "clear retained messages, or raise their limit with `tern cluster set`",
+            ),
+            Self::WillNotStored => (
+                "will_not_stored",
+                "wills beyond the cluster's bound, which only their client's node knows",
+                "use fewer or shorter wills",
+            ),
+            Self::MessageNotAllowed => (
+                "message_not_allowed",
+                "MQTT messages that their account may not publish",
+                "correct the client's topic or the account's rules; `tern watch` names both",
+            ),
+            Self::MessageRefused => (
+                "message_refused",
+                "MQTT messages and downlink commands that were invalid or found no room",
+                "`tern watch` says why; a client of MQTT 3.1.1 is not told",
+            ),
+            Self::MessageNotForwarded => (
+                "message_not_forwarded",
+                "MQTT messages that could not be forwarded to another node",
+                "check the links between the nodes; persistent sessions lose nothing this way",
+            ),
+            Self::SlowReader => (
+                "slow_reader",
+                "MQTT messages for clients that read too slowly",
+                "give the client a persistent session and QoS 1, or narrow its filters",
+            ),
+            Self::EventNotFound => (
+                "event_not_found",
+                "events that left the event log before an MQTT session read them",
+                "let the client return within the time that events are kept",
+            ),
+            Self::HistoryFrameLimit => (
+                "history_frame_limit",
+                "records of frames that were not accepted, beyond what the history stores a second",
+                "`tern watch` shows these frames; the graphs of gateways still count them",
+            ),
+            Self::HistoryOverload => (
+                "history_overload",
+                "traces and counts that came faster than the history could store them",
+                "give the node a faster disk, or hold fewer tables there with `tern db set-copy`",
+            ),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct DropCount {
+    count: u64,
+    last: (Instant, WallTime),
+    subject: String,
+}
+
+/// The drops since the node started, by reason.
+#[derive(Debug, Default)]
+pub(crate) struct Drops(BTreeMap<DropReason, DropCount>);
+
+impl Drops {
+    /// Counts drops.
+    ///
+    /// * `subject`: the device, session or topic that is affected; empty if it is not known.
+    pub(crate) fn add(&mut self, now: Now, reason: DropReason, count: u64, subject: &str) {
+        if count == 0 {
+            return;
+        }
+        let known = self.0.get(&reason);
+        if known.is_none_or(|tally| now.instant.since(tally.last.0) >= LOG_AGAIN_AFTER) {
+            let (label, what, advice) = reason.describe();
+            tracing::warn!(reason = label, subject = ?subject, "dropped: {what}; {advice}");
+        }
+        let count = known.map_or(0, |tally| tally.count).saturating_add(count);
+        let (last, subject) = ((now.instant, now.wall), subject.to_owned());
+        self.0.insert(reason, DropCount { count, last, subject });
+    }
+
+    pub(crate) fn is_overloaded(&self, now: Instant) -> bool {
+        let drops = self.0.get(&DropReason::UplinkOverload);
+        drops.is_some_and(|drops| now.since(drops.last.0) < OVERLOADED_FOR)
+    }
+
+    /// Says which frames were dropped lately; empty if none were.
+    pub(crate) fn recent_loss(&self, now: Instant) -> String {
+        let of = |reason: DropReason| {
+            let drops =
+                self.0.get(&reason).filter(|it| now.since(it.last.0) < LOSS_REPORTED_FOR)?;
+            let (_, what, advice) = reason.describe();
+            Some(format!("It has dropped {what}, {} since its start: {advice}.", drops.count))
+        };
+        of(DropReason::UplinkBufferFull)
+            .or_else(|| of(DropReason::UplinkOverload))
+            .or_else(|| of(DropReason::UplinkTooOld))
+            .or_else(|| of(DropReason::UplinkFCnt))
+            .or_else(|| of(DropReason::UplinkNotServing))
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn list(&self) -> Vec<DropInfo> {
+        let info = |(reason, tally): (&DropReason, &DropCount)| {
+            let (label, what, advice) = reason.describe();
+            DropInfo {
+                reason: label.to_owned(),
+                description: what.to_owned(),
+                count: tally.count,
+                last_at: Some(tally.last.1),
+                subject: tally.subject.clone(),
+                advice: advice.to_owned(),
+            }
+        };
+        self.0.iter().map(info).collect()
+    }
+
+    pub(crate) fn metric(&self) -> Metric {
+        catalog::DROPPED.export(self.list().into_iter().map(|one| ([one.reason], one.count)))
+    }
+}
+
+impl Node {
+    /// Counts datagrams that the I/O layer has dropped unread, and the frames in them.
+    pub fn count_overload(&mut self, now: Now, (datagrams, frames): (u64, u64)) {
+        if datagrams > 0 {
+            self.metrics.gateway_refused.add("overloaded", datagrams);
+        }
+        if frames > 0 {
+            self.metrics.uplinks_refused.add("overloaded", frames);
+            self.metrics.drops.add(now, DropReason::UplinkOverload, frames, "");
+        }
+    }
+
+    /// Counts what a log entry has dropped. A starting node replays entries that it has counted
+    /// before.
+    pub(crate) fn count_applied_drops(
+        &mut self,
+        now: Now,
+        dropped: &[Dropped],
+        events: &[EventRecord],
+    ) {
+        if self.phase == Phase::Starting {
+            return;
+        }
+        for one in dropped {
+            let (reason, count, subject) = match one {
+                Dropped::QueueFull { client_id } => (DropReason::SessionQueueFull, 1, client_id),
+                Dropped::SessionExpired { client_id, messages } => {
+                    (DropReason::SessionExpired, *messages, client_id)
+                }
+                Dropped::MulticastItem { group } => (DropReason::MulticastMissed, 1, group),
+                Dropped::MulticastFCnt => {
+                    (DropReason::MulticastFCntForgotten, 1, &"a deleted group".to_owned())
+                }
+                Dropped::NotRetained { topic } => (DropReason::RetainedFull, 1, topic),
+                Dropped::Will { client_id } => (DropReason::WillNotStored, 1, client_id),
+            };
+            self.metrics.drops.add(now, reason, count, subject);
+            if matches!(reason, DropReason::SessionQueueFull | DropReason::SessionExpired) {
+                self.broker.count_dropped(count);
+            }
+        }
+        for record in events {
+            if let Event::Log { context, .. } = &record.event
+                && context.contains_key("queue_item_id")
+            {
+                let device = record.device.dev_eui.to_string();
+                self.metrics.drops.add(now, DropReason::DownlinkDiscarded, 1, &device);
+            }
+        }
+    }
+
+    /// Counts a frame that a halted node cannot take, and that its gateway does not send again.
+    pub(crate) fn count_unserved_uplink(&mut self, now: Now, gateway: GatewayEui) {
+        self.metrics.uplinks_refused.count("not_serving");
+        self.metrics.drops.add(now, DropReason::UplinkNotServing, 1, &gateway.to_string());
+    }
+
+    /// Counts a refused frame as dropped, if its reading may be lost.
+    pub(crate) fn count_refused_uplink(&mut self, now: Now, rx: &Uplink, error: &UplinkError) {
+        if matches!(error, UplinkError::Overloaded { .. }) {
+            self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
+        }
+        if let UplinkError::FCntGap { dev_eui, .. } = error {
+            self.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());
+        }
+        let UplinkError::FCntTooLow { dev_eui, f_cnt, last } = *error else { return };
+        let late_max = Duration::from_secs(self.state.late_max_s().into());
+        if late_max.is_zero() {
+            return;
+        }
+        let heard = rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time);
+        let age = heard.map_or(Duration::ZERO, |heard| now.wall.since(heard));
+        let is_too_deep = last.saturating_sub(f_cnt) > GAP_DEPTH && age > LIVE_WITHIN;
+        let session = self.state.device(dev_eui).and_then(|device| device.session.as_ref());
+        let was_skipped = session.is_some_and(|one| gap_of(one.gaps.as_deref(), f_cnt).is_some());
+        if age > late_max || is_too_deep {
+            self.metrics.drops.add(now, DropReason::UplinkTooOld, 1, &dev_eui.to_string());
+        } else if was_skipped {
+            self.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());
+        }
+    }
+
+    /// Counts a verified uplink that does not become an event, if the verdict reports one.
+    pub(crate) fn count_dropped_uplink(&mut self, now: Now, verdict: &FrameReport) {
+        let reason = if matches!(verdict.outcome, FrameOutcome::Dropped { .. }) {
+            DropReason::UplinkBufferFull
+        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
+            // A restart of the device ends its session, too, and no operator knows of that.
+            let may_restart = self.state.device(verdict.dev_eui).is_some_and(|device| {
+                device.skip_f_cnt_check && device.session.is_some() && !device.is_disabled
+            });
+            if may_restart { DropReason::UplinkFCnt } else { DropReason::UplinkDeviceGone }
+        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::FCntGap { .. })) {
+            DropReason::UplinkFCnt
+        } else {
+            return;
+        };
+        self.metrics.drops.add(now, reason, 1, &verdict.dev_eui.to_string());
+    }
+
+    /// Counts what the broker has dropped or refused since the last call, and shows its notes.
+    pub(crate) fn count_broker_drops(&mut self, now: Now) {
+        for (label, reason, count) in [
+            ("not_forwarded", DropReason::MessageNotForwarded, self.broker.take_unforwarded()),
+            ("slow_reader_qos0", DropReason::SlowReader, self.broker.take_unread()),
+            ("slow_reader_queue", DropReason::SlowReader, self.broker.take_overflowed()),
+            ("event_not_found", DropReason::EventNotFound, self.broker.take_events_missed()),
+        ] {
+            self.metrics.mqtt_refused.add(label, count);
+            self.metrics.drops.add(now, reason, count, "");
+        }
+        for note in self.broker.take_incidents() {
+            self.metrics.count_incident(&note);
+            if let Incident::NotEncoded { dev_eui, why } = &note {
+                self.notice(
+                    now,
+                    *dev_eui,
+                    (store::LogLevel::Error, store::LogCode::DownlinkCodec),
+                    why,
+                );
+            }
+            if let Incident::NotAllowed { name, .. } = &note {
+                self.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);
+            } else if let Incident::QuotaExceeded { name, .. }
+            | Incident::BadCommand { topic: name, .. } = &note
+            {
+                self.metrics.drops.add(now, DropReason::MessageRefused, 1, name);
+            }
+            if let Some(line) = live_view::broker(now, &note) {
+                self.show(now, line);
+            }
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! The `up` events that wait for their payload codec.
+//!
+//! An uplink is committed and answered without waiting for a script. If the script is late, the
+//! event waits here until the leader has decoded it. Later uplinks of that device wait behind it,
+//! so that they keep their order.
+
+use std::ops::{Bound, RangeInclusive};
+use std::sync::Arc;
+
+use clock::{Duration, WallTime};
+use lorawan::DevEui;
+use mac::Decoded;
+use minicbor::{Decode, Encode};
+use planted_bugs::Bug;
+
+use crate::apply::{ApplyResult, EventWriter};
+use crate::model::{Device, Tags};
+use crate::{Applied, Event, EventRecord, Feature, Id, LogCode, LogLevel, Reply, State};
+
+/// Maximum number of events that wait, about 60 MB. Further ones are written without values.
+pub const HELD_MAX: usize = 100_000;
+/// For so long after the last one, the failures of a codec count.
+const FAILURES_COUNT_FOR: Duration = Duration::from_hours(24);
+const NO_ROOM: &str = "not decoded, because too many uplinks wait for their codecs";
+
+/// The tenant, the device, and the place among that device's events.
+pub type HeldKey = (Id, DevEui, u64);
+
+/// An `up` event that is not in the event log yet.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct HeldEvent {
+    /// The event, without its object and its sequence number.
+    #[n(0)]
+    pub record: EventRecord,
+    /// What the codec has made of it; `None` if it has none.
+    #[n(1)]
+    pub decoded: Option<Decoded>,
+    /// Whether the codec has yet to answer. Otherwise it waits for an earlier event.
+    #[n(2)]
+    pub awaits_codec: bool,
+}
+
+/// The answer of a codec for an event that waits.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LateDecode {
+    /// Where the event waits.
+    #[n(0)]
+    pub key: HeldKey,
+    /// Its id. A later event can have the same key.
+    #[n(1)]
+    pub id: Id,
+    /// The answer.
+    #[n(2)]
+    pub decoded: Decoded,
+}
+
+/// Returns the range of the keys of a tenant.
+pub const fn keys_of(tenant: Id) -> RangeInclusive<HeldKey> {
+    let (first, last) = (DevEui::from_be_bytes([0; 8]), DevEui::from_be_bytes([0xFF; 8]));
+    (tenant, first, 0)..=(tenant, last, u64::MAX)
+}
+
+const fn keys_of_device((tenant, dev_eui, _): HeldKey) -> RangeInclusive<HeldKey> {
+    (tenant, dev_eui, 0)..=(tenant, dev_eui, u64::MAX)
+}
+
+/// The failures of a device's codec. A success does not end them, because their values still lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CodecFailures {
+    #[n(0)]
+    count: u32,
+    #[n(1)]
+    last_at: WallTime,
+}
+
+impl State {
+    /// Returns the number of events that wait.
+    pub fn held_event_count(&self) -> usize {
+        self.held_events.len()
+    }
+
+    /// Returns the events that wait, in the order of their keys.
+    pub fn held_events(&self, from: Bound<HeldKey>) -> impl Iterator<Item = (HeldKey, &HeldEvent)> {
+        let held = self.held_events.range((from, Bound::Unbounded));
+        held.map(|(key, event)| (*key, event.as_ref()))
+    }
+
+    pub(crate) fn write_or_hold(&mut self, mut event: HeldEvent, applied: &mut Applied) {
+        let first = (event.record.device.tenant_id, event.record.device.dev_eui, 0);
+        let last = self.held_events.range(keys_of_device(first)).next_back();
+        let behind = last.map(|((_, _, place), _)| place + 1);
+        event.awaits_codec &= !planted_bugs::planted(Bug::ValuesNotAwaited);
+        if !self.supports(Feature::HeldEvents) || !event.awaits_codec && behind.is_none() {
+            return self.write_up(event, applied);
+        }
+        if self.held_events.len() < HELD_MAX {
+            self.held_events.insert((first.0, first.1, behind.unwrap_or(0)), Arc::new(event));
+            return;
+        }
+        if event.awaits_codec {
+            event.decoded = Some(Decoded::Failed(NO_ROOM.to_owned()));
+        }
+        self.write_up(event, applied);
+    }
+
+    /// Takes the answers, and writes the events that no longer wait for anything.
+    pub(crate) fn finish_decodes(
+        &mut self,
+        answers: &[LateDecode],
+        applied: &mut Applied,
+    ) -> ApplyResult {
+        for LateDecode { key, id, decoded } in answers {
+            let held = self.held_events.get_mut(key).map(Arc::make_mut);
+            let Some(held) = held.filter(|held| held.awaits_codec && held.record.id == *id) else {
+                continue;
+            };
+            (held.decoded, held.awaits_codec) = (Some(decoded.clone()), false);
+            while let Some(ready) = self.take_ready(*key) {
+                self.write_up(ready, applied);
+            }
+        }
+        Ok(Reply::Done)
+    }
+
+    fn take_ready(&mut self, of_device: HeldKey) -> Option<HeldEvent> {
+        let (first, event) = self.held_events.range(keys_of_device(of_device)).next()?;
+        let first = Some(*first).filter(|_| !event.awaits_codec)?;
+        self.held_events.remove(&first).map(Arc::unwrap_or_clone)
+    }
+
+    fn write_up(
+        &mut self,
+        HeldEvent { mut record, decoded, .. }: HeldEvent,
+        applied: &mut Applied,
+    ) {
+        if matches!(decoded, Some(Decoded::Failed(_))) {
+            self.count_codec_failure(record.device.dev_eui);
+        }
+        let mut events = EventWriter::beside(self, applied, &record);
+        match (decoded, &mut record.event) {
+            (Some(Decoded::Object(object)), Event::Up(up)) => up.object = Some(object),
+            (Some(Decoded::Failed(why)), _) => {
+                let context = Tags::from([("deduplication_id".to_owned(), record.id.to_string())]);
+                events.log(LogLevel::Error, LogCode::UplinkCodec, &why, context);
+            }
+            (Some(Decoded::Object(_)) | None, _) => {}
+        }
+        events.append(record);
+    }
+
+    fn count_codec_failure(&mut self, dev_eui: DevEui) {
+        let before = self.device(dev_eui).map_or(0, |device| self.codec_failures(device));
+        let after = CodecFailures { count: before.saturating_add(1), last_at: self.time() };
+        if self.supports(Feature::HeldEvents) {
+            self.change_device(dev_eui, |device| device.codec_failures = Some(Box::new(after)));
+        }
+    }
+
+    /// Returns on how many of a device's uplinks the codec has failed lately. What has failed
+    /// before the profile was last changed may be mended.
+    pub fn codec_failures(&self, device: &Device) -> u32 {
+        let counts = |failures: &&CodecFailures| {
+            let profile = self.device_profile(device.device_profile_id);
+            self.time().since(failures.last_at) < FAILURES_COUNT_FOR
+                && profile.is_some_and(|profile| profile.updated_at <= failures.last_at)
+        };
+        device.codec_failures.as_deref().filter(counts).map_or(0, |failures| failures.count)
+    }
+}

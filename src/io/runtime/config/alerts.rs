@@ -1,0 +1,156 @@
+//! Reads the settings `alerts.*`.
+
+use std::time::Duration;
+
+use cluster::identity::PeerAddress;
+use host::alerts::Settings;
+use lettre::message::Mailbox;
+use secrets::Secret;
+use store::alerts::AlertChannel;
+
+use super::{ConfigError, Values, parse};
+use crate::alerts::AlertOptions;
+use crate::alerts::hook::Hook;
+use crate::alerts::mail::{Mail, Security};
+
+const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
+
+fn duration(text: &str) -> Result<Duration, String> {
+    let time = user_text::duration(text)?;
+    let fits = (Duration::from_secs(1)..=DURATION_MAX).contains(&time);
+    if fits { Ok(time) } else { Err("1s to 168h is needed".to_owned()) }
+}
+
+fn mailbox(text: &str) -> Result<Mailbox, String> {
+    text.parse().map_err(|_| format!("`{text}` is not an address like ops@example.org"))
+}
+
+fn security(text: &str) -> Result<(Security, u16), String> {
+    match &*text.to_lowercase() {
+        "starttls" => Ok((Security::StartTls, 587)),
+        "tls" => Ok((Security::Tls, 465)),
+        "none" => Ok((Security::None, 25)),
+        _ => Err(format!("`{text}` is none of starttls, tls, none")),
+    }
+}
+
+impl Values<'_> {
+    /// Returns `None` if alerts are switched off.
+    pub(super) fn alerts(&self) -> Result<Option<AlertOptions>, ConfigError> {
+        let ca_file = self.alerts_ca_file.read(|path| match path {
+            "" => Ok(None),
+            path => tls::client_config(Some(path), None).map(|_| Some(path.to_owned())),
+        })?;
+        let mail = self.alert_mail(ca_file.clone())?;
+        let hook = self.alerts_hook_url.read(|url| match url {
+            "" => Ok(None),
+            url => Hook::parse(url, ca_file).map(Some),
+        })?;
+        let recipients = mail.as_ref().map(|mail| {
+            let all: Vec<_> = mail.to.iter().map(|one| one.email.to_string()).collect();
+            (AlertChannel::Mail, all.join(", "))
+        });
+        let server = hook.as_ref().map(|hook| (AlertChannel::Hook, hook.origin.to_string()));
+        let settings = Settings {
+            delay: self.alerts_delay.read(duration)?,
+            burst: self.alerts_burst.read(|text| match parse::number(text)? {
+                0 => Err("at least 1 is needed".to_owned()),
+                burst => Ok(burst),
+            })?,
+            interval: self.alerts_interval.read(duration)?,
+            targets: recipients.into_iter().chain(server).collect(),
+        };
+        let is_enabled = self.alerts_enabled.read(|text| {
+            user_text::yes_or_no(text).ok_or_else(|| "true or false is needed".to_owned())
+        })?;
+        Ok(is_enabled.then_some(AlertOptions { settings, mail, hook }))
+    }
+
+    fn alert_mail(&self, ca_file: Option<String>) -> Result<Option<Mail>, ConfigError> {
+        let (security, usual_port) = self.alerts_mail_security.read(security)?;
+        let (user, password) = (self.alerts_mail_user, self.alerts_mail_password);
+        if !self.alerts_mail_server.is_set() {
+            let others = [self.alerts_mail_to, self.alerts_mail_from, user, password];
+            return match others.into_iter().find(|other| other.is_set()) {
+                Some(other) => other.read(|_| Err("this needs alerts.mail.server".to_owned())),
+                None => Ok(None),
+            };
+        }
+        let server = self.alerts_mail_server.read(|text| {
+            let address = PeerAddress::parse_with_port(text, usual_port);
+            address.map_err(|_| "a host like smtp.example.org, or host:port, is needed".to_owned())
+        })?;
+        let to = self.alerts_mail_to.read(|text| {
+            let all: Vec<_> = parse::items(text).map(mailbox).collect::<Result<_, _>>()?;
+            if all.is_empty() { Err("an address is needed".to_owned()) } else { Ok(all) }
+        })?;
+        let login = user.read(|name| match (name.is_empty(), password.is_set()) {
+            (true, false) => Ok(None),
+            (true, true) | (false, false) => {
+                Err("a login needs both this and alerts.mail.password".to_owned())
+            }
+            (false, true) if security == Security::None => {
+                Err("a password is not sent without TLS: set alerts.mail.security".to_owned())
+            }
+            (false, true) => Ok(Some((name.to_owned(), Secret::new(password.text.to_owned())))),
+        })?;
+        let from = self.alerts_mail_from.read(|text| match text {
+            "" => Ok(to[0].clone()),
+            text => mailbox(text),
+        })?;
+        let (host, port) = (server.host().to_owned(), server.port());
+        let own_name = name_in_ehlo(&super::peers::host_name(), from.email.domain());
+        Ok(Some(Mail { host, port, security, login, ca_file, own_name, from, to }))
+    }
+}
+
+/// Mail servers refuse a name that is not fully qualified (RFC 5321 §4.1.4). A machine without one
+/// gives the sender's domain.
+fn name_in_ehlo(host_name: &str, sender_domain: &str) -> String {
+    let is_qualified = host_name.contains('.') && !host_name.starts_with("localhost");
+    if is_qualified { host_name } else { sender_domain }.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::RawSettings;
+
+    #[test]
+    fn a_machine_greets_a_mail_server_with_a_qualified_name() {
+        let names = ["n1.example.net", "n1", "localhost.localdomain"];
+        let said = names.map(|name| super::name_in_ehlo(name, "example.org"));
+        assert_eq!(said, ["n1.example.net", "example.org", "example.org"]);
+    }
+
+    fn read(settings: &str) -> Result<String, String> {
+        let mut source = RawSettings::defaults();
+        for (name, value) in settings.split(' ').filter_map(|one| one.split_once('=')) {
+            source.add("test", &format!("alerts.{name}"), value.to_owned()).unwrap();
+        }
+        source.add("test", "node.host", "127.0.0.1".into()).unwrap();
+        let config = source.finish().map_err(|error| error.to_string())?;
+        Ok(format!("{:?}", config.serve.alerts))
+    }
+
+    #[test]
+    fn half_a_channel_is_refused_and_no_secret_is_shown() {
+        let mail = "mail.server=smtp.example.org mail.to=a@example.org,b@example.org";
+        let login = format!("{mail} mail.user=u mail.password=s3cret");
+        let shown = read(&format!("{login} hook.url=https://example.org/s3cret")).unwrap();
+        assert!(shown.contains("port: 587") && !shown.contains("s3cret"), "{shown}");
+        assert_eq!(read("enabled=false").unwrap(), "None");
+        for (settings, why) in [
+            ("mail.to=a@example.org", "needs alerts.mail.server"),
+            ("mail.server=smtp.example.org", "alerts.mail.to: an address is needed"),
+            (&format!("{mail} mail.from=nobody"), "`nobody` is not an address"),
+            (&format!("{mail} mail.password=s3cret"), "needs both"),
+            (&format!("{login} mail.security=none"), "not sent without TLS"),
+            ("hook.url=example.org/s3cret", "a URL like"),
+            ("burst=0", "at least 1"),
+            ("interval=0s", "1s to 168h"),
+        ] {
+            let error = read(settings).unwrap_err();
+            assert!(error.contains(why) && !error.contains("s3cret"), "{settings}: {error}");
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Runs the connections of MQTT clients and Basics Stations. Each has a reader and a writer task.
+//! The reader task passes incoming bytes to the node's event loop, and the event loop passes
+//! outgoing bytes to the writer task. A reader passes on its next read only when the event loop has
+//! handled the last one, so a fast client cannot fill the queue that gateways use, too.
+//!
+//! [`node::Node`] limits the number of outgoing bytes that can be queued for each client. To track
+//! a client's backlog, [`node::Node`] counts the bytes that it queues, and the writer task reports
+//! the bytes that the socket has accepted. The writer task sends all queued bytes in a single call.
+//! When the connection limit is reached, new MQTT connections are closed immediately.
+
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use broker::{Origin, StreamId};
+use bytes::BytesMut;
+use clock::Duration;
+use node::Input;
+use planted_bugs::Bug;
+
+use crate::env::mailbox::{Inbox, mailbox};
+use crate::env::net::{Listener, Reader, Stream, Writer};
+use crate::env::runtime::{
+    AsyncRuntime, MpscSender, Select2, Tx, WatchReceiver, WatchRx, WatchSender, WatchTx, detach,
+    once, watched,
+};
+use crate::env::world::{ReaderOf, StreamOf, World, WriterOf};
+use crate::event_loop::message::{Event, Outgoing, StreamControl};
+
+/// Maximum number of bytes to read from a connection at a time.
+const READ_MAX: usize = 16 * 1024;
+/// Timeout for flushing the remaining bytes to a client when the node closes the connection.
+const CLOSE_GRACE: Duration = Duration::from_secs(1);
+/// Delay after a failed `accept` call. The most likely cause of the failure is too many open files.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// The state that is shared by all of a node's MQTT connections.
+pub(crate) struct Connections<W: World> {
+    events: Tx<W::Runtime, Event<W::Runtime>>,
+    next: AtomicU64,
+    open: AtomicUsize,
+    limit: usize,
+}
+
+impl<W: World> Connections<W> {
+    /// * `first`: the id of the first connection.
+    pub(crate) fn new(
+        events: Tx<W::Runtime, Event<W::Runtime>>,
+        first: StreamId,
+        limit: usize,
+    ) -> Arc<Self> {
+        Arc::new(Self { events, next: AtomicU64::new(first.0), open: AtomicUsize::new(0), limit })
+    }
+
+    /// Accepts MQTT connections until the node stops.
+    ///
+    /// * `listener`: index of the listening socket.
+    pub(crate) async fn serve(self: Arc<Self>, listener: u8, mut socket: W::Listener) {
+        loop {
+            let Ok((stream, peer)) = socket.accept().await else {
+                W::Runtime::sleep(ACCEPT_PAUSE).await;
+                continue;
+            };
+            if self.open.load(Ordering::Relaxed) >= self.limit {
+                if self.events.send(Event::ConnectionRefused { peer }).await.is_err() {
+                    return;
+                }
+                continue;
+            }
+            if self.open_stream(listener, stream, peer).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn open_stream(
+        self: &Arc<Self>,
+        listener: u8,
+        stream: StreamOf<W>,
+        peer: SocketAddr,
+    ) -> Result<(), ()> {
+        let id = StreamId(self.next.fetch_add(1, Ordering::Relaxed));
+        self.open.fetch_add(1, Ordering::Relaxed);
+        let origin = Origin { listener, peer, certified: stream.certified_name() };
+        let (reader, writer) = stream.split();
+        let (outbox, inbox) = mailbox();
+        let (pause, paused) = watched::<W::Runtime, bool>(false);
+        let control = StreamControl { outbox, pause };
+        let event = Event::StreamOpened { stream: id, origin, control };
+        self.events.send(event).await.map_err(|_| ())?;
+        let (finished, ended) = watched::<W::Runtime, bool>(false);
+        detach::<W::Runtime>(Arc::clone(self).read(id, reader, ended, paused));
+        detach::<W::Runtime>(Arc::clone(self).write(id, writer, inbox, finished));
+        Ok(())
+    }
+
+    async fn read(
+        self: Arc<Self>,
+        stream: StreamId,
+        mut reader: ReaderOf<W>,
+        mut ended: WatchRx<W::Runtime, bool>,
+        mut paused: WatchRx<W::Runtime, bool>,
+    ) {
+        let mut buffer = BytesMut::new();
+        let mut handled = None;
+        loop {
+            while *paused.borrow_and_update() {
+                let changed = W::Runtime::select2(ended.changed(), paused.changed()).await;
+                let Select2::Second(Ok(())) = changed else { break };
+            }
+            let read = W::Runtime::select2(ended.changed(), reader.read(&mut buffer, READ_MAX));
+            let Select2::Second(Ok(1..)) = read.await else { break };
+            let bytes = core::mem::take(&mut buffer).freeze();
+            let (guard, next) = once::<W::Runtime, ()>();
+            if let Some(last) = handled.replace(next) {
+                let _ = last.await;
+            }
+            let event = Event::Stream(Input::StreamBytes { stream, bytes }, Some(guard));
+            if self.events.send(event).await.is_err() {
+                break;
+            }
+        }
+        if let Some(last) = handled {
+            let _ = last.await;
+        }
+        self.open.fetch_sub(1, Ordering::Relaxed);
+        // When the event loop receives `StreamClosed`, it drops its channel to the writer task. The
+        // writer task then exits.
+        let _ = self.events.send(Event::Stream(Input::StreamClosed { stream }, None)).await;
+    }
+
+    async fn write(
+        self: Arc<Self>,
+        stream: StreamId,
+        mut writer: WriterOf<W>,
+        mut inbox: Inbox<W::Runtime, Outgoing>,
+        finished: WatchTx<W::Runtime, bool>,
+    ) {
+        let mut waiting = Waiting::default();
+        while !waiting.closing && !waiting.shuts_down {
+            let Some(items) = inbox.take().await else { break };
+            waiting.extend(items);
+            if !self.send_waiting(stream, &mut writer, &mut inbox, &mut waiting).await {
+                break;
+            }
+        }
+        let _ = W::Runtime::timeout(CLOSE_GRACE, writer.shutdown()).await;
+        while waiting.shuts_down && !waiting.closing {
+            let Some(items) = inbox.take().await else { break };
+            waiting.closing = items.iter().any(|item| matches!(item, Outgoing::Close));
+        }
+        let _ = finished.send(true);
+        if planted_bugs::planted(Bug::ConnectionLeak) {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// Sends all queued bytes, no matter how slowly the client reads them. When the node wants to
+    /// close the connection, the client has at most [`CLOSE_GRACE`] to receive the remaining bytes.
+    /// Returns false if the connection has failed.
+    async fn send_waiting(
+        &self,
+        stream: StreamId,
+        writer: &mut WriterOf<W>,
+        inbox: &mut Inbox<W::Runtime, Outgoing>,
+        waiting: &mut Waiting,
+    ) -> bool {
+        while !waiting.bytes.is_empty() {
+            let together = core::mem::take(&mut waiting.bytes);
+            let mut writing = pin!(writer.write_all(&together));
+            let written = loop {
+                if waiting.closing {
+                    break W::Runtime::timeout(CLOSE_GRACE, writing.as_mut()).await.is_ok_and(ok);
+                }
+                match W::Runtime::select2(writing.as_mut(), inbox.take()).await {
+                    Select2::First(result) => break ok(result),
+                    Select2::Second(Some(items)) => waiting.extend(items),
+                    Select2::Second(None) => waiting.closing = true,
+                }
+            };
+            let bytes = together.len();
+            let drained = Event::Stream(Input::StreamDrained { stream, bytes }, None);
+            if !written || self.events.send(drained).await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+fn ok(result: std::io::Result<()>) -> bool {
+    result.is_ok()
+}
+
+/// The pending work of a connection's writer task: bytes to send, and possibly a request to close
+/// the connection afterwards.
+#[derive(Default)]
+struct Waiting {
+    bytes: BytesMut,
+    closing: bool,
+    shuts_down: bool,
+}
+
+impl Waiting {
+    fn extend(&mut self, items: Vec<Outgoing>) {
+        for item in items {
+            match item {
+                Outgoing::Bytes(bytes) if self.bytes.is_empty() => self.bytes = bytes.into(),
+                Outgoing::Bytes(bytes) => self.bytes.extend_from_slice(&bytes),
+                Outgoing::Close => self.closing = true,
+                Outgoing::Shutdown => self.shuts_down = true,
+            }
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Collects what a node knows about the voters of its cluster. [`cluster::leader_ranking`] uses the
+//! collected information to decide which voter should lead, and whether the cluster accepts new
+//! commands.
+
+use cluster::clock_skew;
+use cluster::leader_ranking::{self, Voter};
+use openraft_rt::AsyncRuntime;
+use planted_bugs::Bug;
+
+use super::consensus::Consensus;
+use super::health::RaftStatus;
+use super::machine::Machine;
+use super::rpc::MembershipView;
+use super::settings::LOW_SPACE_BYTES;
+use crate::env::disk::Disk;
+use crate::peer::message::NodeStatus;
+
+impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
+    /// Returns whether this node's disk has enough free space for new commands. Reserved disk space
+    /// is not counted as free.
+    pub fn has_space(&self) -> bool {
+        self.inner.disk.free_bytes().is_none_or(|free| free >= LOW_SPACE_BYTES)
+    }
+
+    /// Returns whether this node's disk is full. The disk is also considered full if Raft is paused
+    /// for lack of space.
+    pub(crate) fn is_full(&self) -> bool {
+        !self.has_space() || self.status().status == RaftStatus::Full
+    }
+
+    /// Returns the health information that this node reports to the other members.
+    pub(crate) fn node_status(&self) -> NodeStatus {
+        let status = self.status();
+        let refuses = status.leader == Some(status.id) && self.lacks_disk_space();
+        let witness = self.inner.settings.witness;
+        let unreachable = Some(self.unreachable());
+        NodeStatus { disk_full: self.is_full(), refuses, wall: None, witness, unreachable }
+    }
+
+    /// Returns the number of members that have not responded to this node recently. Learners count,
+    /// because only the leader can bring a cleaned member back.
+    fn unreachable(&self) -> u64 {
+        let (own, alive) = (self.status().id, self.inner.members.alive());
+        let MembershipView { voters, learners, .. } = self.membership();
+        let silent = voters.union(&learners).filter(|id| **id != own && !alive.contains_key(*id));
+        u64::try_from(silent.count()).unwrap_or(u64::MAX)
+    }
+
+    /// Returns this node's view of the cluster's voters. The list is empty while openraft is
+    /// stopped.
+    pub(crate) fn voters(&self) -> Vec<Voter> {
+        let MembershipView { voters, lag, .. } = self.membership();
+        let witness = self.inner.settings.witness;
+        let unreachable = Some(self.unreachable());
+        let ours =
+            NodeStatus { disk_full: self.is_full(), witness, unreachable, ..NodeStatus::default() };
+        let mut alive = self.inner.members.alive();
+        alive.insert(self.status().id, ours);
+        let mut ahead = self.inner.members.clocks();
+        ahead.insert(self.status().id, Some(0));
+        let is_clock_right = |id: u64| {
+            let others = ahead.iter().filter(|(other, _)| **other != id);
+            let others: Vec<_> = others.map(|(_, by)| *by).collect();
+            ahead.get(&id).copied().flatten().map(|own| clock_skew::is_clock_right(own, &others))
+        };
+        let ignored = planted_bugs::planted(Bug::BrokenLinkIgnored);
+        let voter = |id| {
+            let status = alive.get(&id);
+            let planted = planted_bugs::planted(Bug::FullLeaderStays);
+            let status = if planted { status.and(Some(&ours)) } else { status };
+            Voter {
+                id,
+                is_alive: status.is_some(),
+                lag: lag.get(&id).copied(),
+                disk_full: status.is_some_and(|status| status.disk_full),
+                clock_right: is_clock_right(id),
+                is_witness: status.is_some_and(|status| status.witness),
+                unreachable: if ignored {
+                    Some(0)
+                } else {
+                    status.and_then(|status| status.unreachable)
+                },
+            }
+        };
+        voters.into_iter().map(voter).collect()
+    }
+
+    /// Returns the Raft ids of the voters. The voter that is best suited to be leader comes first.
+    pub(crate) fn ranking(&self) -> Vec<u64> {
+        let mut voters = self.voters();
+        leader_ranking::rank(&mut voters);
+        voters.iter().map(|one| one.id).collect()
+    }
+
+    /// Returns the voter that should take over when this node has to step down as leader. Returns
+    /// `None` if no other voter has responded recently.
+    pub(crate) fn transfer_target(&self) -> Option<u64> {
+        leader_ranking::transfer_target(self.status().id, self.voters())
+    }
+
+    /// Returns the voter to which this node should hand over the leadership. For example, a leader
+    /// gives up the leadership if its disk is full, or if another voter can reach more members.
+    /// Returns `None` if this node should continue to lead.
+    pub(crate) fn better_leader(&self) -> Option<u64> {
+        leader_ranking::better_leader(self.status().id, &self.voters())
+    }
+
+    /// Returns whether the cluster rejects new commands because too few live voters have free disk
+    /// space. Only the leader evaluates the voters' free disk space. A follower returns the value
+    /// that the leader last reported.
+    pub(crate) fn lacks_disk_space(&self) -> bool {
+        let status = self.status();
+        if status.leader == Some(status.id) {
+            return leader_ranking::lacks_disk_space(&self.voters());
+        }
+        let alive = self.inner.members.alive();
+        status.leader.and_then(|leader| alive.get(&leader)).is_some_and(|leader| leader.refuses)
+    }
+}
