@@ -2,8 +2,8 @@
 
 /// Defines `Operation` with one variant for each listed `Endpoint`, and delegates to the endpoints.
 macro_rules! operations {
-    ($($module:ident: $($name:ident),+;)+) => {
-        $(pub use $module::{$($name),+};)+
+    ($($($module:ident)::+: $($name:ident),+;)+) => {
+        $(pub use self::$($module)::+::{$($name),+};)+
 
         /// Any operation of the API. An operation can refer to an object by ID or by name. A lookup
         /// by name fails if the caller can see several objects with that name. EUIs can contain

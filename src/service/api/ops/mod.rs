@@ -2,75 +2,27 @@
 //! `Endpoint`: it states its routes, rights, kind, response type and handler there. This file only
 //! lists the operations and the response types.
 
-mod activation;
-mod alert_lists;
-mod alerts;
-mod api_keys;
+mod accounts;
 mod applications;
-mod backup;
-mod channel_plans;
-mod chirpstack_integrations;
 mod choices;
-mod cluster_status;
-mod codecs;
-mod db;
-mod device_batch;
-mod device_class;
-mod device_keys;
-mod device_list;
-mod device_models;
-mod device_profiles;
-mod device_status;
+mod cluster;
 mod devices;
-mod duty_cycle_metrics;
-mod elias_answers;
-mod eliasdb;
-mod events;
-mod export;
-mod frames;
-mod fuota_deployments;
-mod fuota_members;
-mod fuota_progress;
-mod fuota_settings;
-mod gateway_credentials;
+mod fuota;
 mod gateways;
-mod history;
-mod import;
-mod import_file;
 mod integrations;
-mod link_metrics;
-mod link_state;
-mod login;
 mod macros;
-mod members;
-mod membership;
-mod mqtt_answers;
-mod mqtt_clients;
-mod mqtt_users;
-mod multicast_groups;
-mod multicast_members;
-mod multicast_queue;
-pub(crate) mod node;
-mod notes;
-mod object_import;
-mod profile_packages;
-mod profile_radio;
-mod queue;
-mod rejoin;
-mod servers;
-mod set_aside;
-mod summary;
-mod tenant_users;
-mod tenants;
-mod upgrade;
-mod users;
+mod migration;
+mod monitoring;
+mod mqtt;
+mod multicast;
+mod profiles;
 mod web;
 
-pub use self::backup::Omissions;
 use backend::BoxFuture;
 
+pub use self::cluster::backup::Omissions;
 use self::macros::{operations, outcomes};
-pub use self::notes::NoteSubject;
+pub use self::monitoring::notes::NoteSubject;
 use crate::context::RequestContext;
 use crate::dispatch::CallResult;
 use crate::endpoint::{Access, Endpoint, Kind};
@@ -83,77 +35,81 @@ fn boxed<E: Endpoint>(cx: RequestContext, operation: E) -> BoxFuture<'static, Ca
 
 // The manual shows the routes in this order.
 operations! {
-    tenants: CreateTenant, ListTenants, GetTenant, UpdateTenant, DeleteTenant;
-    tenant_users: AddTenantUser, ListTenantUsers, GetTenantUser, UpdateTenantUser, DeleteTenantUser;
-    users: CreateUser, ListUsers, GetUser, UpdateUser, DeleteUser, SetPassword, ResetPassword;
-    login: Login, GetProfile;
-    api_keys: CreateApiKey, ListApiKeys, DeleteApiKey;
-    login: Logout;
+    accounts::tenants: CreateTenant, ListTenants, GetTenant, UpdateTenant, DeleteTenant;
+    accounts::tenant_users: AddTenantUser, ListTenantUsers, GetTenantUser, UpdateTenantUser,
+        DeleteTenantUser;
+    accounts::users: CreateUser, ListUsers, GetUser, UpdateUser, DeleteUser, SetPassword,
+        ResetPassword;
+    accounts::login: Login, GetProfile;
+    accounts::api_keys: CreateApiKey, ListApiKeys, DeleteApiKey;
+    accounts::login: Logout;
     web: GetWebSettings;
     applications: CreateApplication, ListApplications, GetApplication, UpdateApplication,
         DeleteApplication;
-    chirpstack_integrations: ListIntegrationKinds, SetIntegrationOfKind, GetHttpIntegration,
+    integrations::chirpstack: ListIntegrationKinds, SetIntegrationOfKind, GetHttpIntegration,
         GetInfluxDbIntegration, GetThingsBoardIntegration, DeleteIntegrationOfKind;
-    integrations: CreateIntegration, ListIntegrations, GetIntegration, UpdateIntegration,
-        DeleteIntegration, ReplayIntegration, SkipEvent, TestIntegration;
-    set_aside: ListSetAside, ResendSetAside, DiscardSetAside;
-    device_profiles: CreateDeviceProfile, ListDeviceProfiles, GetDeviceProfile, UpdateDeviceProfile,
-        DeleteDeviceProfile;
-    device_models: ListVendors, GetVendor, ListDeviceModels, GetDeviceModel;
-    choices: ListAdrAlgorithms, ListProfilesInUse, ListDeviceTags;
-    channel_plans: CreateChannelPlan, ListChannelPlans, GetChannelPlan, UpdateChannelPlan,
+    integrations::management: CreateIntegration, ListIntegrations, GetIntegration,
+        UpdateIntegration, DeleteIntegration, ReplayIntegration, SkipEvent, TestIntegration;
+    integrations::set_aside: ListSetAside, ResendSetAside, DiscardSetAside;
+    profiles::device_profiles: CreateDeviceProfile, ListDeviceProfiles, GetDeviceProfile,
+        UpdateDeviceProfile, DeleteDeviceProfile;
+    profiles::device_models: ListVendors, GetVendor, ListDeviceModels, GetDeviceModel;
+    choices: ListRegions, ListAdrAlgorithms, ListProfilesInUse, ListDeviceTags;
+    profiles::channel_plans: CreateChannelPlan, ListChannelPlans, GetChannelPlan, UpdateChannelPlan,
         DeleteChannelPlan;
-    codecs: TryCodec, RedecodeHistory;
-    devices: CreateDevice;
-    device_list: ListDevices;
-    devices: GetDevice, UpdateDevice, DeleteDevice;
-    device_status: FindDevices, GetDeviceState;
-    device_batch: MoveDevices, DeleteDevices;
-    summary: GetSummary;
-    alerts: ListAlerts, AcknowledgeAlert, ListAlertChannels, TestAlertChannels;
-    device_keys: CreateDeviceKeys, GetDeviceKeys, UpdateDeviceKeys, DeleteDeviceKeys,
+    profiles::codecs: TryCodec, RedecodeHistory;
+    devices::registration: CreateDevice;
+    devices::list: ListDevices;
+    devices::registration: GetDevice, UpdateDevice, DeleteDevice;
+    devices::status: FindDevices, GetDeviceState;
+    devices::batch: MoveDevices, DeleteDevices;
+    monitoring::summary: GetSummary;
+    monitoring::alerts: ListAlerts, AcknowledgeAlert, ListAlertChannels, TestAlertChannels;
+    devices::keys: CreateDeviceKeys, GetDeviceKeys, UpdateDeviceKeys, DeleteDeviceKeys,
         FlushDevNonces;
-    activation: ActivateDevice, GetActivation, DeactivateDevice, GetRandomDevAddr, GetNextFCntDown;
-    rejoin: ForceRejoin;
-    queue: Enqueue, GetQueue, FlushQueue, CancelItem;
-    import: ImportDevice, ImportDevices;
-    import_file: ImportFile;
-    object_import: ImportObject;
-    export: ExportDevices;
-    gateways: CreateGateway, ListGateways, GetGateway, UpdateGateway, DeleteGateway,
+    devices::activation: ActivateDevice, GetActivation, DeactivateDevice, GetRandomDevAddr,
+        GetNextFCntDown;
+    devices::rejoin: ForceRejoin;
+    devices::queue: Enqueue, GetQueue, FlushQueue, CancelItem;
+    migration::import: ImportDevice, ImportDevices;
+    migration::import_file: ImportFile;
+    migration::object_import: ImportObject;
+    migration::export: ExportDevices;
+    gateways::registration: CreateGateway, ListGateways, GetGateway, UpdateGateway, DeleteGateway,
         ListUnknownGateways;
-    gateway_credentials: GetGatewayConfig, CreateGatewayCredentials, RevokeGatewayCredentials;
-    multicast_groups: CreateMulticastGroup, ListMulticastGroups, GetMulticastGroup,
+    gateways::credentials: GetGatewayConfig, CreateGatewayCredentials, RevokeGatewayCredentials;
+    multicast::groups: CreateMulticastGroup, ListMulticastGroups, GetMulticastGroup,
         UpdateMulticastGroup, DeleteMulticastGroup;
-    multicast_members: AddMulticastDevices, RemoveMulticastDevices, AddMulticastGateway,
+    multicast::members: AddMulticastDevices, RemoveMulticastDevices, AddMulticastGateway,
         RemoveMulticastGateway, GetMulticastStatus;
-    multicast_queue: EnqueueMulticast, GetMulticastQueue, FlushMulticastQueue;
-    fuota_deployments: CreateFuotaDeployment, ListFuotaDeployments, GetFuotaDeployment,
+    multicast::queue: EnqueueMulticast, GetMulticastQueue, FlushMulticastQueue;
+    fuota::deployments: CreateFuotaDeployment, ListFuotaDeployments, GetFuotaDeployment,
         UpdateFuotaDeployment, DeleteFuotaDeployment, StartFuotaDeployment;
-    fuota_members: AddFuotaDevices, RemoveFuotaDevices, ListFuotaDevices, AddFuotaGateways,
+    fuota::members: AddFuotaDevices, RemoveFuotaDevices, ListFuotaDevices, AddFuotaGateways,
         RemoveFuotaGateways, ListFuotaGateways;
-    fuota_progress: GetFuotaEstimate, ListFuotaJobs;
-    events: ReadEvents, WatchMembers, Watch, NoteRefusals;
-    frames: WatchCluster, ListFrames, GetFrame, GetTraffic, ListUnknownDevices,
+    fuota::progress: GetFuotaEstimate, ListFuotaJobs;
+    monitoring::events: ReadEvents, WatchMembers, Watch, NoteRefusals;
+    monitoring::frames: WatchCluster, ListFrames, GetFrame, GetTraffic, ListUnknownDevices,
         ListUnknownGatewaysOfCluster, GetGatewayStats;
-    history: GetTrafficGraph, GetDeviceGraph, GetGatewayGraph, GetNodeGraph, ListPastFrames;
-    notes: GetNote, SetNote, DeleteNote;
-    link_metrics: GetLinkMetrics, GetDeviceMetrics, GetGatewayMetrics;
-    duty_cycle_metrics: GetDutyCycleMetrics;
-    mqtt_users: CreateMqttUser, ListMqttUsers, GetMqttUser, UpdateMqttUser, DeleteMqttUser;
-    mqtt_clients: ListMqttClients, KickMqttClient, ListMqttSessions, EndMqttSession, ListRoutes,
+    monitoring::history: GetTrafficGraph, GetDeviceGraph, GetGatewayGraph, GetNodeGraph,
+        ListPastFrames;
+    monitoring::notes: GetNote, SetNote, DeleteNote;
+    monitoring::link_metrics: GetLinkMetrics, GetDeviceMetrics, GetGatewayMetrics;
+    monitoring::duty_cycle_metrics: GetDutyCycleMetrics;
+    mqtt::users: CreateMqttUser, ListMqttUsers, GetMqttUser, UpdateMqttUser, DeleteMqttUser;
+    mqtt::clients: ListMqttClients, KickMqttClient, ListMqttSessions, EndMqttSession, ListRoutes,
         CheckRoutes;
-    node: GetHealth, GetMetrics, GetOpenApi, GetNode, Drain, EndDrain;
-    backup: BackUp;
-    servers: ListServers, AttachServer, RemoveServer;
-    cluster_status: GetCluster, GetPartitions, GetClusterSettings, SetClusterSettings;
-    members: ListMembers, GetMemberLog, PreviewMember, DrainMember, PingNode;
-    membership: JoinCluster, LeaveCluster, StandAlone, RemoveMember, RecoverCluster, GetDiscovery,
-        EnableDiscovery;
-    db: GetDbInfo, SetCopy, SetReplicationFactor;
-    upgrade: GetUpgrade, FinishUpgrade, RotateCookie;
-    eliasdb: GetEliasState, GetEliasMemberInfos, GetEliasLog, ClearEliasLog, EliasPing, EliasJoin,
-        EliasEject;
+    cluster::node: GetHealth, GetMetrics, GetOpenApi, GetNode, Drain, EndDrain;
+    cluster::backup: BackUp;
+    cluster::servers: ListServers, AttachServer, RemoveServer;
+    cluster::status: GetCluster, GetPartitions, GetClusterSettings, SetClusterSettings;
+    cluster::members: ListMembers, GetMemberLog, PreviewMember, DrainMember, PingNode;
+    cluster::membership: JoinCluster, LeaveCluster, StandAlone, RemoveMember, RecoverCluster,
+        GetDiscovery, EnableDiscovery;
+    cluster::db: GetDbInfo, SetCopy, SetReplicationFactor;
+    cluster::upgrade: GetUpgrade, FinishUpgrade, RotateCookie;
+    cluster::eliasdb: GetEliasState, GetEliasMemberInfos, GetEliasLog, ClearEliasLog, EliasPing,
+        EliasJoin, EliasEject;
 }
 
 outcomes! {
@@ -187,6 +143,7 @@ outcomes! {
         ThingsBoardIntegration(wire::ThingsBoardIntegrationDetails),
         IntegrationTest(wire::IntegrationTestResult),
         Redecoded(wire::RedecodeReport),
+        Regions(wire::Regions),
         AdrAlgorithms(List<wire::IdAndName>),
         ProfilesInUse(wire::ProfilesInUse),
         DeviceTags(wire::DeviceTags),

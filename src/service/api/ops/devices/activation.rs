@@ -1,0 +1,326 @@
+//! Operations on the activation of devices.
+
+use lorawan::{DevAddr, DevEui, Key, ParseIdError};
+use mac::transition::AbpActivation;
+use mac::{DeviceSession, MacProfile, MacVersion, Sealed, SessionKeys};
+use secrets::aad_session;
+use store::model::{Device, DeviceProfile};
+use store::{Command, Feature};
+
+use super::keys::parse_key;
+use crate::ApiError;
+use crate::context::{RequestContext, missing};
+use crate::dev_addr::dev_addr_from;
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::http::{Binding, delete, get, post, schema, wrapped};
+use crate::wire::{self, Empty};
+
+/// Maximum number of attempts to generate a random DevAddr that is not in use.
+const ADDRESS_TRIES: usize = 64;
+
+/// Activate a device by personalisation (ABP).
+#[derive(Clone, Debug)]
+pub struct ActivateDevice(pub wire::DeviceActivation);
+
+impl Endpoint for ActivateDevice {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post(
+                "/api/devices/{devEui}/activate",
+                "Activate by personalisation.",
+                wrapped::<wire::DeviceActivation>,
+                |p| {
+                    let set = |one: &mut wire::DeviceActivation, id| one.dev_eui = id;
+                    Ok(Self(p.with_path("deviceActivation", "devEui", set)?))
+                },
+            )
+            .example(
+                r#"{"deviceActivation": {"devAddr": "01020304",
+                "nwkSEncKey": "00112233445566778899aabbccddeeff",
+                "appSKey": "ffeeddccbbaa99887766554433221100", "fCntUp": 0, "nFCntDown": 0}}"#,
+            ),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(given): Self) -> Handled<Self> {
+        let device = cx.device_to_change(&given.dev_eui)?;
+        let profile = cx.profile_of(device)?;
+        let keys = session_keys(
+            &given.f_nwk_s_int_key,
+            &given.s_nwk_s_int_key,
+            &given.nwk_s_enc_key,
+            &given.app_s_key,
+        )?;
+        let mac = &profile.mac;
+        let abp = !mac.supports_otaa;
+        let texts = [&given.f_nwk_s_int_key, &given.s_nwk_s_int_key, &given.nwk_s_enc_key];
+        let mac_version = session_version(mac, &keys, texts);
+        cx.check_session_version(mac_version, &keys, texts)?;
+        let activation = AbpActivation {
+            dev_addr: parse_dev_addr(&given.dev_addr)?,
+            mac_version,
+            keys: cx.seal_session(device, &keys),
+            f_cnt_up: given.f_cnt_up,
+            n_f_cnt_down: given.n_f_cnt_down,
+            a_f_cnt_down: given.a_f_cnt_down,
+            rx1_delay_s: abp.then_some(mac.abp_rx1_delay_s.unwrap_or(mac.rx1_delay_s)),
+            rx1_dr_offset: abp.then_some(mac.rx1_dr_offset),
+            rx2_dr: mac.rx2_dr.filter(|_| abp),
+            rx2_frequency_hz: mac.rx2_frequency_hz.filter(|_| abp),
+            channels: None,
+        };
+        let session = activated(activation, mac)?;
+        cx.commit([Command::Activate { dev_eui: device.dev_eui, session: Box::new(session) }]).await
+    }
+}
+
+/// Show the activation of a device.
+#[derive(Clone, Debug)]
+pub struct GetActivation(pub String);
+
+impl Endpoint for GetActivation {
+    type Response = wire::ActivationDetails;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get("/api/devices/{devEui}/activation", "The activation in use.", |p| {
+            Ok(Self(p.path("devEui")))
+        })]
+    }
+
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        let (device, rights) = cx.device(&id)?;
+        let device_activation = newest_session(device)
+            .map(|session| cx.activation_to_wire(device.dev_eui, session, rights.devices));
+        Ok(wire::ActivationDetails { device_activation })
+    }
+}
+
+/// Deactivate a device, ending its LoRaWAN session.
+#[derive(Clone, Debug)]
+pub struct DeactivateDevice(pub String);
+
+impl Endpoint for DeactivateDevice {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete("/api/devices/{devEui}/activation", "End the activation.", |p| {
+            Ok(Self(p.path("devEui")))
+        })]
+    }
+
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::Deactivate(cx.device_to_change(&id)?.dev_eui)]).await
+    }
+}
+
+/// Generate a random DevAddr that is not in use.
+#[derive(Clone, Debug)]
+pub struct GetRandomDevAddr(pub String);
+
+impl Endpoint for GetRandomDevAddr {
+    type Response = wire::RandomDevAddr;
+    const KIND: Kind = Kind::FreshRead;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![post(
+            "/api/devices/{devEui}/get-random-dev-addr",
+            "Draw a DevAddr that no device has.",
+            schema::<Empty>,
+            |p| Ok(Self(p.path("devEui"))),
+        )]
+    }
+
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.device_to_change(&id)?;
+        for _ in 0..ADDRESS_TRIES {
+            let dev_addr = dev_addr_from(cx.settings.net_id, cx.random_bytes());
+            if cx.state.sessions_by_addr(dev_addr).next().is_none() {
+                let dev_addr = dev_addr.to_string();
+                return Ok(wire::RandomDevAddr { dev_addr });
+            }
+        }
+        Err(ApiError::ResourceExhausted("no free address was found: try again".to_owned()))
+    }
+}
+
+/// Show a device's next downlink frame counter. An application needs the frame counter if it does
+/// its own payload encryption.
+#[derive(Clone, Debug)]
+pub struct GetNextFCntDown(pub String);
+
+impl Endpoint for GetNextFCntDown {
+    type Response = wire::NextFCntDown;
+    const KIND: Kind = Kind::FreshRead;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![post(
+            "/api/devices/{devEui}/get-next-f-cnt-down",
+            "The next downlink counter, for applications that encrypt payloads.",
+            schema::<Empty>,
+            |p| Ok(Self(p.path("devEui"))),
+        )]
+    }
+
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        let (device, _) = cx.device(&id)?;
+        let session = newest_session(device).ok_or_else(|| {
+            ApiError::NotFound(format!("device {} is not activated", device.dev_eui))
+        })?;
+        let own =
+            if session.mac_version.is_1_1() { session.a_f_cnt_down } else { session.n_f_cnt_down };
+        let queued = device.queue.iter().filter_map(|item| item.encrypted_f_cnt);
+        let f_cnt_down = queued.map(|counter| counter.saturating_add(1)).fold(own.next, u32::max);
+        Ok(wire::NextFCntDown { f_cnt_down })
+    }
+}
+
+impl RequestContext {
+    /// Returns the profile of a device.
+    pub(crate) fn profile_of(&self, device: &Device) -> Result<&DeviceProfile, ApiError> {
+        let profile = self.state.device_profile(device.device_profile_id);
+        profile.ok_or_else(|| missing("device profile", &device.device_profile_id.to_string()))
+    }
+
+    /// Refuses a LoRaWAN 1.1 session that could not work. `texts` are the network keys as given.
+    pub(crate) fn check_session_version(
+        &self,
+        version: MacVersion,
+        keys: &SessionKeys,
+        texts: [&String; 3],
+    ) -> Result<(), ApiError> {
+        if !version.is_1_1() {
+            return Ok(());
+        }
+        let mut fields = ["fNwkSIntKey", "sNwkSIntKey", "nwkSEncKey"].into_iter().zip(texts);
+        if let Some((field, _)) = fields.find(|(_, text)| text.is_empty() && !keys.is_v1_0()) {
+            return Err(ApiError::invalid(
+                field,
+                "a session of LoRaWAN 1.1 has three network keys",
+            ));
+        }
+        self.need_feature(Feature::LoRaWan1_1)
+    }
+
+    /// Encrypts the session keys of a device. If the device already uses the same session keys,
+    /// returns their existing ciphertext instead of encrypting them again. Encrypting the same
+    /// plaintext twice gives two different ciphertexts, because each encryption uses a new nonce.
+    /// The state machine compares only ciphertexts, so it would mistake re-encrypted session keys
+    /// for new keys. Downlink frame counters are reset only when the keys change.
+    pub(crate) fn seal_session(&self, device: &Device, keys: &SessionKeys) -> Sealed {
+        let aad = aad_session(device.dev_eui);
+        let secret = zeroize::Zeroizing::new(keys.to_bytes());
+        let known = [&device.session, &device.pending_session].into_iter().flatten();
+        for session in known {
+            let opened = self.vault.open(&aad, &session.keys);
+            if opened.is_some_and(|opened| *opened == *secret) {
+                return session.keys.clone();
+            }
+        }
+        let nonce = self.random_bytes();
+        self.vault.seal(&aad, nonce, &secret)
+    }
+
+    pub(crate) fn activation_to_wire(
+        &self,
+        dev_eui: DevEui,
+        session: &DeviceSession,
+        with_keys: bool,
+    ) -> wire::DeviceActivation {
+        let opened = self.vault.open(&aad_session(dev_eui), &session.keys);
+        let keys = opened.and_then(|bytes| SessionKeys::from_bytes(&bytes).ok());
+        let keys = keys.filter(|_| with_keys);
+        let text =
+            |key: Option<&Key>| key.map_or_else(String::new, |key| hex::encode(key.expose()));
+        let keys = keys.as_ref();
+        wire::DeviceActivation {
+            dev_eui: dev_eui.to_string(),
+            dev_addr: session.dev_addr.to_string(),
+            app_s_key: text(keys.and_then(|keys| keys.app_s.as_ref())),
+            nwk_s_enc_key: text(keys.map(|keys| &keys.nwk_s_enc)),
+            s_nwk_s_int_key: text(keys.map(|keys| &keys.s_nwk_s_int)),
+            f_nwk_s_int_key: text(keys.map(|keys| &keys.f_nwk_s_int)),
+            f_cnt_up: session.uplink.last.map_or(0, |last| last.saturating_add(1)),
+            n_f_cnt_down: session.n_f_cnt_down.reported,
+            a_f_cnt_down: session.a_f_cnt_down.reported,
+        }
+    }
+}
+
+/// Returns a device's newest session. After a join-accept, the device has a pending session until
+/// it first uses the new keys. This function prefers the pending session to the active session. An
+/// application that encrypts payloads itself needs the new session keys right after the join, to
+/// queue its first downlink. But a pending session from an old join-request does not count while
+/// the device goes on in the other one.
+pub(crate) fn newest_session(device: &Device) -> Option<&DeviceSession> {
+    let in_use = device.session.as_ref().filter(|session| {
+        !session.mac_version.dev_nonce_rises() && session.uplink.at > device.last_seen_at
+    });
+    in_use.or(device.pending_session.as_ref()).or(device.session.as_ref())
+}
+
+/// Returns the version of a session that names none. A 1.1 device with one network key has fallen
+/// back to 1.0. Only by personalisation can it have three keys that are equal.
+pub(crate) fn session_version(
+    profile: &MacProfile,
+    keys: &SessionKeys,
+    texts: [&String; 3],
+) -> MacVersion {
+    let has_one_key =
+        keys.is_v1_0() && (profile.supports_otaa || texts.iter().any(|text| text.is_empty()));
+    if profile.mac_version.is_1_1() && has_one_key {
+        MacVersion::V1_0_3
+    } else {
+        profile.mac_version
+    }
+}
+
+/// Creates a session for activation by personalisation (ABP).
+pub(crate) fn activated(
+    activation: AbpActivation,
+    profile: &MacProfile,
+) -> Result<DeviceSession, ApiError> {
+    mac::transition::activate_abp(activation, profile)
+        .map_err(|error| ApiError::invalid("deviceProfileId", error.to_string()))
+}
+
+/// Parses a device address (DevAddr).
+pub(crate) fn parse_dev_addr(text: &str) -> Result<DevAddr, ApiError> {
+    text.parse().map_err(|error: ParseIdError| ApiError::invalid("devAddr", error.to_string()))
+}
+
+/// Parses the session keys of a device. LoRaWAN 1.0.x has a single network session key (NwkSKey),
+/// which is used in place of all three LoRaWAN 1.1 network keys. If any of the three network keys
+/// is empty, the first non-empty network key is used in its place.
+pub(crate) fn session_keys(
+    f_nwk_s_int: &str,
+    s_nwk_s_int: &str,
+    nwk_s_enc: &str,
+    app_s: &str,
+) -> Result<SessionKeys, ApiError> {
+    let given = [f_nwk_s_int, s_nwk_s_int, nwk_s_enc];
+    let Some(first) = given.iter().find(|text| !text.is_empty()) else {
+        let why = "32 hexadecimal digits are needed (the NwkSKey up to LoRaWAN 1.0.4)";
+        return Err(ApiError::invalid("nwkSEncKey", why));
+    };
+    let key =
+        |field: &str, text: &str| parse_key(field, if text.is_empty() { first } else { text });
+    Ok(SessionKeys {
+        f_nwk_s_int: key("fNwkSIntKey", f_nwk_s_int)?,
+        s_nwk_s_int: key("sNwkSIntKey", s_nwk_s_int)?,
+        nwk_s_enc: key("nwkSEncKey", nwk_s_enc)?,
+        app_s: match app_s {
+            "" => None,
+            text => Some(parse_key("appSKey", text)?),
+        },
+    })
+}

@@ -1,0 +1,12 @@
+//! Devices, with their keys, sessions and downlink queues.
+
+pub(super) mod activation;
+pub(super) mod batch;
+mod class;
+pub(super) mod keys;
+mod link_state;
+pub(super) mod list;
+pub(super) mod queue;
+pub(super) mod registration;
+pub(super) mod rejoin;
+pub(super) mod status;

@@ -1,0 +1,232 @@
+//! Operations on the downlink queues of devices.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use integration::payload_codec::{self, NO_CODEC};
+use schemars::{Schema, SchemaGenerator, json_schema};
+
+use store::model::{ItemState, QueueItem};
+use store::{Command, Id};
+
+use crate::ApiError;
+use crate::context::{RequestContext, created, missing};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::http::{Binding, delete, get, post, schema};
+use crate::ops::profiles::codecs::object_of_wire;
+use crate::wire::{self, Created, Empty, QueueItems};
+
+/// Maximum length of the application payload of a downlink in bytes. This limit is called `N` in
+/// the LoRaWAN Regional Parameters. N never exceeds 242 bytes, in any region or at any data rate.
+const DOWNLINK_BYTES_MAX: usize = 242;
+
+/// Add a downlink to a device's queue.
+#[derive(Clone, Debug)]
+pub struct Enqueue {
+    /// The new downlink.
+    pub item: wire::QueueItem,
+    /// Whether to flush the device's queue before adding the new downlink.
+    pub flush: bool,
+}
+
+impl Endpoint for Enqueue {
+    type Response = Created;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post("/api/devices/{devEui}/queue", "Queue a downlink.", downlink_body, |p| {
+                let set = |one: &mut wire::QueueItem, id| one.dev_eui = id;
+                let item = p.with_path("queueItem", "devEui", set)?;
+                Ok(Self { item, flush: p.part("flushQueue")? })
+            })
+            .example(
+                r#"{"queueItem": {"fPort": 10, "data": "AQI=", "confirmed": true},
+                "flushQueue": false}"#,
+            ),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self { mut item, flush }: Self) -> Handled<Self> {
+        let device = cx.device_to_change(&item.dev_eui)?;
+        let item = match object_of_wire(item.object.take())? {
+            Some(object) => cx.encoded_item(device, item, object).await?,
+            None => cx.item_of_wire(item)?,
+        };
+        let (dev_eui, id) = (device.dev_eui, item.id);
+        let mut commands = Vec::from_iter(flush.then_some(Command::FlushQueue(dev_eui)));
+        commands.push(Command::Enqueue { dev_eui, item });
+        cx.commit(commands).await?;
+        Ok(created(id))
+    }
+}
+
+/// Show the downlink queue of a device.
+#[derive(Clone, Debug)]
+pub struct GetQueue {
+    /// DevEUI or name of the device.
+    pub device: String,
+    /// Whether to return only the number of downlinks, and not the downlinks themselves.
+    pub count_only: bool,
+}
+
+impl Endpoint for GetQueue {
+    type Response = QueueItems;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/devices/{devEui}/queue", "The queue.", |p| {
+                let count_only = p.flag("countOnly")?;
+                Ok(Self { device: p.path("devEui"), count_only })
+            })
+            .query(&["countOnly"]),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self { device, count_only }: Self) -> Handled<Self> {
+        let (device, _) = cx.device(&device)?;
+        let total_count = u32::try_from(device.queue.len()).unwrap_or(u32::MAX);
+        let item = |item: &QueueItem| wire::QueueItem {
+            id: item.id.to_string(),
+            dev_eui: device.dev_eui.to_string(),
+            confirmed: item.confirmed,
+            f_port: item.f_port.into(),
+            data: STANDARD.encode(&item.data),
+            object: None,
+            is_pending: item.state != ItemState::Queued,
+            f_cnt_down: match item.state {
+                ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down,
+                ItemState::Queued | ItemState::Assigned => item.encrypted_f_cnt.unwrap_or(0),
+            },
+            is_encrypted: item.encrypted_f_cnt.is_some(),
+            expires_at: item.expires_at,
+        };
+        let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
+        Ok(QueueItems { total_count, result })
+    }
+}
+
+/// Flush a device's downlink queue. Downlinks that are already in flight stay in the queue.
+#[derive(Clone, Debug)]
+pub struct FlushQueue(pub String);
+
+impl Endpoint for FlushQueue {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete("/api/devices/{devEui}/queue", "Drop what waits.", |p| {
+            Ok(Self(p.path("devEui")))
+        })]
+    }
+
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::FlushQueue(cx.device_to_change(&id)?.dev_eui)]).await
+    }
+}
+
+/// Delete one downlink from the queue of a device. If the downlink is already in flight, the call
+/// fails with a conflict error.
+#[derive(Clone, Debug)]
+pub struct CancelItem {
+    /// DevEUI or name of the device.
+    pub device: String,
+    /// Identifier of the downlink.
+    pub item: String,
+}
+
+impl Endpoint for CancelItem {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete(
+            "/api/v1/devices/{devEui}/queue/{id}",
+            "Remove a downlink from the queue; 409 if it is already being sent.",
+            |p| Ok(Self { device: p.path("devEui"), item: p.path("id") }),
+        )]
+    }
+
+    async fn handle(cx: RequestContext, Self { device, item }: Self) -> Handled<Self> {
+        let dev_eui = cx.device_to_change(&device)?.dev_eui;
+        let item_id: Id = item.parse().map_err(|_| missing("queue item", &item))?;
+        cx.commit([Command::CancelItem { dev_eui, item_id }]).await
+    }
+}
+
+impl RequestContext {
+    /// Makes an item whose payload the device's codec encodes from an object.
+    async fn encoded_item(
+        &self,
+        device: &store::model::Device,
+        item: wire::QueueItem,
+        object: codec::Object,
+    ) -> Result<QueueItem, ApiError> {
+        if item.is_encrypted {
+            return Err(ApiError::invalid("isEncrypted", "a codec makes plaintext: give data"));
+        }
+        let is_named = item.f_port != 0;
+        let f_port = item.f_port.max(1);
+        let item = self.item_of_wire(wire::QueueItem { f_port, data: String::new(), ..item })?;
+        let f_port = is_named.then_some(item.f_port);
+        let task = codec::Task::Encode { object, f_port };
+        let step = payload_codec::begin_for(&self.state, device, task, self.now.wall);
+        let report = self.run_codec(step.ok_or_else(|| ApiError::invalid("object", NO_CODEC))?);
+        let encoded = payload_codec::downlink_of(report.await?, f_port);
+        let (f_port, data) = encoded.map_err(|why| ApiError::invalid("object", why))?;
+        Ok(QueueItem { f_port, data, ..item })
+    }
+
+    /// Validates a downlink from an API request, and converts it into a `QueueItem`.
+    pub(crate) fn item_of_wire(&self, item: wire::QueueItem) -> Result<QueueItem, ApiError> {
+        let f_port = u8::try_from(item.f_port).ok().filter(|port| (1..=223).contains(port));
+        let f_port = f_port
+            .ok_or_else(|| ApiError::invalid("fPort", format!("1 to 223, not {}", item.f_port)))?;
+        if object_of_wire(item.object)?.is_some() {
+            return Err(ApiError::invalid(
+                "object",
+                "no codec runs for an import: give data (base64)",
+            ));
+        }
+        let data = user_text::base64(&item.data).ok_or_else(|| {
+            ApiError::invalid("data", "this is not base64; bytes 01 02 are written AQI=")
+        })?;
+        if data.len() > DOWNLINK_BYTES_MAX {
+            let why = format!("{} bytes, a frame carries at most {DOWNLINK_BYTES_MAX}", data.len());
+            return Err(ApiError::invalid("data", why));
+        }
+        let id = match item.id.as_str() {
+            "" => self.new_id(),
+            text => text
+                .parse()
+                .map_err(|error: store::ParseIdError| ApiError::invalid("id", error.to_string()))?,
+        };
+        Ok(QueueItem {
+            id,
+            f_port,
+            confirmed: item.confirmed,
+            data: Bytes::from(data),
+            encrypted_f_cnt: item.is_encrypted.then_some(item.f_cnt_down),
+            expires_at: item.expires_at,
+            state: ItemState::Queued,
+            created_at: self.now.wall,
+            timeouts: None,
+        })
+    }
+}
+
+fn downlink_body(generator: &mut SchemaGenerator) -> Schema {
+    let item = schema::<wire::QueueItem>(generator);
+    json_schema!({"type": "object", "required": ["queueItem"], "properties": {
+        "queueItem": item,
+        "flushQueue": {
+            "type": "boolean",
+            "description": "Whether to delete the waiting downlinks of the device first.",
+        },
+    }})
+}

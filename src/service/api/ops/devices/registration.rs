@@ -1,0 +1,208 @@
+//! Operations on the registration of devices.
+
+use clock::WallTime;
+use lorawan::{DevEui, JoinEui};
+use store::model::{Device, DeviceStatus};
+use store::{Command, Put, Update};
+
+use super::class::class_name;
+use crate::ApiError;
+use crate::context::{RequestContext, check_text, checked_name, denied, parse_eui};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::http::{Binding, delete, get, post, put, wrapped};
+use crate::wire::{self, Empty};
+
+/// Register a device.
+#[derive(Clone, Debug)]
+pub struct CreateDevice(pub wire::Device);
+
+impl Endpoint for CreateDevice {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post("/api/devices", "Register a device.", wrapped::<wire::Device>, |p| {
+                Ok(Self(p.needed("device")?))
+            })
+            .example(
+                r#"{"device": {"devEui": "70b3d57ed0001234", "name": "room-5",
+                "applicationId": "office", "deviceProfileId": "room-sensor",
+                "tags": {"floor": "2"}}}"#,
+            ),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(device): Self) -> Handled<Self> {
+        let dev_eui: DevEui = parse_eui("devEui", &device.dev_eui)?;
+        if cx.state.device(dev_eui).is_some() {
+            let text = format!("device {dev_eui} is registered already");
+            return Err(ApiError::AlreadyExists(text));
+        }
+        let value = cx.device_of_wire(dev_eui, device)?;
+        cx.commit([Command::PutDevice(Box::new(Put { must_exist: Some(false), value }))]).await
+    }
+}
+
+/// Show one device, by DevEUI or name.
+#[derive(Clone, Debug)]
+pub struct GetDevice(pub String);
+
+impl Endpoint for GetDevice {
+    type Response = wire::DeviceDetails;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![get("/api/devices/{devEui}", "One device.", |p| Ok(Self(p.path("devEui"))))]
+    }
+
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        let (one, _) = cx.device(&id)?;
+        let profile = &cx.profile_of(one)?.mac;
+        Ok(wire::DeviceDetails {
+            device: wire::Device {
+                dev_eui: one.dev_eui.to_string(),
+                name: one.name.clone(),
+                description: one.description.clone(),
+                application_id: one.application_id.to_string(),
+                device_profile_id: one.device_profile_id.to_string(),
+                skip_fcnt_check: one.skip_f_cnt_check,
+                is_disabled: one.is_disabled,
+                variables: one.variables.clone(),
+                tags: one.tags.clone(),
+                join_eui: shown_join_eui(one).to_string(),
+            },
+            created_at: Some(one.created_at),
+            updated_at: Some(one.updated_at),
+            last_seen_at: one.last_seen_at,
+            device_status: one.status.map(status_to_wire),
+            class_enabled: class_name(one.session.as_ref(), profile),
+        })
+    }
+}
+
+/// Change the registration of a device.
+/// The second field is `ifUpdatedAt`.
+#[derive(Clone, Debug)]
+pub struct UpdateDevice(pub wire::Device, pub Option<WallTime>);
+
+impl Endpoint for UpdateDevice {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            put("/api/devices/{devEui}", "Change a device.", wrapped::<wire::Device>, |p| {
+                let set = |one: &mut wire::Device, id| one.dev_eui = id;
+                Ok(Self(p.with_path("device", "devEui", set)?, p.if_updated_at()?))
+            })
+            .query(&["ifUpdatedAt"]),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(device, version): Self) -> Handled<Self> {
+        let old = cx.device_to_change(&device.dev_eui)?;
+        let mut value = cx.device_of_wire(old.dev_eui, device)?;
+        // If a device is registered without a JoinEUI, the API reports the JoinEUI that the device
+        // last sent. API clients often read a device, edit one field and write all fields back,
+        // including the JoinEUI. If a client only echoes the reported JoinEUI, do not save that
+        // value as the device's registered JoinEUI.
+        if old.join_eui.is_none() && value.join_eui == old.last_join_eui {
+            value.join_eui = None;
+        }
+        let update = Update::Device(Box::new(Put { must_exist: Some(true), value }));
+        cx.commit([cx.update_command(update, version)?]).await
+    }
+}
+
+/// Delete a device.
+#[derive(Clone, Debug)]
+pub struct DeleteDevice(pub String);
+
+impl Endpoint for DeleteDevice {
+    type Response = Empty;
+    const KIND: Kind = Kind::Write;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![delete("/api/devices/{devEui}", "Delete a device.", |p| Ok(Self(p.path("devEui"))))]
+    }
+
+    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
+        cx.commit([Command::DeleteDevice(cx.device_to_change(&id)?.dev_eui)]).await
+    }
+}
+
+impl RequestContext {
+    /// Builds a device record from the fields of an API request. Resolves application and device
+    /// profile names to IDs, and checks the caller's permissions.
+    pub(crate) fn device_of_wire(
+        &self,
+        dev_eui: DevEui,
+        one: wire::Device,
+    ) -> Result<Device, ApiError> {
+        check_text(&one.description, &[("tags", &one.tags), ("variables", &one.variables)])?;
+        let application = self.application(&one.application_id)?;
+        if !self.rights(application.tenant_id).devices {
+            return Err(denied("a device administrator"));
+        }
+        let profile = self.profile(&one.device_profile_id, Some(application.tenant_id))?;
+        let name = if one.name.trim().is_empty() { dev_eui.to_string() } else { one.name };
+        let join_eui = match one.join_eui.as_str() {
+            "" => None,
+            text => Some(parse_eui::<JoinEui>("joinEui", text)?),
+        };
+        Ok(Device {
+            dev_eui,
+            application_id: application.id,
+            device_profile_id: profile.id,
+            name: checked_name("name", &name)?,
+            description: one.description,
+            join_eui: join_eui.filter(|eui| *eui != JoinEui::default()),
+            skip_f_cnt_check: one.skip_fcnt_check,
+            is_disabled: one.is_disabled,
+            variables: one.variables,
+            tags: one.tags,
+            keys: None,
+            session: None,
+            pending_session: None,
+            last_epoch: mac::SessionEpoch::default(),
+            queue: Vec::new(),
+            status: None,
+            last_seen_at: None,
+            last_reply: None,
+            earlier_replies: None,
+            last_owner: None,
+            last_join_eui: None,
+            heard_by: None,
+            ended_sessions: None,
+            replaced_sessions: None,
+            created_at: WallTime::UNIX_EPOCH,
+            updated_at: WallTime::UNIX_EPOCH,
+            codec_failures: None,
+            recent_uplinks: None,
+        })
+    }
+}
+
+/// Returns the JoinEUI that the API shows for a device. The registered JoinEUI takes precedence
+/// over the JoinEUI that the device last sent. If the device has no known JoinEUI, the result is
+/// all zeros.
+fn shown_join_eui(device: &Device) -> JoinEui {
+    device.join_eui.or(device.last_join_eui).unwrap_or_default()
+}
+
+pub(super) fn status_to_wire(status: DeviceStatus) -> wire::DeviceStatus {
+    wire::DeviceStatus {
+        margin: status.margin_db.into(),
+        external_power_source: status.battery == 0,
+        battery_level: match status.battery {
+            0 => 0.0,
+            255 => -1.0,
+            battery => f64::from(integration::event_json::battery_percent(battery)),
+        },
+    }
+}

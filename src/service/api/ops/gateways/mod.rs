@@ -1,0 +1,4 @@
+//! Gateways and their credentials.
+
+pub(super) mod credentials;
+pub(super) mod registration;

@@ -1,0 +1,166 @@
+//! ChirpStack's metrics of a device's link and of a gateway, computed from their graphs.
+//!
+//! Source: `get_link_metrics` in `chirpstack/src/api/device.rs` and `get_metrics` in
+//! `chirpstack/src/api/gateway.rs` of the chirpstack/chirpstack repository, for titles and labels.
+
+use super::history::time_range;
+use crate::ApiError;
+use crate::context::RequestContext;
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::history_queries::graph::GraphQuery;
+use crate::http::{Binding, Params, get};
+use crate::wire::{
+    AggregatedMetric, DeviceLinkMetrics, DeviceMetrics, GatewayMetrics, Graph, GraphSeries,
+    MetricDataset, Resolution,
+};
+
+const QUERY: &[&str] = &["start", "end", "aggregation"];
+
+/// Fetch the link metrics of a device, by its DevEUI or name.
+#[derive(Clone, Debug)]
+pub struct GetLinkMetrics(pub String, pub GraphQuery);
+
+impl Endpoint for GetLinkMetrics {
+    type Response = DeviceLinkMetrics;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get(
+                "/api/devices/{devEui}/link-metrics",
+                "Frames, signal and errors over time.",
+                |p| Ok(Self(p.path("devEui"), query(p)?)),
+            )
+            .query(QUERY),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(device, query): Self) -> Handled<Self> {
+        let owner = cx.device_owner(cx.device(&device)?.0)?;
+        cx.graph(owner, query).await.map(of_device)
+    }
+}
+
+/// Fetch the decoded numbers of a device, by its DevEUI or name.
+#[derive(Clone, Debug)]
+pub struct GetDeviceMetrics(pub String, pub GraphQuery);
+
+impl Endpoint for GetDeviceMetrics {
+    type Response = DeviceMetrics;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/devices/{devEui}/metrics", "Decoded numbers over time.", |p| {
+                Ok(Self(p.path("devEui"), query(p)?))
+            })
+            .query(QUERY),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(device, query): Self) -> Handled<Self> {
+        let owner = cx.device_owner(cx.device(&device)?.0)?;
+        cx.graph(owner, query).await.map(measurements)
+    }
+}
+
+/// Fetch the metrics of a gateway, by its EUI or name.
+#[derive(Clone, Debug)]
+pub struct GetGatewayMetrics(pub String, pub GraphQuery);
+
+impl Endpoint for GetGatewayMetrics {
+    type Response = GatewayMetrics;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get("/api/gateways/{gatewayId}/metrics", "Frames received and sent over time.", |p| {
+                Ok(Self(p.path("gatewayId"), query(p)?))
+            })
+            .query(QUERY),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(gateway, query): Self) -> Handled<Self> {
+        let owner = cx.gateway_owner(cx.gateway(&gateway)?)?;
+        cx.graph(owner, query).await.map(of_gateway)
+    }
+}
+
+/// Parses the range, and the enum `Aggregation` by name or number.
+fn query(params: &Params) -> Result<GraphQuery, ApiError> {
+    let resolution = match params.text("aggregation").trim().to_ascii_uppercase().as_str() {
+        "" | "0" | "HOUR" => Resolution::Hour,
+        "1" | "DAY" => Resolution::Day,
+        "2" | "MONTH" => Resolution::Month,
+        "3" | "MINUTE" => Resolution::Minute,
+        _ => return Err(ApiError::invalid("aggregation", "HOUR, DAY, MONTH or MINUTE is needed")),
+    };
+    Ok(GraphQuery { range: time_range(params)?, resolution: Some(resolution) })
+}
+
+fn of_device(graph: Graph) -> DeviceLinkMetrics {
+    DeviceLinkMetrics {
+        rx_packets: metric(&graph, "Received", &[("uplinks", "rx_count")]),
+        gw_rssi: metric(&graph, "RSSI", &[("rssi", "rssi")]),
+        gw_snr: metric(&graph, "SNR", &[("snr", "snr")]),
+        rx_packets_per_freq: metric(&graph, "Received / frequency", &[("uplinksByFrequency", "")]),
+        rx_packets_per_dr: metric(&graph, "Received / DR", &[("uplinksByDr", "")]),
+        errors: metric(&graph, "Errors", &[("errors", "")]),
+        coverage: graph.coverage,
+    }
+}
+
+fn measurements(graph: Graph) -> DeviceMetrics {
+    let gauge = |GraphSeries { key, values, .. }: GraphSeries| {
+        let data = values.into_iter().map(|value| value.unwrap_or(0.0)).collect();
+        let metric = AggregatedMetric {
+            name: key.clone(),
+            timestamps: graph.times.clone(),
+            datasets: vec![MetricDataset { label: key.clone(), data }],
+            kind: "GAUGE".to_owned(),
+        };
+        (key, metric)
+    };
+    let measured = graph.series.into_iter().filter(|series| series.name == "measurements");
+    DeviceMetrics {
+        metrics: measured.map(gauge).collect(),
+        coverage: graph.coverage,
+        ..Default::default()
+    }
+}
+
+fn of_gateway(graph: Graph) -> GatewayMetrics {
+    let statuses = [("downlinks", "OK"), ("failedDownlinks", "FAILED")];
+    let mut by_status = metric(&graph, "TX packets / status", &statuses);
+    by_status.datasets.retain(|one| one.data.iter().any(|count| *count > 0.0));
+    let by_key = |title, name| metric(&graph, title, &[(name, "")]);
+    GatewayMetrics {
+        rx_packets: metric(&graph, "Received", &[("received", "rx_count")]),
+        tx_packets: metric(&graph, "Transmitted", &[("downlinks", "tx_count")]),
+        tx_packets_per_freq: by_key("Transmitted / frequency", "downlinksByFrequency"),
+        rx_packets_per_freq: by_key("Received / frequency", "uplinksByFrequency"),
+        tx_packets_per_dr: by_key("Transmitted / DR", "downlinksByDr"),
+        rx_packets_per_dr: by_key("Received / DR", "uplinksByDr"),
+        tx_packets_per_status: by_status,
+        coverage: graph.coverage,
+    }
+}
+
+/// * `labels`: the names of the series to show, each with the label for a series without a key.
+fn metric(graph: &Graph, title: &str, labels: &[(&str, &str)]) -> AggregatedMetric {
+    let dataset = |series: &GraphSeries| {
+        let (_, label) = labels.iter().find(|(name, _)| *name == series.name)?;
+        let data = series.values.iter().map(|value| value.unwrap_or(0.0)).collect();
+        Some(MetricDataset { label: format!("{label}{}", series.key), data })
+    };
+    AggregatedMetric {
+        name: title.to_owned(),
+        timestamps: graph.times.clone(),
+        datasets: graph.series.iter().filter_map(dataset).collect(),
+        kind: "ABSOLUTE".to_owned(),
+    }
+}

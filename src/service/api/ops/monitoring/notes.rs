@@ -1,0 +1,154 @@
+//! Operations on operators' notes. A device or gateway has one note, and the last write wins. Notes
+//! lie in the history, so they can be read and written without a quorum.
+
+use eventual_store::{Query, Span};
+use history::Owner;
+
+use crate::ApiError;
+use crate::context::{RequestContext, denied};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::history_queries::Gaps;
+use crate::http::{Binding, Params, delete, get, put, schema};
+use crate::wire::{self, NoteDetails, NoteText};
+
+/// Maximum size of a note's text. With the longest name of an author it fits a row.
+const TEXT_BYTES_MAX: usize = 3_000;
+const OF_DEVICE: &str = "/api/v1/history/devices/{devEui}/note";
+const OF_GATEWAY: &str = "/api/v1/history/gateways/{gatewayId}/note";
+
+/// What a note is about, by its EUI or name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoteSubject {
+    /// A device.
+    Device(String),
+    /// A gateway.
+    Gateway(String),
+}
+
+impl NoteSubject {
+    fn of(params: &Params, path: &str) -> Self {
+        match path == OF_DEVICE {
+            true => Self::Device(params.path("devEui")),
+            false => Self::Gateway(params.path("gatewayId")),
+        }
+    }
+}
+
+/// Fetch a note.
+#[derive(Clone, Debug)]
+pub struct GetNote(pub NoteSubject);
+
+impl Endpoint for GetNote {
+    type Response = NoteDetails;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            get(OF_DEVICE, "The note on a device.", |p| Ok(Self(NoteSubject::of(p, OF_DEVICE)))),
+            get(OF_GATEWAY, "The note on a gateway.", |p| Ok(Self(NoteSubject::of(p, OF_GATEWAY)))),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(subject): Self) -> Handled<Self> {
+        let owner = match &subject {
+            NoteSubject::Device(text) => cx.device_owner(cx.device(text)?.0)?,
+            NoteSubject::Gateway(text) => cx.gateway_owner(cx.gateway(text)?)?,
+        };
+        let (table, key) = history::Note::key(owner);
+        let query = Query {
+            table,
+            subject: Some(key.subject),
+            span: Span { from: key, to: key },
+            newest_first: false,
+            limit: 1,
+            filter: Vec::new(),
+        };
+        let answer = cx.history()?.read(query).await?;
+        let note = answer.rows.first().and_then(history::Note::from_row).map(shown);
+        Ok(NoteDetails { note, coverage: Gaps::of_read(&answer).coverage(&cx.state) })
+    }
+}
+
+/// Write a note with this text, in place of the one before.
+#[derive(Clone, Debug)]
+pub struct SetNote(pub NoteSubject, pub String);
+
+impl Endpoint for SetNote {
+    type Response = NoteDetails;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            put(OF_DEVICE, "Replaces it, also without a quorum.", schema::<NoteText>, |p| {
+                Ok(Self(NoteSubject::of(p, OF_DEVICE), p.whole::<NoteText>()?.text))
+            })
+            .example(r#"{"text": "Battery changed in May."}"#),
+            put(OF_GATEWAY, "Replaces it, also without a quorum.", schema::<NoteText>, |p| {
+                Ok(Self(NoteSubject::of(p, OF_GATEWAY), p.whole::<NoteText>()?.text))
+            })
+            .example(r#"{"text": "The key to the roof is at the reception."}"#),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(subject, text): Self) -> Handled<Self> {
+        let owner = owner_to_change(&cx, &subject)?;
+        if text.trim().is_empty() || text.len() > TEXT_BYTES_MAX {
+            let why = format!("a text of 1 to {TEXT_BYTES_MAX} bytes is needed");
+            return Err(ApiError::invalid("text", why));
+        }
+        let note = history::Note { text, author: cx.author(), written_at: cx.now.wall };
+        write(&cx, owner, Some(note)).await
+    }
+}
+
+/// Delete a note. It is no error if there is none.
+#[derive(Clone, Debug)]
+pub struct DeleteNote(pub NoteSubject);
+
+impl Endpoint for DeleteNote {
+    type Response = NoteDetails;
+    const KIND: Kind = Kind::AlwaysLocal;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            delete(OF_DEVICE, "Deletes it.", |p| Ok(Self(NoteSubject::of(p, OF_DEVICE)))),
+            delete(OF_GATEWAY, "Deletes it.", |p| Ok(Self(NoteSubject::of(p, OF_GATEWAY)))),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(subject): Self) -> Handled<Self> {
+        write(&cx, owner_to_change(&cx, &subject)?, None).await
+    }
+}
+
+fn owner_to_change(cx: &RequestContext, subject: &NoteSubject) -> Result<Owner, ApiError> {
+    match subject {
+        NoteSubject::Device(text) => cx.device_owner(cx.device_to_change(text)?),
+        NoteSubject::Gateway(text) => {
+            let gateway = cx.gateway(text)?;
+            if !cx.rights(gateway.tenant_id).gateways {
+                return Err(denied("a gateway administrator"));
+            }
+            cx.gateway_owner(gateway)
+        }
+    }
+}
+
+async fn write(
+    cx: &RequestContext,
+    owner: Owner,
+    note: Option<history::Note>,
+) -> Result<NoteDetails, ApiError> {
+    let value = note.as_ref().map(history::Note::to_bytes).transpose();
+    let value = value.map_err(|error| ApiError::invalid("text", error.to_string()))?;
+    let (table, key) = history::Note::key(owner);
+    let receipt = cx.history()?.write(table, key, value).await?;
+    Ok(NoteDetails { note: note.map(shown), coverage: Gaps::of_write(receipt).coverage(&cx.state) })
+}
+
+fn shown(history::Note { text, author, written_at }: history::Note) -> wire::Note {
+    wire::Note { text, author, written_at }
+}

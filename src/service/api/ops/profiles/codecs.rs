@@ -1,0 +1,207 @@
+//! Gives a device profile its payload codec, tries a codec out, and decodes the history anew.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clock::WallTime;
+use codec::{Object, Output, PAYLOAD_BYTES_MAX, Report, SCRIPT_BYTES_MAX, Scope, Task};
+use integration::payload_codec;
+use serde_json::Value;
+use store::model::{PayloadCodec, Tags};
+use store::redecode::CodecSubject;
+
+use crate::ApiError;
+use crate::context::{RequestContext, check_text, denied};
+use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::http::{Binding, post, schema};
+use crate::wire::{self, CodecResult, CodecTrial};
+
+/// Decode a payload or encode an object, to see what a codec does.
+#[derive(Clone, Debug)]
+pub struct TryCodec(pub Box<CodecTrial>);
+
+impl Endpoint for TryCodec {
+    type Response = CodecResult;
+    const KIND: Kind = Kind::Read;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        vec![
+            post("/api/v1/codecs/try", "Try a payload codec.", schema::<CodecTrial>, |p| {
+                Ok(Self(Box::new(p.whole()?)))
+            })
+            .example(r#"{"payloadCodecRuntime": "CAYENNE_LPP", "fPort": 1, "data": "A2cBEA=="}"#),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(trial): Self) -> Handled<Self> {
+        let state = &cx.state;
+        if !cx.caller.is_writing_admin() && !state.tenants().any(|one| cx.rights(one.id).devices) {
+            return Err(denied("a device administrator"));
+        }
+        let named = |text: &'_ String| Some(text.clone()).filter(|text| !text.is_empty());
+        let device = named(&trial.dev_eui).map(|id| cx.device_to_change(&id)).transpose()?;
+        let profile =
+            named(&trial.device_profile_id).map(|id| cx.profile(&id, None)).transpose()?;
+        let profile = profile.or_else(|| state.device_profile(device?.device_profile_id));
+        let own = codec_of_wire(&trial.payload_codec_runtime, &trial.payload_codec_script)?;
+        let codec = own.as_ref().or_else(|| profile?.codec.as_ref()).ok_or_else(|| {
+            let why = "name a codec, or a profile or a device that has one";
+            ApiError::invalid("payloadCodecRuntime", why)
+        })?;
+        check_text("", &[("variables", &trial.variables)])?;
+        let mut variables = device.map(|one| one.variables.clone()).unwrap_or_default();
+        variables.extend(trial.variables.clone());
+        let step =
+            payload_codec::begin(codec, Scope::Trial, task_of(*trial)?, &variables, cx.now.wall);
+        cx.run_codec(step).await.map(result_of)
+    }
+}
+
+/// Decode a part of the history's uplinks anew, with the codecs that their devices have now.
+#[derive(Clone, Debug)]
+pub struct RedecodeHistory(pub wire::Redecode);
+
+impl Endpoint for RedecodeHistory {
+    type Response = wire::RedecodeReport;
+    const KIND: Kind = Kind::FreshRead;
+    const ACCESS: Access = Access::PerObject;
+
+    fn routes() -> Vec<Binding<Self>> {
+        let summary = "Decode the uplinks in the history anew. Repeat it with `cursor`.";
+        vec![
+            post("/api/v1/codecs/redecode", summary, schema::<wire::Redecode>, |p| {
+                Ok(Self(p.whole()?))
+            })
+            .example(r#"{"deviceProfileId": "room-sensor", "since": "2026-11-20T12:00:00Z"}"#),
+        ]
+    }
+
+    async fn handle(cx: RequestContext, Self(order): Self) -> Handled<Self> {
+        let (subject, since) = (cx.codec_subject(&order.subject)?, cx.past_time(order.since)?);
+        cx.redecode(subject, since, &order.cursor).await
+    }
+}
+
+impl RequestContext {
+    /// Errors: the caller may not manage these devices, or they have no codec.
+    pub(crate) fn codec_subject(
+        &self,
+        given: &wire::CodecSubject,
+    ) -> Result<CodecSubject, ApiError> {
+        let state = &self.state;
+        let (subject, profile) = match (&*given.device_profile_id, &*given.dev_eui) {
+            ("", device) if !device.is_empty() => {
+                let device = self.device_to_change(device)?;
+                (
+                    CodecSubject::Device(device.dev_eui),
+                    state.device_profile(device.device_profile_id),
+                )
+            }
+            (profile, "") if !profile.is_empty() => {
+                let profile = self.profile(profile, None)?;
+                let may_use = |id| profile.tenant_id.is_none_or(|own| own == id);
+                if !state.tenants().any(|one| may_use(one.id) && self.rights(one.id).devices) {
+                    return Err(denied("a device administrator"));
+                }
+                (CodecSubject::Profile(profile.id), Some(profile))
+            }
+            _ => return Err(ApiError::invalid("deviceProfileId", "name a profile or a device")),
+        };
+        let none = || ApiError::Conflict("the device profile has no payload codec".into());
+        profile.and_then(|profile| profile.codec.as_ref()).map(|_| subject).ok_or_else(none)
+    }
+
+    pub(crate) fn past_time(&self, since: Option<WallTime>) -> Result<WallTime, ApiError> {
+        let since = since.filter(|since| *since <= self.now.wall);
+        since.ok_or_else(|| ApiError::invalid("since", "a time in the past is needed"))
+    }
+}
+
+impl RequestContext {
+    /// Returns why the script of a codec does not compile, if it does not.
+    pub(crate) async fn compile_error(
+        &self,
+        codec: Option<&PayloadCodec>,
+    ) -> Result<Option<String>, ApiError> {
+        let Some(codec) = codec else { return Ok(None) };
+        let at = WallTime::UNIX_EPOCH;
+        let step = payload_codec::begin(codec, Scope::Trial, Task::Compile, &Tags::new(), at);
+        let report = self.run_codec(step).await?;
+        match (report.is_busy, report.into_result().err()) {
+            (true, Some(why)) => Err(ApiError::ResourceExhausted(why)),
+            (_, why) => Ok(why.map(|why| format!("the script does not compile: {why}"))),
+        }
+    }
+
+    /// Refuses a codec whose script does not compile.
+    pub(super) async fn check_codec(&self, codec: Option<&PayloadCodec>) -> Result<(), ApiError> {
+        match self.compile_error(codec).await? {
+            Some(why) => Err(ApiError::invalid("payloadCodecScript", why)),
+            None => Ok(()),
+        }
+    }
+}
+
+fn task_of(trial: CodecTrial) -> Result<Task, ApiError> {
+    let f_port = Some(trial.f_port).filter(|port| *port != 0);
+    if let Some(object) = object_of_wire(trial.object)? {
+        return Ok(Task::Encode { object, f_port });
+    }
+    let bytes = user_text::base64(&trial.data).filter(|bytes| bytes.len() <= PAYLOAD_BYTES_MAX);
+    let why = format!("up to {PAYLOAD_BYTES_MAX} bytes in base64; 01 02 is written AQI=");
+    Ok(Task::Decode {
+        bytes: bytes.ok_or_else(|| ApiError::invalid("data", why))?,
+        f_port: f_port.ok_or_else(|| ApiError::invalid("fPort", "1 to 255"))?,
+    })
+}
+
+fn result_of(Report { result, line, warnings, console, .. }: Report) -> CodecResult {
+    let rest = CodecResult { line, warnings, console, ..CodecResult::default() };
+    match result {
+        Ok(Output::Object(object)) => CodecResult { object: Some(object.into()), ..rest },
+        Ok(Output::Payload { bytes, f_port }) => {
+            CodecResult { data: Some(STANDARD.encode(bytes)), f_port, ..rest }
+        }
+        Err(why) => CodecResult { error: Some(why), ..rest },
+    }
+}
+
+/// An empty object counts as none, because protobuf's clients send one with every downlink.
+pub(crate) fn object_of_wire(value: Option<Value>) -> Result<Option<Object>, ApiError> {
+    let Some(value) = value.filter(|value| !value.is_null()) else { return Ok(None) };
+    let is_small = value.to_string().len() <= codec::OBJECT_BYTES_MAX;
+    if let (Value::Object(object), true) = (value, is_small) {
+        return Ok(Some(object).filter(|object| !object.is_empty()));
+    }
+    Err(ApiError::invalid(
+        "object",
+        format!("a JSON object of at most {} bytes", codec::OBJECT_BYTES_MAX),
+    ))
+}
+
+pub(super) fn codec_of_wire(runtime: &str, script: &str) -> Result<Option<PayloadCodec>, ApiError> {
+    if script.len() > SCRIPT_BYTES_MAX {
+        return Err(ApiError::invalid(
+            "payloadCodecScript",
+            format!("at most {SCRIPT_BYTES_MAX} bytes"),
+        ));
+    }
+    match runtime {
+        "" | "NONE" => Ok(None),
+        "CAYENNE_LPP" => Ok(Some(PayloadCodec::CayenneLpp)),
+        "JS" if script.trim().is_empty() => {
+            Err(ApiError::invalid("payloadCodecScript", "the runtime JS needs a script"))
+        }
+        "JS" => Ok(Some(PayloadCodec::JavaScript(script.into()))),
+        _ => Err(ApiError::invalid("payloadCodecRuntime", "NONE, CAYENNE_LPP or JS")),
+    }
+}
+
+/// Returns `payloadCodecRuntime`, and the script if one runs.
+pub(super) fn codec_to_wire(codec: Option<&PayloadCodec>) -> (&'static str, Option<&str>) {
+    match codec {
+        None => ("NONE", None),
+        Some(PayloadCodec::CayenneLpp) => ("CAYENNE_LPP", None),
+        Some(PayloadCodec::JavaScript(script)) => ("JS", Some(script)),
+    }
+}

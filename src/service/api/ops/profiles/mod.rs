@@ -1,0 +1,8 @@
+//! Device profiles, and the channel plans, codecs and models that they refer to.
+
+pub(super) mod channel_plans;
+pub(super) mod codecs;
+pub(super) mod device_models;
+pub(super) mod device_profiles;
+mod packages;
+mod radio;
