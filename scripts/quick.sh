@@ -25,7 +25,7 @@ view() { # name of a folder in web/src, or of a test; what has no test of its ow
   if [ -f "web/test/$1.test.ts" ]; then views[$1]=1; else all_views=yes; fi
 }
 while read -r file; do
-  case $file in web/* | docs/openapi.json) page=yes ;; esac
+  case $file in web/* | docs/openapi.json | src/tools/cli/help.txt) page=yes ;; esac
   # These tests compare the manual and docs/openapi.json with the operations.
   case $file in src/service/api/* | src/core/reports/*) choose rest 'test(/^manual::/)' ;; esac
   case $file in

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The tools of the web page. `test`, `screenshots` and `bench` need a built target/debug/tern, or
 # another binary in WEB_TEST_BINARY.
-#   scripts/web.sh types            writes the types of the API from docs/openapi.json
+#   scripts/web.sh types            writes the types of the API and of the command line
 #   scripts/web.sh format
 #   scripts/web.sh lint             the types, tsc and biome
 #   scripts/web.sh test [ARGS..]    the browser tests; see web/test/support/run.mjs
@@ -19,7 +19,10 @@ if [ ! node_modules/.package-lock.json -nt package-lock.json ]; then
 fi
 
 run() { node test/support/run.mjs "$@"; }
-types() { openapi-typescript ../docs/openapi.json --output src/api/schema.d.ts >/dev/null; }
+types() {
+  node commands.mjs &&
+    openapi-typescript ../docs/openapi.json --output src/api/schema.d.ts >/dev/null
+}
 case ${1:-} in
   types) types ;;
   format) biome check --write . ;;

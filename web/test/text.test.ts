@@ -44,14 +44,52 @@ test('control characters are written as escapes, which bash reads back', () => {
 });
 
 test('a command has its options, and no name or value turns into one', () => {
-  const options = { name: 'the roof', on: true, off: false, none: '', zero: 0, tag: ['a=1', 'b'] };
+  const options = {
+    name: 'the roof',
+    json: true,
+    help: false,
+    tenant: '',
+    'max-eirp': 0,
+    tag: ['a=1', 'b'],
+  };
   assert.equal(
     tern('gateway add', ['0016'], options),
-    "tern gateway add 0016 --name 'the roof' --on --zero 0 --tag a=1 --tag b",
+    "tern gateway add 0016 --name 'the roof' --json --max-eirp 0 --tag a=1 --tag b",
   );
-  const line = tern('tenant update', ['--help me'], { rename: '-x y', gain: -3 });
-  const expected = ['tenant', 'update', '--rename=-x y', '--gain=-3', '--', '--help me'];
+  const line = tern('gateway update', ['--help me'], { rename: '-x y', 'antenna-gain': -3 });
+  const expected = ['gateway', 'update', '--rename=-x y', '--antenna-gain=-3', '--', '--help me'];
   assert.deepEqual(argumentsOf(line), expected);
+});
+
+test('the type check refuses what the program does not have', () => {
+  const unknown = { name: 'roof', colour: 'red' };
+  // @ts-expect-error: no such command
+  tern('gateway paint', ['0016']);
+  // @ts-expect-error: no such option
+  tern('gateway add', ['0016'], unknown);
+  // @ts-expect-error: an operand is missing
+  tern('gateway add', []);
+  // @ts-expect-error: a required option is missing
+  tern('multicast send', ['lamps']);
+  // @ts-expect-error: the option needs a value
+  tern('gateway add', ['0016'], { name: true });
+  // @ts-expect-error: the option takes no value
+  tern('gateway add', ['0016'], { json: 'yes' });
+  // @ts-expect-error: no such value
+  tern('multicast add', ['lamps'], { class: 'a' });
+
+  const change = { operands: ['0016'] as const, from: { id: 1 }, to: { id: 2 }, fallback: '' };
+  commandOf({ ...change, command: 'gateway add', spellings: { id: (name) => ({ name }) } });
+  // @ts-expect-error: no such option
+  commandOf({ ...change, command: 'gateway add', spellings: { id: (id) => ({ name: id, id }) } });
+
+  const root = new URL('https://example.org/');
+  // @ts-expect-error: the route has no such method
+  curl(root, 'DELETE', '/api/v1/summary');
+  // @ts-expect-error: the parameter is missing
+  curl(root, 'GET', '/api/tenants/{id}');
+  // @ts-expect-error: the body of another route
+  curl(root, 'POST', '/api/tenants', { body: { application: { name: 'office' } } });
 });
 
 test('a time span keeps its second unit', () => {
@@ -66,13 +104,16 @@ test('a time span keeps its second unit', () => {
 });
 
 test('a curl line keeps the sub-path, the token and the body', () => {
-  const body = { name: 'it\'s "$PATH"\n' };
-  const line = curl(new URL('https://example.org/tern/'), 'PUT', '/api/tenants/1?a=1&b=2', body);
+  const body = { tenant: { name: 'it\'s "$PATH"\n' } };
+  const line = curl(new URL('https://example.org/tern/'), 'PUT', '/api/tenants/{id}', {
+    path: { id: "it's/1" },
+    body,
+  });
   const words = argumentsOf(line);
   const after = (name: string) => words[words.indexOf(name) + 1] ?? '';
   assert.equal(after('-X'), 'PUT');
   assert.equal(after('-H'), 'Authorization: Bearer token');
-  assert.ok(words.includes('https://example.org/tern/api/tenants/1?a=1&b=2'));
+  assert.ok(words.includes("https://example.org/tern/api/tenants/it's%2F1"));
   assert.deepEqual(JSON.parse(after('-d')), body);
 });
 
@@ -80,15 +121,15 @@ test('a change that `tern` cannot spell is shown as curl', () => {
   const from = { note: 'old', limit: 0, tags: { a: '1' } as Record<string, string> };
   const line = (changes: Partial<typeof from>) =>
     commandOf({
-      command: 'thing update',
-      operand: 'x',
+      command: 'tenant update',
+      operands: ['x'],
       from,
       to: { ...from, ...changes },
-      spellings: { note: option('note'), tags: tagOptions },
-      request: [new URL('http://127.0.0.1/'), 'PUT', '/api/things/x', {}],
+      spellings: { note: option('description'), tags: tagOptions },
+      fallback: 'curl -X PUT',
     });
   const spelt = line({ note: 'new', tags: { a: '1', b: '' } });
-  assert.equal(spelt, 'tern thing update x --note new --tag b=');
+  assert.equal(spelt, 'tern tenant update x --description new --tag b=');
   const others: Partial<typeof from>[] = [
     { note: '' },
     { limit: 1 },

@@ -110,7 +110,7 @@ export function Channels() {
             These are the settings of <Name value={node} />, which also sends the test. Alerts are
             sent by the leader, so give all nodes the same settings.
           </p>
-          <Command text={tern('alert test')} />
+          <Command text={tern('alert test', [])} />
         </>
       )}
     </Loaded>

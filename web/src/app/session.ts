@@ -2,6 +2,7 @@
 import { computed, effect, signal } from '@preact/signals';
 import { api, call, type Schema, toApiError } from '../api/client.ts';
 import { generation, isReachable, needsLogin } from '../api/connection.ts';
+import { loadRegions } from './regions.ts';
 
 const TENANTS_MAX = 1_000;
 const RETRY_MS = 2_000;
@@ -46,7 +47,10 @@ export function may(right: Right, tenant = tenantId.value): boolean {
 
 async function readSession(): Promise<void> {
   const read = await call(api.GET('/api/internal/profile'));
-  const list = await call(api.GET('/api/tenants', { params: { query: { limit: TENANTS_MAX } } }));
+  const [list] = await Promise.all([
+    call(api.GET('/api/tenants', { params: { query: { limit: TENANTS_MAX } } })),
+    loadRegions(),
+  ]);
   // Another tab has logged in as somebody else: nothing of the old user's may stay on the page.
   const last = profile.peek();
   if (last && last.user.id !== read.user.id) location.reload();

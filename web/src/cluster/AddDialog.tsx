@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import { api, call } from '../api/client.ts';
 import { root } from '../api/connection.ts';
-import { curl, tern } from '../text/command.ts';
+import { curl, mention, tern } from '../text/command.ts';
 import { CheckField, Dialog, Form, Notice, TextField, toast } from '../ui/index.ts';
 
 export function AddDialog({ onClose }: { onClose: () => void }) {
@@ -32,7 +32,7 @@ export function AddDialog({ onClose }: { onClose: () => void }) {
     <Dialog title="Add a node" onClose={onClose}>
       <Form
         submit="Add the node"
-        command={found ? curl(root, 'POST', '/api/servers', body) : join}
+        command={found ? curl(root, 'POST', '/api/servers', { body }) : join}
         isDangerous={found !== undefined}
         isDisabled={found !== undefined && !isConfirmed}
         onSubmit={add}
@@ -47,7 +47,7 @@ export function AddDialog({ onClose }: { onClose: () => void }) {
           hint={
             <>
               name@host, name@host:port or host:port. It must run with the same cookie:{' '}
-              <code>tern cluster cookie</code> says how to copy it.
+              <code>{mention('cluster cookie')}</code> says how to copy it.
             </>
           }
           isCode

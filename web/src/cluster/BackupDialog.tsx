@@ -1,7 +1,7 @@
 // Downloads a backup of the cluster.
 import { callRaw, saveFile } from '../api/client.ts';
 import { serverNow } from '../api/connection.ts';
-import { tern } from '../text/command.ts';
+import { mention, tern } from '../text/command.ts';
 import { dateAndTime, size } from '../text/format.ts';
 import { CheckField, Dialog, Form, Notice, TextField, toast, useValues } from '../ui/index.ts';
 import type { Cluster } from './verdict.ts';
@@ -39,8 +39,8 @@ export function BackupDialog({ cluster, onClose }: { cluster: Cluster; onClose: 
         onCancel={onClose}
       >
         <p>
-          One file with all that the cluster has committed. <code>tern restore</code> makes a new
-          cluster of it.
+          One file with all that the cluster has committed. <code>{mention('restore')}</code> makes
+          a new cluster of it.
         </p>
         {!cluster.quorum && (
           <Notice tone="warning">Without a majority, this node may lack the latest changes.</Notice>

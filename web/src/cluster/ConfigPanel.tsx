@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { api, call } from '../api/client.ts';
 import { setQuery } from '../app/router.ts';
 import { tern } from '../text/command.ts';
+import { lowerCase } from '../text/format.ts';
 import { Card, Form, Notice, TextField, useValues } from '../ui/index.ts';
 import { ActionDialog } from './ActionDialog.tsx';
 import type { Member } from './verdict.ts';
@@ -38,7 +39,7 @@ function PeerForm({ title, submit, hint, send }: PeerFormProps) {
       <Card title={title}>
         <Form
           submit={submit}
-          command={tern(`cluster ${submit.toLowerCase()}`, [target])}
+          command={tern(`cluster ${lowerCase(submit)}`, [target])}
           onSubmit={onSubmit}
         >
           <TextField label="Name" placeholder="member1" isCode isRequired {...bind('name')} />

@@ -2,6 +2,7 @@
 import { Braces, Inbox } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { useAction } from '../api/useAction.ts';
+import { mention } from '../text/command.ts';
 import { count, number, sentence } from '../text/format.ts';
 import { asText, hexOfBase64 } from '../text/hex.ts';
 import {
@@ -146,7 +147,7 @@ export function EventList({ events }: { events: Events }) {
           {isFull ? (
             <span class="muted">
               {`The page keeps ${number(EVENTS_MAX)} events. `}
-              <code>tern events</code> reads all.
+              <code>{mention('events')}</code> reads all.
             </span>
           ) : (
             <Button isBusy={older.isBusy} onClick={older.run}>

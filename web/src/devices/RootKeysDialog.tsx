@@ -1,6 +1,6 @@
 // The dialog that sets the root keys of a device. A key that is left empty stays as it is.
 import { api, call } from '../api/client.ts';
-import { tern } from '../text/command.ts';
+import { keyPlaceholders, tern } from '../text/command.ts';
 import { Dialog, digits, Form, TextField, toast, useValues } from '../ui/index.ts';
 import type { Details } from './state.tsx';
 
@@ -57,7 +57,7 @@ export function RootKeysDialog({
     toast('The root keys are saved');
     onClose();
   };
-  const options = (given.length > 0 ? given : keys).map(({ option }) => [option, 'KEY']);
+  const options = (given.length > 0 ? given : keys).map(({ option }) => option);
   return (
     <Dialog title={hasRootKeys ? 'Replace root keys' : 'Set the root keys'} onClose={onClose}>
       <Form
@@ -65,7 +65,7 @@ export function RootKeysDialog({
         isDisabled={given.length === 0}
         onSubmit={submit}
         onCancel={onClose}
-        command={tern('device keys', [device.devEui], Object.fromEntries(options))}
+        command={tern('device keys', [device.devEui], keyPlaceholders(options))}
       >
         {keys.map(({ name, label, hint }, at) => (
           <TextField

@@ -1,5 +1,6 @@
 // The keys of a session, and what an attempt to activate has done if its answer was lost.
 import { api, call } from '../api/client.ts';
+import { type CommandOptions, keyPlaceholders } from '../text/command.ts';
 
 export interface SessionKeys {
   devAddr: string;
@@ -9,7 +10,8 @@ export interface SessionKeys {
   sNwkSIntKey?: string;
 }
 
-type KeyName = [name: Exclude<keyof SessionKeys, 'devAddr'>, label: string, option: string];
+type KeyOption = Extract<keyof CommandOptions<'device activate'>, `${string}-key`>;
+type KeyName = [name: Exclude<keyof SessionKeys, 'devAddr'>, label: string, option: KeyOption];
 
 /** The keys of a session of LoRaWAN 1.1, or else of 1.0. */
 export function sessionKeysOf(is11: boolean): KeyName[] {
@@ -24,8 +26,8 @@ export function sessionKeysOf(is11: boolean): KeyName[] {
 }
 
 /** The options of `tern device activate` for these keys, with placeholders. */
-export function keyOptions(is11: boolean): Record<string, string> {
-  return Object.fromEntries(sessionKeysOf(is11).map(([, , option]) => [option, 'KEY']));
+export function keyOptions(is11: boolean) {
+  return keyPlaceholders(sessionKeysOf(is11).map(([, , option]) => option));
 }
 
 /**

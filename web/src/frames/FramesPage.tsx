@@ -155,7 +155,12 @@ function Live() {
   const filter = filterOfAddress();
   const feed = useFrames(filter, FRAMES_MAX, isPaused);
   const tenant = tenants.value.find((one) => one.id === tenantId.value)?.name;
-  const options = { frames: true, tenant, device: filter.devEui, gateway: filter.gatewayId };
+  const options = {
+    frames: true,
+    tenant,
+    device: filter.devEui?.toString(),
+    gateway: filter.gatewayId?.toString(),
+  };
   const pause = (
     <Button
       kind={isPaused ? 'primary' : 'plain'}

@@ -2,14 +2,15 @@
 import { useState } from 'preact/hooks';
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
+import { usualDr } from '../app/regions.ts';
 import { go, link } from '../app/router.ts';
 import { asOperand, commandOf, option } from '../manage/commands.ts';
 import { versionNumber } from '../manage/packages.ts';
 import { Fold } from '../manage/parts.tsx';
 import { useApplication, useProfile } from '../manage/queries.ts';
 import { ChannelFields } from '../multicast/parts.tsx';
+import { curl } from '../text/command.ts';
 import { size, timeSpan } from '../text/format.ts';
-import { usualDr } from '../text/radio.ts';
 import {
   ApplicationField,
   Dialog,
@@ -152,12 +153,18 @@ export function AddUpdate({ onClose }: { onClose: () => void }) {
   const draft = { ...values, multicastDr };
   const command = commandOf({
     command: 'fuota add',
-    operand: draft.name,
-    moreOperands: [file?.name ?? 'FILE'],
+    operands: [draft.name || 'NAME', file?.name ?? 'FILE'],
     from: { ...BLANK, multicastDr: proposedDr },
     to: draft,
-    spellings: { ...SPELLINGS, name: asOperand },
-    request: [root, 'POST', '/api/fuota-deployments', bodyOf(draft, PAYLOAD_PLACEHOLDER)],
+    spellings: {
+      ...SPELLINGS,
+      name: asOperand,
+      applicationId: option('application'),
+      deviceProfileId: option('profile'),
+    },
+    fallback: curl(root, 'POST', '/api/fuota-deployments', {
+      body: bodyOf(draft, PAYLOAD_PLACEHOLDER),
+    }),
   });
   const add = async () => {
     const body = await checkedBody(draft, file);
@@ -202,16 +209,14 @@ export function EditUpdate({ details, onClose }: { details: Details; onClose: ()
   });
   const command = commandOf({
     command: 'fuota update',
-    operand: path.id,
+    operands: [path.id],
     from: { ...edit.base, file: '' },
     to: { ...edit.values, file: file?.name ?? '' },
     spellings: { ...SPELLINGS, name: option('rename'), file: option('file') },
-    request: [
-      root,
-      'PUT',
-      `/api/fuota-deployments/${path.id}`,
-      bodyOf(edit.values, file && PAYLOAD_PLACEHOLDER),
-    ],
+    fallback: curl(root, 'PUT', '/api/fuota-deployments/{id}', {
+      path,
+      body: bodyOf(edit.values, file && PAYLOAD_PLACEHOLDER),
+    }),
   });
   const saved = () => {
     toast('The update is saved.');

@@ -2,10 +2,12 @@
 import { ApiError, type Schema } from '../api/client.ts';
 import { option, type Spellings, tagOptions } from '../manage/commands.ts';
 import { classOption, schedulingOption } from '../multicast/parts.tsx';
+import type { CommandOptions } from '../text/command.ts';
 import { count, size, timeSpan } from '../text/format.ts';
 import { base64OfHex, hexOfBase64, parseHex } from '../text/hex.ts';
 import { digits } from '../ui/index.ts';
 
+type StatusWord = CommandOptions<'fuota add'>['status-request'];
 type Deployment = Schema<'FuotaDeployment'>;
 
 /** The descriptor is in hexadecimal, and 0 leaves fragment size and timeout to the server. */
@@ -36,7 +38,7 @@ export const LABELS = {
   onCompleteSetDeviceTags: 'Tags for updated devices',
 } as const;
 
-export const STATUS_REQUESTS: Record<string, { label: string; word: string }> = {
+export const STATUS_REQUESTS: Record<string, { label: string; word: StatusWord }> = {
   AFTER_FRAGMENT_ENQUEUE: { label: 'After the fragments', word: 'after-fragments' },
   AFTER_SESSION_TIMEOUT: { label: 'After the session', word: 'after-session' },
   NO_REQUEST: { label: 'Never', word: 'never' },
@@ -65,9 +67,7 @@ export const BLANK: Draft = {
   onCompleteSetDeviceTags: {},
 };
 
-export const SPELLINGS: Spellings<Draft> = {
-  applicationId: option('application'),
-  deviceProfileId: option('profile'),
+export const SPELLINGS = {
   multicastGroupType: classOption,
   multicastClassCSchedulingType: schedulingOption,
   multicastClassBPingSlotPeriodicity: option('ping-slot-periodicity'),
@@ -82,7 +82,7 @@ export const SPELLINGS: Spellings<Draft> = {
   fragmentationDescriptor: (text) => ({ descriptor: parseHex(text || '00000000', 4) ?? text }),
   requestFragmentationSessionStatus: (name) => ({ 'status-request': STATUS_REQUESTS[name]?.word }),
   onCompleteSetDeviceTags: tagOptions,
-};
+} satisfies Spellings<Draft, 'fuota add'>;
 
 export function timeoutText(exponent: number, groupType: string): string {
   if (exponent === 0) return 'As long as needed';

@@ -106,14 +106,18 @@ function options(old: Gateway, next: Gateway) {
 /** `tenant` is the name to give, if the server has several. */
 export function addCommand(gateway: Gateway, tenant: string | undefined): string {
   const flags = options(NEW_GATEWAY, gateway);
-  if (!flags) return curl(root, 'POST', '/api/gateways', { gateway });
+  if (!flags) return curl(root, 'POST', '/api/gateways', { body: { gateway } });
   const name = gateway.name !== gateway.gatewayId && gateway.name;
   return tern('gateway add', [gateway.gatewayId || 'EUI'], { name, tenant, ...flags });
 }
 
 export function updateCommand(old: Gateway, gateway: Gateway): string {
   const flags = options(old, gateway);
-  if (!flags) return curl(root, 'PUT', `/api/gateways/${gateway.gatewayId}`, { gateway });
+  if (!flags)
+    return curl(root, 'PUT', '/api/gateways/{gatewayId}', {
+      path: { gatewayId: gateway.gatewayId },
+      body: { gateway },
+    });
   const rename = gateway.name !== old.name && gateway.name;
   return tern('gateway update', [gateway.gatewayId], { rename, ...flags });
 }

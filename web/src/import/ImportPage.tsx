@@ -3,6 +3,7 @@ import { Download, FileUp, Lock } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { link } from '../app/router.ts';
 import { may } from '../app/session.ts';
+import { mention } from '../text/command.ts';
 import { size } from '../text/format.ts';
 import { Button, Card, Code, Empty, Name, Notice, Page } from '../ui/index.ts';
 import { DropZone, useDrop } from './DropZone.tsx';
@@ -25,7 +26,9 @@ async function take([file, ...others]: File[]): Promise<Taken> {
   if (!file) return {};
   if (others.length > 0) return { error: 'Import one file at a time.' };
   if (file.size > FILE_BYTES_MAX) {
-    return { error: 'A file has at most 64 MiB. Split it, or use the command tern device import.' };
+    return {
+      error: `A file has at most 64 MiB. Split it, or use the command ${mention('device import')}.`,
+    };
   }
   try {
     return { file: new File([await file.arrayBuffer()], file.name), id: performance.now() };

@@ -29,7 +29,10 @@ function PasswordForm({ user }: { user: Schema<'User'> }) {
   return (
     <Form
       submit="Change password"
-      command={curl(root, 'POST', `/api/users/${user.id}/password`, example)}
+      command={curl(root, 'POST', '/api/users/{id}/password', {
+        path: { id: user.id },
+        body: example,
+      })}
       onSubmit={change}
     >
       <input type="text" autocomplete="username" value={user.email} readOnly hidden />

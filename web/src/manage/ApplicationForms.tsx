@@ -2,6 +2,7 @@
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { go, link } from '../app/router.ts';
+import { curl } from '../text/command.ts';
 import {
   Dialog,
   EditForm,
@@ -36,11 +37,11 @@ export function AddApplication({ onClose }: { onClose: () => void }) {
   const body = { application: values };
   const command = commandOf({
     command: 'application add',
-    operand: values.name,
+    operands: [values.name || 'NAME'],
     from: BLANK,
     to: values,
     spellings: { ...SPELLINGS, name: asOperand, tenantId: (id) => ({ tenant: tenantName(id) }) },
-    request: [root, 'POST', '/api/applications', body],
+    fallback: curl(root, 'POST', '/api/applications', { body }),
   });
   const add = async () => {
     const { id } = await call(api.POST('/api/applications', { body }));
@@ -71,11 +72,14 @@ export function EditApplication({ details, onClose }: { details: Details; onClos
   // The command has the id, because two tenants can use the same name.
   const command = commandOf({
     command: 'application update',
-    operand: path.id,
+    operands: [path.id],
     from: edit.base,
     to: edit.values,
     spellings: { ...SPELLINGS, name: option('rename') },
-    request: [root, 'PUT', `/api/applications/${path.id}`, { application: edit.values }],
+    fallback: curl(root, 'PUT', '/api/applications/{id}', {
+      path,
+      body: { application: edit.values },
+    }),
   });
   const saved = () => {
     toast('The application is saved.');

@@ -1,10 +1,11 @@
 // The form that copies or changes a channel plan.
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
+import { findRegion } from '../app/regions.ts';
 import { go, link } from '../app/router.ts';
 import { curl } from '../text/command.ts';
 import { CheckField, Dialog, Form, NumberField, TextField, toast, useValues } from '../ui/index.ts';
-import { HAS_FIXED_PLAN, hertzOf } from './profile.ts';
+import { hertzOf } from './profile.ts';
 
 export type Plan = Schema<'ChannelPlan'>;
 
@@ -67,10 +68,10 @@ function Fields({ form: { values, bind } }: { form: ReturnType<typeof useValues<
     ...bind(name),
   });
   const usual = { hint: 'Empty: the region’s', isCode: true };
-  const isAs923 = values.region.startsWith('AS923');
+  const region = findRegion(values.region);
   return (
     <>
-      {HAS_FIXED_PLAN[values.region] ? (
+      {region?.hasFixedPlan ? (
         <TextField hint="Like 8-15+65. Empty: all." isCode {...field('channels')} />
       ) : (
         <>
@@ -90,13 +91,13 @@ function Fields({ form: { values, bind } }: { form: ReturnType<typeof useValues<
         <TextField {...usual} {...field('rx2Dr')} />
         <TextField {...usual} {...field('rx2Frequency')} />
       </div>
-      {(isAs923 || values.region === 'AU915') && (
+      {region?.hasTxParamSetup && (
         <>
           <TextField {...usual} {...field('maxEirp')} />
           <CheckField {...field('uplinkDwellTime')} />
         </>
       )}
-      {isAs923 && <CheckField {...field('downlinkDwellTime')} />}
+      {region?.hasDownlinkDwellTime && <CheckField {...field('downlinkDwellTime')} />}
       <TextField rows={2} {...field('description')} />
     </>
   );
@@ -140,8 +141,8 @@ export function PlanDialog(props: {
     onClose();
   };
   const command = isCopy
-    ? curl(root, 'POST', '/api/v1/channel-plans', body)
-    : curl(root, 'PUT', `/api/v1/channel-plans/${plan.name}`, body);
+    ? curl(root, 'POST', '/api/v1/channel-plans', { body })
+    : curl(root, 'PUT', '/api/v1/channel-plans/{id}', { path: { id: plan.name }, body });
   return (
     <Dialog title={`${isCopy ? 'Copy' : 'Edit'} ${plan.name}`} onClose={onClose}>
       <Form

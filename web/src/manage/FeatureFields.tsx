@@ -1,6 +1,7 @@
 // The fields of a device profile for classes B and C, firmware updates and rejoins.
+import { usualDr } from '../app/regions.ts';
 import { count } from '../text/format.ts';
-import { pingSlotText, rejoinCount, rejoinTime, usualDr } from '../text/radio.ts';
+import { pingSlotText, rejoinCount, rejoinTime } from '../text/radio.ts';
 import { CheckField, IndexField, NumberField, SelectField, type useValues } from '../ui/index.ts';
 import { PACKAGES, versionNumber } from './packages.ts';
 import { type Draft, LABELS, NO_CLASS_B, NO_REJOIN } from './profile.ts';

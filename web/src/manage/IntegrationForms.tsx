@@ -74,7 +74,7 @@ function commandOf(one: Integration): string {
     'command-topic': one.commandTopic,
     'target-timeout': one.timeoutSeconds > 0 && String(one.timeoutSeconds),
     strict: one.isStrict && 'true',
-  };
+  } as const;
   if (one.id) return tern('integration update', [one.id], options);
   return tern('integration add', [one.name], {
     application: one.applicationId,

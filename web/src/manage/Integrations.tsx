@@ -4,7 +4,7 @@ import { ApiError, api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { may } from '../app/session.ts';
 import { tern } from '../text/command.ts';
-import { number } from '../text/format.ts';
+import { lowerCase, number } from '../text/format.ts';
 import {
   Badge,
   Button,
@@ -55,17 +55,19 @@ const COLUMNS: Column<Details>[] = [
   { title: 'Skipped', cell: (row) => <Skipped {...row} /> },
 ];
 
+type Verb = 'Skip' | 'Resume' | 'Pause' | 'Test' | 'Delete';
+
 function Actions({ row, open }: { row: Details; open: Open }) {
   const { id, name, applicationId, isPaused } = row.integration;
   const params = { path: { id } };
-  const confirm = (verb: string, text: string, change: () => Promise<unknown>) => ({
+  const confirm = (verb: Verb, text: string, change: () => Promise<unknown>) => ({
     label: `${verb}: ${name}`,
     onClick: () =>
       open((close) => (
         <ConfirmDialog
           title={`${verb}: ${name}`}
           confirm={verb}
-          command={tern(`integration ${verb.toLowerCase()}`, [id])}
+          command={tern(`integration ${lowerCase(verb)}`, [id])}
           isDangerous={verb === 'Skip' || verb === 'Delete'}
           onConfirm={change}
           onClose={close}

@@ -1,9 +1,10 @@
 // The dialogs that add and edit a device profile: the few fields that matter, and the rest folded.
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
+import { findRegion, regionOptions, usualDr } from '../app/regions.ts';
 import { go, link } from '../app/router.ts';
 import { isAdmin, tenantId, tenants } from '../app/session.ts';
-import { usualDr } from '../text/radio.ts';
+import { curl } from '../text/command.ts';
 import {
   CheckField,
   Dialog,
@@ -31,12 +32,10 @@ import {
   bodyOf,
   type Draft,
   draftOf,
-  HAS_FIXED_PLAN,
   hertzOf,
   LABELS,
   NO_CHANNELS,
   NO_REJOIN,
-  REGIONS,
   REVISIONS,
   rejoinText,
   spellingsOf,
@@ -64,7 +63,7 @@ function RadioFields({ form, base }: Props) {
         hasDefault={base.channelPlan === undefined}
         onChange={(channelPlan) => set({ channelPlan })}
       />
-      {HAS_FIXED_PLAN[values.region] ? (
+      {findRegion(values.region)?.hasFixedPlan ? (
         <TextField hint="Like 8-15+65. Empty: the server's." isCode {...field('channels')} />
       ) : (
         <TextField
@@ -173,7 +172,7 @@ function ProfileFields({ form, base }: Props) {
       <TextField isRequired {...field('name')} />
       <div class="field-row">
         <SelectField
-          options={REGIONS.map((region) => [region, region] as const)}
+          options={regionOptions()}
           {...field('region')}
           onChange={(region) => set(inRegion(region, values, base))}
         />
@@ -240,11 +239,11 @@ export function AddProfile({ region, onClose }: { region: Draft['region']; onClo
   const { values } = form;
   const body = bodyOf(values);
   // The command always names the region, because a server may have no default one.
-  const other = values.region === 'EU868' ? 'US915' : 'EU868';
-  const command = commandOf<Draft>({
+  const from: Draft = { ...BLANK, region: values.region === 'EU868' ? 'US915' : 'EU868' };
+  const command = commandOf({
     command: 'profile add',
-    operand: values.name,
-    from: { ...BLANK, region: other },
+    operands: [values.name || 'NAME'],
+    from,
     to: values,
     spellings: {
       ...spellingsOf(values),
@@ -252,7 +251,7 @@ export function AddProfile({ region, onClose }: { region: Draft['region']; onClo
       tenantId: (id) => ({ tenant: tenantName(id) }),
       supportsOtaa: () => ({ abp: true }),
     },
-    request: [root, 'POST', '/api/device-profiles', body],
+    fallback: curl(root, 'POST', '/api/device-profiles', { body }),
   });
   const add = async () => {
     const { id } = await call(api.POST('/api/device-profiles', { body }));
@@ -295,11 +294,11 @@ export function EditProfile({ details, onClose }: { details: Details; onClose: (
   });
   const command = commandOf({
     command: 'profile update',
-    operand: path.id,
+    operands: [path.id],
     from: edit.base,
     to: edit.values,
     spellings: { ...spellingsOf(edit.values), name: option('rename') },
-    request: [root, 'PUT', `/api/device-profiles/${path.id}`, bodyOf(edit.values)],
+    fallback: curl(root, 'PUT', '/api/device-profiles/{id}', { path, body: bodyOf(edit.values) }),
   });
   const saved = () => {
     toast('The device profile is saved.');

@@ -2,6 +2,7 @@
 import { Pencil, Plus, SlidersHorizontal, Trash2 } from 'lucide-preact';
 import { api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
+import { findRegion } from '../app/regions.ts';
 import { go, link } from '../app/router.ts';
 import { isAdmin, may, tenantId } from '../app/session.ts';
 import { tern } from '../text/command.ts';
@@ -42,7 +43,6 @@ import {
   adrText,
   draftOf,
   LABELS,
-  REGIONS,
   REVISIONS,
   rejoinText,
   VERSIONS,
@@ -71,7 +71,7 @@ export function ProfileList() {
   const node = useQuery((signal) => api.GET('/api/v1/node', { signal }), [], {
     everyMs: Number.POSITIVE_INFINITY,
   });
-  const usual = REGIONS.find((name) => name === node.data?.region);
+  const usual = findRegion(node.data?.region)?.name;
   const region = usual ?? list.data?.result[0]?.region ?? 'EU868';
   const add = () => open((close) => <AddProfile region={region} onClose={close} />);
   const options = { tenant: chosenTenantName(), search: query.search };

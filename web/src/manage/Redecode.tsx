@@ -56,7 +56,7 @@ export function RedecodeDialog({ profileId, onClose }: { profileId: string; onCl
       setReport(total);
     } while (total.cursor);
   };
-  const flags = { profile: profileId, since, integration: values.integration || false };
+  const flags = { profile: profileId, since, integration: values.integration };
   return (
     <Dialog title="Decode stored uplinks anew" onClose={onClose}>
       <Form

@@ -103,7 +103,7 @@ function ChangeRole({ member, onClose }: { member: Member; onClose: () => void }
     toast('The role is saved.');
     onClose();
   };
-  const command = curl(root, 'PUT', `/api/tenants/${path.id}/users/${path.userId}`, body);
+  const command = curl(root, 'PUT', '/api/tenants/{id}/users/{userId}', { path, body });
   return (
     <Dialog title={`Role of ${member.email}`} onClose={onClose}>
       <Form submit="Save" command={command} onSubmit={save} onCancel={onClose}>

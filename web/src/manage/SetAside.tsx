@@ -3,7 +3,7 @@ import { RotateCcw, Trash2 } from 'lucide-preact';
 import { api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { tern } from '../text/command.ts';
-import { number } from '../text/format.ts';
+import { lowerCase, number } from '../text/format.ts';
 import { Button, type Column, ConfirmDialog, Dialog, Loaded, Name, Table } from '../ui/index.ts';
 import type { Details } from './IntegrationForms.tsx';
 import type { Open } from './parts.tsx';
@@ -50,7 +50,7 @@ export function SetAsideDialog(props: {
       <ConfirmDialog
         title={`${verb}: ${name}`}
         confirm={verb}
-        command={tern(`integration ${verb.toLowerCase()}`, [id])}
+        command={tern(`integration ${lowerCase(verb)}`, [id])}
         isDangerous={verb === 'Discard'}
         onConfirm={() => call(api.POST(path, { params: { path: { id } }, body: {} }))}
         onClose={close}

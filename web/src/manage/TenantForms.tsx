@@ -2,6 +2,7 @@
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { go, link } from '../app/router.ts';
+import { curl } from '../text/command.ts';
 import {
   CheckField,
   Dialog,
@@ -63,7 +64,7 @@ export function AddTenant({ onClose }: { onClose: () => void }) {
   const body = { tenant: values };
   const command = commandOf({
     command: 'tenant add',
-    operand: values.name,
+    operands: [values.name || 'NAME'],
     from: BLANK,
     to: values,
     spellings: {
@@ -72,7 +73,7 @@ export function AddTenant({ onClose }: { onClose: () => void }) {
       canHaveGateways: () => ({ 'no-gateways': true }),
       maxDeviceCount: option('max-devices'),
     },
-    request: [root, 'POST', '/api/tenants', body],
+    fallback: curl(root, 'POST', '/api/tenants', { body }),
   });
   const add = async () => {
     const { id } = await call(api.POST('/api/tenants', { body }));
@@ -104,11 +105,11 @@ export function EditTenant(props: { details: Schema<'TenantDetails'>; onClose: (
   });
   const command = commandOf({
     command: 'tenant update',
-    operand: edit.base.name,
+    operands: [edit.base.name],
     from: edit.base,
     to: edit.values,
     spellings: { ...SPELLINGS, name: option('rename') },
-    request: [root, 'PUT', `/api/tenants/${path.id}`, { tenant: edit.values }],
+    fallback: curl(root, 'PUT', '/api/tenants/{id}', { path, body: { tenant: edit.values } }),
   });
   const saved = () => {
     toast('The tenant is saved.');

@@ -5,7 +5,7 @@ import { root } from '../api/connection.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { go, link } from '../app/router.ts';
 import { profile, tenantId, tenants } from '../app/session.ts';
-import { tern } from '../text/command.ts';
+import { curl, tern } from '../text/command.ts';
 import { count } from '../text/format.ts';
 import {
   CheckField,
@@ -101,11 +101,11 @@ export function EditUser({ details, onClose }: { details: Schema<'UserDetails'> 
   });
   const command = commandOf({
     command: 'user update',
-    operand: edit.base.email,
+    operands: [edit.base.email],
     from: edit.base,
     to: edit.values,
     spellings: { email: option('rename'), note: option('note'), isAdmin: yesOrNo('admin') },
-    request: [root, 'PUT', `/api/users/${id}`, { user: edit.values }],
+    fallback: curl(root, 'PUT', '/api/users/{id}', { path: { id }, body: { user: edit.values } }),
   });
   const saved = () => {
     toast('The user is saved.');

@@ -1,5 +1,6 @@
 // The application layer packages of a device profile: their names, versions and options.
 import type { Schema } from '../api/client.ts';
+import type { CommandOptions } from '../text/command.ts';
 
 export type Packages = Schema<'AppLayerParams'>;
 
@@ -21,6 +22,7 @@ export const PACKAGES = [
     versions: ['TS005_NOT_IMPLEMENTED', 'TS005_V100', 'TS005_V200'],
   },
 ] as const;
+type Id = (typeof PACKAGES)[number]['id'];
 
 export const NO_PACKAGES: Packages = {
   ts003Version: 'TS003_NOT_IMPLEMENTED',
@@ -32,7 +34,7 @@ export const NO_PACKAGES: Packages = {
 };
 
 /** 1 or 2, or 0 if the package is not implemented. */
-export const versionNumber = (name: string) => Number(/_v(\d)/i.exec(name)?.[1] ?? 0);
+export const versionNumber = (name: string) => Number(/_v(\d)/i.exec(name)?.[1] ?? 0) as 0 | 1 | 2;
 
 export function packagesText(packages: Packages): string {
   return PACKAGES.flatMap(({ id }) => {
@@ -42,7 +44,7 @@ export function packagesText(packages: Packages): string {
 }
 
 export function packageOptions(now: Packages, old: Packages) {
-  const options: Record<string, string | number> = {};
+  const options: Pick<CommandOptions<'profile update'>, Id | `${Id}-fport`> = {};
   for (const { id } of PACKAGES) {
     const [version, port] = [`${id}Version`, `${id}FPort`] as const;
     if (now[version] !== old[version]) options[id] = versionNumber(now[version]) || 'none';

@@ -81,26 +81,6 @@ export const LABELS = {
   tags: 'Tags',
 } as const;
 
-/** Whether a region's channel plan is fixed. A region that the API gains must be named here. */
-export const HAS_FIXED_PLAN: Record<Profile['region'], boolean> = {
-  EU868: false,
-  US915: true,
-  AU915: true,
-  AS923: false,
-  AS923_2: false,
-  AS923_3: false,
-  AS923_4: false,
-  IN865: false,
-  KR920: false,
-  RU864: false,
-  EU433: false,
-  CN779: false,
-  CN470: true,
-  ISM2400: false,
-};
-
-export const REGIONS = Object.keys(HAS_FIXED_PLAN) as Profile['region'][];
-
 export const VERSIONS: Record<Profile['macVersion'], string> = {
   LORAWAN_1_0_0: '1.0.0',
   LORAWAN_1_0_1: '1.0.1',
@@ -164,7 +144,7 @@ export const BLANK: Omit<Draft, 'region'> = {
   tags: {},
 };
 
-export function spellingsOf(draft: Draft): Spellings<Draft> {
+export function spellingsOf(draft: Draft) {
   return {
     description: option('description'),
     region: option('region'),
@@ -214,7 +194,7 @@ export function spellingsOf(draft: Draft): Spellings<Draft> {
     abpRx1Delay: option('abp-rx1-delay'),
     deviceStatusReqInterval: option('status-requests'),
     tags: tagOptions,
-  };
+  } satisfies Spellings<Draft, 'profile update'>;
 }
 
 /** Reads "867.1, 867.3" as hertz. A word that is no number becomes `NaN`. */

@@ -68,7 +68,7 @@ function Check() {
         )}
         {error && <Notice tone="bad">{sentence(error.message)}</Notice>}
       </div>
-      <Command text={tern('routes check')} />
+      <Command text={tern('routes check', [])} />
     </Card>
   );
 }
@@ -134,7 +134,7 @@ export function RouteTable() {
           )}
         </Loaded>
       </Card>
-      <Command text={tern('routes list')} />
+      <Command text={tern('routes list', [])} />
     </MqttPage>
   );
 }

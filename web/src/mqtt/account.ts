@@ -69,7 +69,7 @@ function shownBody(draft: Draft) {
 }
 
 export function addCommand(draft: Draft): string {
-  if (draft.password) return curl(root, 'POST', '/api/v1/mqtt-users', shownBody(draft));
+  if (draft.password) return curl(root, 'POST', '/api/v1/mqtt-users', { body: shownBody(draft) });
   const [kind, id] = draft.scope;
   return tern('mqtt-user add', [draft.name || 'NAME'], {
     application: kind === 'application' && (id || 'APPLICATION'),
@@ -84,7 +84,7 @@ export function addCommand(draft: Draft): string {
 export function updateCommand(from: Draft, to: Draft): string {
   return commandOf({
     command: 'mqtt-user update',
-    operand: to.name,
+    operands: [to.name],
     from,
     to,
     spellings: {
@@ -92,6 +92,9 @@ export function updateCommand(from: Draft, to: Draft): string {
       isStrict: yesOrNo('strict'),
       rules: (text) => ({ rule: rulesOf(text), 'no-rules': rulesOf(text).length === 0 }),
     },
-    request: [root, 'PUT', `/api/v1/mqtt-users/${encodeURIComponent(to.name)}`, shownBody(to)],
+    fallback: curl(root, 'PUT', '/api/v1/mqtt-users/{name}', {
+      path: { name: to.name },
+      body: shownBody(to),
+    }),
   });
 }

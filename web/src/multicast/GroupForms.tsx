@@ -1,10 +1,9 @@
 // The dialogs that add and edit a multicast group.
 import { api, call, type Schema } from '../api/client.ts';
+import { regionOptions, usualDr } from '../app/regions.ts';
 import { go, link } from '../app/router.ts';
-import { REGIONS } from '../manage/profile.ts';
 import { tern } from '../text/command.ts';
 import { parseHex, randomHex } from '../text/hex.ts';
-import { usualDr } from '../text/radio.ts';
 import {
   ApplicationField,
   Dialog,
@@ -101,7 +100,7 @@ function GroupFields({
       <div class="field-row">
         {isNew && <ApplicationField {...bind('applicationId')} />}
         <SelectField
-          options={REGIONS.map((region) => [region, region] as const)}
+          options={regionOptions()}
           {...field('region')}
           onChange={(region) => move(region, values.groupType)}
         />

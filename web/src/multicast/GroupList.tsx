@@ -2,10 +2,10 @@
 import { Plus, Radio } from 'lucide-preact';
 import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
+import { findRegion } from '../app/regions.ts';
 import { link } from '../app/router.ts';
 import { may, tenantId } from '../app/session.ts';
 import { ListCard, listQuery, NameLink, useDialog } from '../manage/parts.tsx';
-import { REGIONS } from '../manage/profile.ts';
 import { tern } from '../text/command.ts';
 import { number } from '../text/format.ts';
 import { className } from '../text/radio.ts';
@@ -33,7 +33,7 @@ export function GroupList() {
   const node = useQuery((signal) => api.GET('/api/v1/node', { signal }), [], {
     everyMs: Number.POSITIVE_INFINITY,
   });
-  const region = REGIONS.find((name) => name === node.data?.region) ?? 'EU868';
+  const region = findRegion(node.data?.region)?.name ?? 'EU868';
   const add = () => open((close) => <AddGroup region={region} onClose={close} />);
   return (
     <Page

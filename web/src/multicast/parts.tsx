@@ -22,11 +22,13 @@ export const GATEWAY_NOTES = {
   remove: 'If none is left, the server chooses the gateways.',
 };
 
-export const classOption = (groupType: string) => ({ class: groupType === 'CLASS_B' ? 'b' : 'c' });
+export const classOption = (groupType: string) =>
+  ({ class: groupType === 'CLASS_B' ? 'b' : 'c' }) as const;
 
-export const schedulingOption = (type: string) => ({
-  scheduling: type === 'GPS_TIME' ? 'gps-time' : 'delay',
-});
+export const schedulingOption = (type: string) =>
+  ({
+    scheduling: type === 'GPS_TIME' ? 'gps-time' : 'delay',
+  }) as const;
 
 interface ChannelProps {
   groupType: FieldProps<string>;

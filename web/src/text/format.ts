@@ -67,3 +67,5 @@ export function sentence(text: string): string {
   const start = isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
   return /[.!?]$/.test(start) ? start : `${start}.`;
 }
+
+export const lowerCase = <T extends string>(text: T) => text.toLowerCase() as Lowercase<T>;

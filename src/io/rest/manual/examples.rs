@@ -179,6 +179,7 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
     ("fPort", "10"),
     ("firstSeenAt", r#""2026-11-20T12:00:00Z""#),
     ("gatewayId", r#""0016c001ff10a235""#),
+    ("regions.pingSlotDr", "3"),
     ("gateways.name", r#""roof""#),
     ("userId", r#""b0a3c1de-1f0e-4f5c-8d53-5a3a0d7f9b11""#),
     ("users.id", r#""b0a3c1de-1f0e-4f5c-8d53-5a3a0d7f9b11""#),

@@ -1,4 +1,4 @@
-//! The lists from which ChirpStack's clients fill their menus.
+//! The lists from which the web page and ChirpStack's clients fill their menus.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,33 @@ pub struct IdAndName {
     pub id: String,
     /// What a person reads.
     pub name: String,
+}
+
+/// The regions that a node knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Regions {
+    /// The regions.
+    pub result: Vec<RegionInfo>,
+}
+
+/// The defaults of a region, and what its channel plans can set.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RegionInfo {
+    /// Name of the region.
+    #[schemars(extend("enum" = lorawan::REGIONS.map(|region| region.name)))]
+    pub name: String,
+    /// Whether its channels are fixed. A plan then has `channels`, and no `extraChannels`.
+    pub has_fixed_plan: bool,
+    /// Whether a plan can set `uplinkDwellTime` and `maxEirp`.
+    pub has_tx_param_setup: bool,
+    /// Whether a plan can set `downlinkDwellTime`.
+    pub has_downlink_dwell_time: bool,
+    /// Default data rate of RX2.
+    pub rx2_dr: u8,
+    /// Default data rate of ping slots.
+    pub ping_slot_dr: u8,
 }
 
 /// The device profiles that the devices of an application have.

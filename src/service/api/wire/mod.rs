@@ -71,7 +71,7 @@ pub use broker::{
     MqttClient, MqttClients, MqttRoute, MqttRoutes, MqttSession, RouteCheck, RouteDifference,
 };
 pub use channel_plan::{AdrDecision, AdrSettings, ChannelPlan, ChannelPlanDetails, Rx1Channel};
-pub use choices::{DeviceTag, DeviceTags, IdAndName, ProfilesInUse};
+pub use choices::{DeviceTag, DeviceTags, IdAndName, ProfilesInUse, RegionInfo, Regions};
 pub use codec::{CodecResult, CodecSubject, CodecTrial, Redecode, RedecodeReport};
 pub use device::{
     ActivationDetails, Device, DeviceActivation, DeviceDetails, DeviceKeys, DeviceKeysDetails,
