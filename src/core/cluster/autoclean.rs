@@ -77,12 +77,6 @@ impl Autoclean {
         *self = Self::default();
     }
 
-    /// Returns how long a member has been unreachable from the leader, or `None` if it was
-    /// reachable at the last check.
-    pub fn downtime(&self, id: RaftId) -> Option<Duration> {
-        self.away.get(&id).copied()
-    }
-
     /// Updates the downtime of each unreachable member. If a member has been unreachable for too
     /// long, returns its id, so that the cluster can stop waiting for that member.
     pub fn check(

@@ -15,21 +15,20 @@ enum Cell<T> {
 pub(crate) struct Arena<T> {
     chunks: Vec<Vec<Cell<T>>>,
     free: Option<u32>,
-    len: usize,
 }
 
 impl<T> Arena<T> {
     pub(crate) const fn new() -> Self {
-        Self { chunks: Vec::new(), free: None, len: 0 }
+        Self { chunks: Vec::new(), free: None }
     }
 
     /// Returns the number of values stored in the arena.
-    pub(crate) const fn len(&self) -> usize {
-        self.len
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.chunks.iter().flatten().filter(|cell| matches!(cell, Cell::Full(_))).count()
     }
 
     pub(crate) fn insert(&mut self, value: T) -> u32 {
-        self.len += 1;
         if let Some(slot) = self.free
             && let Some(cell) = self.cell_mut(slot)
         {
@@ -56,7 +55,6 @@ impl<T> Arena<T> {
         }
         let before = core::mem::replace(cell, Cell::Free(free));
         self.free = Some(slot);
-        self.len -= 1;
         match before {
             Cell::Full(value) => Some(value),
             Cell::Free(_) => None,

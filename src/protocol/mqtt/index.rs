@@ -132,12 +132,6 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
         self.filters.len()
     }
 
-    /// Returns the number of nodes in the trie, including its root. Only filters with a wildcard
-    /// need trie nodes.
-    pub fn trie_nodes(&self) -> usize {
-        self.nodes.len()
-    }
-
     /// Iterates over all topic filters in order, each with its key-value pairs sorted by key.
     pub fn iter(&self) -> impl Iterator<Item = (&TopicFilter, impl Iterator<Item = (K, &V)>)> {
         self.filters

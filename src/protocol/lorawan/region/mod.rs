@@ -519,12 +519,6 @@ impl Region {
         }
     }
 
-    /// Returns the frequency in hertz of the beacon sent at `beacon_time`. The beacon time is given
-    /// in GPS seconds and is a multiple of 128.
-    pub fn beacon_frequency(&self, beacon_time: u32) -> u32 {
-        in_turn(self.class_b.beacon_hz, beacon_time / 128)
-    }
-
     /// Returns a device's ping slot frequency in hertz. `beacon_time` is the start of the beacon
     /// period, in GPS seconds.
     pub fn ping_slot_frequency(&self, dev_addr: DevAddr, beacon_time: u32) -> u32 {
