@@ -5,10 +5,10 @@ use bytes::Bytes;
 use clock::{Duration, WallTime};
 use lorawan::{DevAddr, DevEui, Downlink, DutyCycle, GatewayEui, TxStatus, Uplink};
 
-use super::airtime::AirtimeReport;
+use super::buffer::uplink_buffer::FrameId;
 use super::error::{LogCode, UplinkError, WrongPlan};
+use super::schedule::airtime::AirtimeReport;
 use super::trace::FrameTrace;
-use super::uplink_buffer::FrameId;
 use crate::{AcceptJoin, AcceptUplink, NodeId, PlanDownlink, RecordTxAck, RequestId, SessionEpoch};
 
 /// An action that the MAC state machine asks its caller to perform. The caller must perform the

@@ -11,10 +11,10 @@ use clock::{Instant, WallTime};
 use lorawan::{CounterSample, DevEui, DevNonce, JoinEui, Modulation, Region};
 use planted_bugs::Bug;
 
-use super::downlink::Window;
-use super::obstacles::Withheld;
+use super::answer::downlink::Window;
+use super::answer::obstacles::Withheld;
+use super::send::transmit::TransmissionId;
 use super::trace::FlowTrace;
-use super::transmit::TransmissionId;
 use crate::{
     AcceptJoin, AcceptUplink, Digest, FCntRange, NodeId, PlanDownlink, Reception, Rejoin,
     RequestId, SessionEpoch,
@@ -26,11 +26,11 @@ pub(super) const FLOWS_MAX: usize = 32_768;
 
 /// Identifies the record (`Flow`) that tracks one frame while the node processes it. Identifiers
 /// are never reused.
-pub(super) type FlowId = u64;
+pub(crate) type FlowId = u64;
 
 /// The lookup key for deduplication: receptions with equal `FlowKey`s are copies of the same frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum FlowKey {
+pub(crate) enum FlowKey {
     Data { dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32, digest: Digest },
     Join { dev_eui: DevEui, join_eui: JoinEui, dev_nonce: DevNonce, rejoin: Option<Rejoin> },
 }
@@ -46,7 +46,7 @@ impl FlowKey {
 /// A pending operation that a frame is waiting on: either a Raft proposal or a downlink
 /// transmission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Pending {
+pub(crate) enum Pending {
     /// The frame is waiting for the reply to this Raft proposal.
     Request(RequestId),
     /// The node has responded to the frame with a downlink, and is waiting to learn whether the
@@ -57,7 +57,7 @@ pub(super) enum Pending {
 /// One gateway's reception of a frame, together with the time at which the gateway's report reached
 /// a node.
 #[derive(Clone, Debug)]
-pub(super) struct RxInfo {
+pub(crate) struct RxInfo {
     pub(super) reception: Reception,
     pub(super) received_at: Instant,
     /// Opaque bytes that the node must copy into the downlink if it responds through this gateway;
@@ -96,7 +96,7 @@ impl RxInfo {
 
 /// A frame that this node is handling.
 #[derive(Debug)]
-pub(super) struct Flow {
+pub(crate) struct Flow {
     pub(super) key: FlowKey,
     /// The PHYPayload of the frame's first reception.
     pub(super) frame: Bytes,
@@ -121,14 +121,14 @@ pub(super) struct Flow {
 
 /// The data that is specific to the type of frame: a data uplink or a join-request.
 #[derive(Debug)]
-pub(super) enum Body {
+pub(crate) enum Body {
     Data(Box<DataBody>),
     Join(Box<JoinBody>),
 }
 
 /// A data frame that this node is handling.
 #[derive(Debug)]
-pub(super) struct DataBody {
+pub(crate) struct DataBody {
     /// The proposal that asks the cluster to accept the frame. When the deduplication window
     /// closes, the node adds the gateway receptions to the proposal. The node also includes its
     /// next unused downlink frame counter in the proposal.
@@ -147,7 +147,7 @@ pub(super) struct DataBody {
 
 /// A join-request that this node is handling.
 #[derive(Debug)]
-pub(super) struct JoinBody {
+pub(crate) struct JoinBody {
     /// Data rate index of the join-request.
     pub(super) dr: u8,
     /// The Raft proposal for this activation, or `None` if the node has not built it yet.
@@ -161,7 +161,7 @@ pub(super) struct JoinBody {
 
 /// The current stage in the processing of a frame.
 #[derive(Debug)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     /// This node has forwarded the frame to the node responsible for the device (`owner`), and is
     /// waiting for the cluster to commit the frame.
     Forwarded { owner: NodeId },
@@ -188,7 +188,7 @@ pub(super) enum Stage {
     /// result. `again`: if true, the node resubmits its Raft proposal when `Flow::deadline` passes.
     /// `until`: the time at which the node stops waiting for the reply.
     Planning { request: RequestId, plan: PlanDownlink, again: bool, until: Instant },
-    /// The node is sending the downlink in response to the frame; see [`super::transmit`].
+    /// The node is sending the downlink in response to the frame; see [`super::send::transmit`].
     Sending,
     /// The frame is fully handled. The node remembers the frame for a while in order to recognise
     /// duplicates.
@@ -211,7 +211,7 @@ impl Stage {
 
 /// All frames that this node is handling.
 #[derive(Debug, Default)]
-pub(super) struct Flows {
+pub(crate) struct Flows {
     /// Boxed, because a flow is large, and is taken out and put back at each step.
     by_id: BTreeMap<FlowId, Box<Flow>>,
     by_key: BTreeMap<FlowKey, FlowId>,

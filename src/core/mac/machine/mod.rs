@@ -13,89 +13,67 @@
 //! poll until no effects are left before it makes another call. `docs/architecture.md` describes
 //! the path of a frame through the whole cluster.
 
-mod airtime;
-mod booking;
-mod buffering;
+mod activation;
+mod answer;
+mod buffer;
 mod caches;
-mod candidates;
-mod class_b_c;
-mod decoding;
-mod dedup;
-mod dev_addr;
-mod device_time;
-mod downlink;
 mod drain;
-mod duty_cycle;
 mod effect;
 mod error;
-mod event_times;
-mod f_cnt_allocator;
 mod flow;
-mod forward;
-mod gateway_clocks;
-mod immediate;
-mod join;
-mod late_copies;
-mod mic_1_1;
-mod mic_budget;
-mod multicast;
-mod obstacles;
-mod outgoing;
-mod overtaken;
-mod ping_slots;
-mod rejoin;
-mod repeats;
-mod requeue;
-mod respond;
-mod round_trips;
+mod late;
+mod receive;
+mod schedule;
+mod send;
 mod trace;
-mod transmit;
-mod tx_schedule;
-mod unverified;
-mod uplink;
-mod uplink_buffer;
-mod verify;
 mod views;
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use clock::{Duration, Instant, Now};
 use lorawan::{DevEui, GatewayEui, NetId};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-pub use airtime::{AirtimeReport, AirtimeUse};
-pub use dev_addr::DevAddrPrefix;
+pub use activation::dev_addr::DevAddrPrefix;
+pub use answer::f_cnt_allocator::PersistedFCnt;
+pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
 pub use effect::{
     BufferWrite, CounterKind, Effect, FCntWrite, FrameOutcome, FrameReport, LogEvent, LogLevel,
     Milestone, NotSent,
 };
 pub use error::{LogCode, UplinkError, WrongPlan};
-pub use f_cnt_allocator::PersistedFCnt;
-pub use forward::Owner;
-pub use multicast::{MulticastRequest, MulticastTurn, TurnGateway};
+pub use receive::forward::Owner;
+pub use schedule::airtime::{AirtimeReport, AirtimeUse};
+pub use send::multicast::{MulticastRequest, MulticastTurn, TurnGateway};
 pub use trace::{AnswerTrace, AttemptTrace, FrameTrace, ReceptionTrace, UplinkContent};
-pub use uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
 pub use views::{Devices, GatewayAccess, GatewayView, JoinView, LinkView, SessionView};
 
 use crate::{NodeId, RequestId};
-use airtime::AirtimeLedger;
-use buffering::LATE_AFTER;
+use answer::f_cnt_allocator::FCntAllocator;
+use answer::requeue::OverduePlans;
+use buffer::buffering::LATE_AFTER;
+use buffer::unverified::UnverifiedUplinks;
+use buffer::uplink_buffer::UplinkBuffer;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
-use class_b_c::ClassBCScheduler;
-use f_cnt_allocator::FCntAllocator;
 use flow::{Body, Flow, Flows, Pending, Stage};
-use late_copies::RecentFrames;
-use mic_budget::MicBudget;
-use repeats::Repeats;
-use requeue::OverduePlans;
-use transmit::Transmissions;
-use tx_schedule::TxSchedule;
-use unverified::UnverifiedUplinks;
-use uplink_buffer::UplinkBuffer;
+use late::event_times::EventTimes;
+use late::gateway_clocks::GatewayClocks;
+use late::late_copies::RecentFrames;
+use receive::dedup::{PATH_POLL, awaits_path};
+use receive::mic_budget::MicBudget;
+use receive::repeats::Repeats;
+use schedule::airtime::AirtimeLedger;
+use schedule::booking::UnbookedRequests;
+use schedule::round_trips::RoundTrips;
+use schedule::tx_schedule::TxSchedule;
+use send::class_b_c::ClassBCScheduler;
+use send::multicast::MulticastAcks;
+use send::ping_slots::GpsReferences;
+use send::transmit::Transmissions;
 
 /// Maximum time that a node waits for the cluster to accept or reject a proposed frame. If a
 /// confirmed uplink is not acknowledged, the device retransmits it.
@@ -176,9 +154,9 @@ pub struct Mac {
     downlinks: DownlinkCache,
     refusals: RefusalCache,
     recent: RecentFrames,
-    clocks: gateway_clocks::GatewayClocks,
-    arrival_times: event_times::EventTimes,
-    gateway_times: event_times::EventTimes,
+    clocks: GatewayClocks,
+    arrival_times: EventTimes,
+    gateway_times: EventTimes,
     repeats: Repeats,
     mic_budget: MicBudget,
     records: PendingTxAcks,
@@ -187,11 +165,10 @@ pub struct Mac {
     schedule: TxSchedule,
     airtime: AirtimeLedger,
     class_b_c: ClassBCScheduler,
-    gps: ping_slots::GpsReferences,
-    round_trips: round_trips::RoundTrips,
-    unbooked: VecDeque<(Instant, booking::Unbooked)>,
-    /// The multicast frames under way, at most one for each group, with their answers.
-    multicast_acks: BTreeMap<(GatewayEui, u32), (candidates::Timing, Option<lorawan::TxStatus>)>,
+    gps: GpsReferences,
+    round_trips: RoundTrips,
+    unbooked: UnbookedRequests,
+    multicast_acks: MulticastAcks,
     log_time: LogTime,
     next_downlink_id: u32,
     effects: VecDeque<Effect>,
@@ -219,9 +196,9 @@ impl Mac {
             downlinks: DownlinkCache::default(),
             refusals: RefusalCache::default(),
             recent: RecentFrames::default(),
-            clocks: gateway_clocks::GatewayClocks::default(),
-            arrival_times: event_times::EventTimes::default(),
-            gateway_times: event_times::EventTimes::default(),
+            clocks: GatewayClocks::default(),
+            arrival_times: EventTimes::default(),
+            gateway_times: EventTimes::default(),
             repeats: Repeats::default(),
             mic_budget: MicBudget::default(),
             records: PendingTxAcks::default(),
@@ -229,10 +206,10 @@ impl Mac {
             log_limit: LogLimit::default(),
             schedule: TxSchedule::default(),
             class_b_c: ClassBCScheduler::default(),
-            gps: ping_slots::GpsReferences::default(),
-            round_trips: round_trips::RoundTrips::default(),
-            unbooked: VecDeque::new(),
-            multicast_acks: BTreeMap::new(),
+            gps: GpsReferences::default(),
+            round_trips: RoundTrips::default(),
+            unbooked: UnbookedRequests::default(),
+            multicast_acks: MulticastAcks::default(),
             log_time: LogTime::default(),
             airtime: AirtimeLedger::new(next_downlink_id),
             next_downlink_id,
@@ -273,10 +250,10 @@ impl Mac {
                 }
                 Stage::Standby { .. } => self.done(now, &mut flow),
                 Stage::Collecting
-                    if dedup::awaits_path(now.instant, devices, &flow, self.config.dedup) =>
+                    if awaits_path(now.instant, devices, &flow, self.config.dedup) =>
                 {
-                    (flow.stage, flow.deadline) =
-                        (Stage::Collecting, now.instant + dedup::PATH_POLL);
+                    flow.stage = Stage::Collecting;
+                    flow.deadline = now.instant + PATH_POLL;
                 }
                 Stage::Collecting => self.close_window(now, devices, &mut flow),
                 Stage::Waiting => self.respond(now, devices, &mut flow),

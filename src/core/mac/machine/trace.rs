@@ -10,11 +10,11 @@ use lorawan::{DevEui, GatewayEui, Modulation, TxStatus, Uplink};
 use planted_bugs::Bug;
 
 use super::Mac;
-use super::dedup::strength;
-use super::downlink::gateway_count;
+use super::answer::downlink::gateway_count;
 use super::effect::{Effect, FrameOutcome, NotSent};
 use super::error::UplinkError;
 use super::flow::{Body, Flow};
+use super::receive::dedup::strength;
 use crate::{AcceptUplink, NodeId, RECEPTIONS_MAX, Reception};
 
 /// One frame from its receptions to its answer.
@@ -172,7 +172,7 @@ impl AnswerTrace {
 
 /// The part of a trace that a `Flow` does not hold anyway.
 #[derive(Debug, Default)]
-pub(super) struct FlowTrace {
+pub(crate) struct FlowTrace {
     verdict: Option<(Instant, FrameOutcome)>,
     pub(super) answer: Option<AnswerTrace>,
 }

@@ -5,7 +5,7 @@
 use clock::{Duration, Instant};
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Key};
 
-use super::forward::Owner;
+use super::receive::forward::Owner;
 use crate::transition::{GapHorizon, QueueItem};
 use crate::{DeviceSession, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
 

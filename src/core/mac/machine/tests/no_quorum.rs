@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use lorawan::{DevAddr, FCtrl, MacCommand as _, UplinkMacCommand};
 
-use super::super::uplink_buffer::UplinkBuffer;
+use super::super::buffer::uplink_buffer::UplinkBuffer;
 use super::super::{Effect, FrameId, FrameOutcome, NotSent, PersistedFCnt};
 use super::world::{GATEWAY, World, confirmed_up, data_up, plain_up};
 use crate::fixtures::{DEV_EUI, OWNER};

@@ -3,11 +3,11 @@
 use clock::Duration;
 use lorawan::TxStatus;
 
-use super::super::airtime::Priority;
-use super::super::candidates::Candidate;
-use super::super::class_b_c::SEND_WITHIN;
-use super::super::downlink::class_c_window;
-use super::super::outgoing::Outgoing;
+use super::super::answer::downlink::class_c_window;
+use super::super::schedule::airtime::Priority;
+use super::super::send::candidates::Candidate;
+use super::super::send::class_b_c::SEND_WITHIN;
+use super::super::send::outgoing::Outgoing;
 use super::super::{LinkView, LogEvent};
 use super::world::{GATEWAY, SECOND, World, confirmed_up};
 use crate::fixtures::lora;

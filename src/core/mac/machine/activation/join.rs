@@ -1,0 +1,301 @@
+//! Handles over-the-air activation (OTAA) of devices. The node builds the join-accept before it
+//! proposes the activation to the Raft log. The node sends the join-accept only after the cluster
+//! has committed the activation.
+//!
+//! Source: LoRaWAN 1.0.4 §6.2, 1.1 §6.2.
+
+use bytes::Bytes;
+use clock::Now;
+use lorawan::{
+    DevAddr, JOIN_ACCEPT_DELAY1, JoinAccept, JoinContext, JoinNonce, JoinReqType, Key, NetId,
+    RX2_AFTER_RX1, derive_js_enc_key, derive_js_int_key, derive_session_1_0, derive_session_1_1,
+};
+use planted_bugs::Bug;
+use rand_chacha::rand_core::Rng as _;
+
+use crate::machine::Mac;
+use crate::machine::answer::downlink::{data_windows, join_windows};
+use crate::machine::effect::{Effect, FrameOutcome};
+use crate::machine::error::UplinkError;
+use crate::machine::flow::{Body, Flow, FlowKey, Pending, Stage};
+use crate::machine::receive::verify::region_of;
+use crate::machine::schedule::airtime::Priority;
+use crate::machine::send::candidates::candidates;
+use crate::machine::send::outgoing::Outgoing;
+use crate::machine::views::{Devices, JoinView};
+use crate::{
+    AcceptJoin, EXTRA_CHANNELS_MAX, JoinReply, MacProfile, MacVersion, RECEPTIONS_MAX, Rejoin,
+    RequestId, RxWindows, SessionKeys,
+};
+
+/// The highest possible JoinNonce. JoinNonce is a 24-bit field.
+const JOIN_NONCE_MAX: u32 = 0x00FF_FFFF;
+/// Maximum number of attempts to pick a random device address that is not already in use. If the
+/// node finds no free address, it gives the device an address that another device already uses. If
+/// two devices share an address, the MIC shows which device has sent a frame.
+const DRAWS_MAX: usize = 16;
+/// Maximum number of times the node rebuilds a join-accept. The node must rebuild the join-accept
+/// if a concurrent activation has used the same JoinNonce.
+const REBUILDS_MAX: u8 = 3;
+
+impl Mac {
+    /// Derives and encrypts the session keys, builds the join-accept, and proposes the device's
+    /// activation to the Raft log.
+    ///
+    /// * `nonce`: the JoinNonce to use, or `None` to use the device's next JoinNonce from the
+    ///   replicated state.
+    pub(crate) fn propose_join(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        nonce: Option<JoinNonce>,
+    ) {
+        match self.build_join(devices, flow, nonce) {
+            Ok((join, join_accept)) => {
+                let request = self.draw_request();
+                if let Body::Join(body) = &mut flow.body {
+                    body.join = Some(join.clone());
+                    body.join_accept = join_accept;
+                }
+                flow.await_commit(flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1, request);
+                self.effects.push_back(Effect::Join { request, join: Box::new(join) });
+            }
+            Err(error) => self.refuse(now, flow, error),
+        }
+    }
+
+    fn build_join(
+        &mut self,
+        devices: &impl Devices,
+        flow: &Flow,
+        nonce: Option<JoinNonce>,
+    ) -> Result<(AcceptJoin, Bytes), UplinkError> {
+        let (FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin }, Body::Join(body)) =
+            (flow.key, &flow.body)
+        else {
+            return Err(UplinkError::Unserved { mtype: lorawan::MType::RejoinRequest });
+        };
+        let gone = UplinkError::Gone { dev_eui };
+        let JoinView { profile, nwk_key, app_key, next_join_nonce, .. } =
+            devices.join(dev_eui).ok_or(gone)?;
+        let nwk_key = nwk_key.ok_or(UplinkError::NoRootKey { dev_eui })?;
+        if planted_bugs::planted(Bug::SecretInLog) {
+            let key = u128::from_be_bytes(*nwk_key.expose());
+            tracing::info!(%dev_eui, key = format!("{key:032x}"), "join");
+        }
+        let next = nonce.unwrap_or(next_join_nonce);
+        if next.0 > JOIN_NONCE_MAX {
+            return Err(UplinkError::JoinNonceExhausted { dev_eui, next });
+        }
+        let region = region_of(dev_eui, profile)?;
+        let dev_addr = self.draw_dev_addr(devices);
+        let net_id = self.config.net_id;
+        let app_key = app_key.filter(|_| profile.mac_version.is_1_1() && devices.supports_1_1());
+        let keys = SessionKeys::from(match &app_key {
+            Some(app_key) => derive_session_1_1(&nwk_key, app_key, next, join_eui, dev_nonce),
+            None if rejoin.is_some() => return Err(UplinkError::NoRootKey { dev_eui }),
+            None => derive_session_1_0(&nwk_key, next, net_id, dev_nonce),
+        });
+        let windows = offered_windows(devices, dev_eui, rejoin, (profile, region));
+        let mut seal_nonce = [0; 24];
+        self.rng.fill_bytes(&mut seal_nonce);
+        let keys = devices.seal(dev_eui, &keys, seal_nonce);
+        let join = AcceptJoin {
+            dev_eui,
+            join_eui,
+            dev_nonce,
+            expected_join_nonce: next,
+            dev_addr,
+            mac_version: session_version(profile.mac_version, app_key.is_some()),
+            keys: keys.ok_or(UplinkError::KeysUnavailable { dev_eui })?,
+            rx1_delay_s: windows.rx1_delay_s,
+            rx1_dr_offset: windows.rx1_dr_offset,
+            rx2_dr: windows.rx2_dr,
+            extra_channels_hz: extra_channels(profile, region, rejoin),
+            rejoin,
+            owner: self.config.owner,
+            dr: body.dr,
+            frequency_hz: flow.frequency_hz,
+            modulation: flow.modulation,
+            receptions: {
+                let copies = flow.copies.iter().take(RECEPTIONS_MAX);
+                copies.map(|copy| copy.reception.clone()).collect()
+            },
+            received_at: flow.received_wall,
+        };
+        let join_accept = encode(&join_accept_of(&join, profile, region, net_id), &join, &nwk_key);
+        Ok((join, join_accept.into()))
+    }
+
+    /// Picks a random device address from this network's address ranges. If every random pick is
+    /// already in use, the function returns the last pick anyway, because LoRaWAN allows devices to
+    /// share a DevAddr.
+    fn draw_dev_addr(&mut self, devices: &impl Devices) -> DevAddr {
+        let prefixes = &self.config.dev_addr_prefixes;
+        let mut drawn = DevAddr::default();
+        for _ in 0..DRAWS_MAX {
+            let which = self.rng.next_u32() as usize % prefixes.len().max(1);
+            let random = self.rng.next_u32();
+            drawn = prefixes.get(which).map_or(drawn, |prefix| prefix.fill(random));
+            if !devices.is_dev_addr_taken(drawn) {
+                break;
+            }
+        }
+        drawn
+    }
+
+    /// Handles the cluster's reply to a proposal to activate a device.
+    pub fn handle_join_reply(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        request: RequestId,
+        reply: JoinReply,
+    ) {
+        let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
+        let committing =
+            matches!(flow.stage, Stage::Committing { request: pending, .. } if pending == request);
+        if let (Body::Join(body), true) = (&mut flow.body, committing) {
+            let FlowKey::Join { dev_eui, dev_nonce, rejoin, .. } = flow.key else {
+                return self.flows.put(id, flow);
+            };
+            match reply {
+                JoinReply::Accepted { .. } => self.send_join_accept(now, devices, &mut flow),
+                JoinReply::JoinNonceMoved { next } if body.rebuilt < REBUILDS_MAX => {
+                    body.rebuilt += 1;
+                    self.propose_join(now, devices, &mut flow, Some(next));
+                }
+                JoinReply::JoinNonceMoved { .. } => self.give_up(now, &mut flow),
+                JoinReply::DevNonceUsed if rejoin.is_some() => {
+                    let replayed = UplinkError::RejoinReplayed { dev_eui, rj_count: dev_nonce.0 };
+                    self.refuse(now, &mut flow, replayed);
+                }
+                JoinReply::DevNonceUsed => {
+                    self.refuse(now, &mut flow, UplinkError::DevNonceUsed { dev_eui, dev_nonce });
+                }
+                JoinReply::SessionPending => {
+                    self.refuse(now, &mut flow, UplinkError::RejoinTooSoon { dev_eui });
+                }
+                JoinReply::Gone => self.refuse(now, &mut flow, UplinkError::Gone { dev_eui }),
+            }
+        }
+        self.flows.put(id, flow);
+    }
+
+    fn send_join_accept(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        let dev_eui = flow.key.dev_eui();
+        let Body::Join(body) = &flow.body else { return };
+        let Some(join) = &body.join else { return };
+        let best = flow.copies.first().map(|copy| copy.reception.gateway);
+        let joined = FrameOutcome::Joined { dev_addr: join.dev_addr };
+        let windows = match devices.current_session(dev_eui).filter(|_| join.rejoin.is_some()) {
+            // The device is still in its session. Only the delays are those of a join.
+            Some(view) => {
+                let mut all = data_windows(
+                    flow.region,
+                    (view.session, view.profile),
+                    flow.frequency_hz,
+                    body.dr,
+                );
+                for one in &mut all {
+                    one.delay = JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1 * u32::from(one.number - 1);
+                }
+                all
+            }
+            None => join_windows(flow.region, flow.frequency_hz, body.dr),
+        };
+        let (delay, bytes) = (self.config.gateway_delay, body.join_accept.clone());
+        let outgoing =
+            candidates(devices, &flow.copies, &windows, delay, (bytes.len(), Some(now.instant)))
+                .map(|candidates| Outgoing {
+                    dev_eui,
+                    dev_addr: None,
+                    bytes,
+                    counter: None,
+                    priority: Priority::JoinAccept,
+                    candidates,
+                });
+        self.recent.note_flow(flow);
+        flow.trace.decide(now, &joined);
+        self.report_frame(now, dev_eui, best, joined);
+        self.effects.push_back(flow.accepted_after(now.instant));
+        self.send_response(now, flow, outgoing);
+    }
+}
+
+/// The LoRaWAN version of a new session. If the join-accept does not set OptNeg, a LoRaWAN 1.1
+/// device behaves like a 1.0.x device for that session (LoRaWAN 1.1 §6.1.1).
+fn session_version(version: MacVersion, opt_neg: bool) -> MacVersion {
+    if version.is_1_1() && !opt_neg { MacVersion::V1_0_3 } else { version }
+}
+
+fn extra_channels(
+    profile: &MacProfile,
+    region: &lorawan::Region,
+    rejoin: Option<Rejoin>,
+) -> Vec<u32> {
+    // With a CFList, a join-accept at SF10 lasts longer than the dwell time.
+    let is_limited =
+        profile.tx_params().downlink_dwell_time && !planted_bugs::planted(Bug::DwellTimeIgnored);
+    if region.is_fixed_plan() || is_limited || rejoin.is_some() {
+        return Vec::new();
+    }
+    profile.extra_channels_hz.iter().copied().take(EXTRA_CHANNELS_MAX).collect()
+}
+
+/// Fills in the fields of the join-accept.
+fn join_accept_of(
+    join: &AcceptJoin,
+    profile: &MacProfile,
+    region: &lorawan::Region,
+    net_id: NetId,
+) -> JoinAccept {
+    // The node includes channel masks in the CFList only if the device's LoRaWAN version supports
+    // that kind of CFList. If the device's LoRaWAN version is below 1.0.3, the channel masks are
+    // sent in a LinkADRReq after activation.
+    let masks = profile.channels.filter(|_| profile.mac_version.knows_mask_list());
+    let enabled: Vec<u8> = masks.iter().flat_map(crate::ChannelSet::iter).collect();
+    JoinAccept {
+        join_nonce: join.expected_join_nonce,
+        net_id,
+        dev_addr: join.dev_addr,
+        opt_neg: join.mac_version.is_1_1(),
+        rx1_dr_offset: join.rx1_dr_offset,
+        rx2_dr: join.rx2_dr,
+        rx_delay: join.rx1_delay_s,
+        cf_list: region.cf_list(&join.extra_channels_hz, enabled).filter(|_| join.rejoin.is_none()),
+    }
+}
+
+/// The receive windows of the new session. After a rejoin of type 0 or 1, LoRaMac-node returns to
+/// the defaults whatever the join-accept says. So it says the defaults, and MAC commands follow.
+fn offered_windows(
+    devices: &impl Devices,
+    dev_eui: lorawan::DevEui,
+    rejoin: Option<Rejoin>,
+    (profile, region): (&MacProfile, &lorawan::Region),
+) -> RxWindows {
+    match (rejoin, devices.current_session(dev_eui)) {
+        (None, _) => profile.windows(region),
+        (Some(Rejoin::Type2(_)), Some(view)) => view.session.windows(),
+        (Some(_), _) => profile.boot_windows(region),
+    }
+}
+
+/// Signs and encrypts a join-accept.
+fn encode(accept: &JoinAccept, join: &AcceptJoin, nwk_key: &Key) -> Vec<u8> {
+    if !accept.opt_neg {
+        return accept.encode_1_0(nwk_key);
+    }
+    let join_req_type = match join.rejoin {
+        None => JoinReqType::Join,
+        Some(Rejoin::Type0(_)) => JoinReqType::Rejoin0,
+        Some(Rejoin::Type1) => JoinReqType::Rejoin1,
+        Some(Rejoin::Type2(_)) => JoinReqType::Rejoin2,
+    };
+    let context = JoinContext { join_req_type, join_eui: join.join_eui, dev_nonce: join.dev_nonce };
+    let js_enc_key = join.rejoin.map(|_| derive_js_enc_key(nwk_key, join.dev_eui));
+    let js_int_key = derive_js_int_key(nwk_key, join.dev_eui);
+    accept.encode_1_1(&js_int_key, js_enc_key.as_ref().unwrap_or(nwk_key), &context)
+}

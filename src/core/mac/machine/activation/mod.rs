@@ -1,0 +1,5 @@
+//! Over-the-air activation: join-requests, rejoin-requests and device addresses.
+
+pub(super) mod dev_addr;
+mod join;
+pub(super) mod rejoin;

@@ -1,0 +1,533 @@
+//! Buffers uplinks on disk while the cluster cannot commit them. A node can acknowledge an uplink
+//! even without a quorum. The ACK takes its downlink frame counter from a range that the cluster
+//! reserved for the node in advance.
+//!
+//! A node does not need to detect whether it is partitioned from the cluster. The cluster normally
+//! commits an uplink within a few milliseconds. If an uplink is not committed within
+//! [`BUFFER_AFTER`], the node writes the uplink to disk and asks another node to store a backup
+//! copy. After buffering an uplink, the node can acknowledge it in the device's usual receive
+//! windows. MAC requests and queued downlinks must wait for a Raft commit. When the cluster regains
+//! a quorum, the node proposes its buffered uplinks to the Raft log, oldest first.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use clock::{Duration, Instant, Now};
+use lorawan::DevEui;
+use planted_bugs::Bug;
+
+use super::uplink_buffer::{BUFFER_RETRY, BufferedUplink, FrameId, ReplicaState};
+use crate::machine::Mac;
+use crate::machine::answer::f_cnt_allocator::PersistedFCnt;
+use crate::machine::answer::respond::{bare, expected_plan};
+use crate::machine::effect::{BufferWrite, Effect, FrameOutcome, NotSent};
+use crate::machine::error::UplinkError;
+use crate::machine::flow::{Body, Flow, FlowKey, Stage};
+use crate::machine::trace::AnswerTrace;
+use crate::machine::views::Devices;
+use crate::{AcceptUplink, NodeId, RequestId, UplinkReply};
+
+/// How long a node waits for the cluster to commit an uplink before it buffers the uplink on disk.
+pub(crate) const BUFFER_AFTER: Duration = Duration::from_millis(50);
+/// Safety margin before a downlink's deadline. When only this much time remains, the node stops
+/// waiting for a Raft commit and responds to the device. The deadline is the latest time at which
+/// the node can pass the downlink to a gateway. This duration must be long enough to write the
+/// downlink's frame counter to disk.
+pub(crate) const RESPONSE_MARGIN: Duration = Duration::from_millis(60);
+/// A node that holds a backup copy of an uplink waits this long before proposing the uplink to the
+/// cluster. The delay gives the original node a chance to propose the uplink first.
+const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
+/// A buffered uplink is considered overdue after this long. Overdue uplinks are reported as the
+/// node's backlog. By then, it is too late to respond to the device.
+const BACKLOG_AFTER: Duration = Duration::from_secs(2);
+/// After the cluster regains a quorum, the node waits this long before it proposes its buffered
+/// uplinks. The delay lets the node catch up on the Raft log entries that the other nodes have
+/// committed in the meantime.
+const CATCH_UP_DELAY: Duration = Duration::from_millis(500);
+/// An uplink that has been buffered for longer than this is marked as late, because the device's
+/// receive windows have closed.
+pub(crate) const LATE_AFTER: Duration = Duration::from_secs(2);
+
+impl Mac {
+    /// Records whether the cluster currently has a quorum and can commit proposals.
+    pub fn handle_quorum(&mut self, now: Now, has_quorum: bool) {
+        let buffer = &mut self.buffer;
+        match (has_quorum, buffer.quorum_since) {
+            (true, None) => {
+                buffer.quorum_since = Some(now.instant);
+                buffer.next_scan = Some(now.instant + CATCH_UP_DELAY);
+                self.unverified.handle_quorum(now.instant, true);
+            }
+            (false, Some(_)) => {
+                (buffer.quorum_since, buffer.next_scan) = (None, None);
+                self.unverified.handle_quorum(now.instant, false);
+            }
+            (true, Some(_)) | (false, None) => {}
+        }
+    }
+
+    /// Buffers an uplink on disk so that it is not lost. Call this when the cluster has not
+    /// committed the uplink in time.
+    ///
+    /// * `request`: the ID of the proposal for this uplink. `in_flight`: whether the proposal is
+    ///   still in flight. The value is false if the proposal has failed.
+    pub(crate) fn buffer_uplink(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        request: RequestId,
+        in_flight: bool,
+    ) -> bool {
+        let Body::Data(body) = &flow.body else { return false };
+        let id = FrameId::of(&body.accept);
+        if self.buffer.get(&id).is_none() {
+            let replica = devices.replica(id.dev_eui).filter(|_| self.config.needs_replica);
+            let frame = encode(&body.accept);
+            let entry = BufferedUplink {
+                replica: replica.map_or(ReplicaState::Unavailable, |_| ReplicaState::Requested),
+                request: Some(request),
+                in_flight,
+                late: body.accept.late,
+                next_f_cnt: body.accept.next_f_cnt,
+                ..BufferedUplink::new(
+                    body.accept.received_at,
+                    frame,
+                    self.config.owner,
+                    now.instant,
+                )
+            };
+            if !self.write_buffered(now, id, entry, replica) {
+                return false;
+            }
+        }
+        flow.stage = Stage::Buffered { request, is_last_call: false };
+        flow.deadline = self.respond_at(flow).max(now.instant);
+        if !in_flight {
+            self.schedule_scan(now.instant);
+        }
+        true
+    }
+
+    /// Returns the time at which the node should respond to an uplink. By then the deduplication
+    /// window has closed, and applications have had time to queue a downlink.
+    pub(crate) fn respond_at(&self, flow: &Flow) -> Instant {
+        flow.opened_at + self.config.dedup + self.config.downlink_wait
+    }
+
+    /// Adds an uplink to the in-memory buffer, and requests that the uplink be written to disk.
+    ///
+    /// * `replica`: another node that must store a backup copy of the uplink.
+    /// * Returns false if the buffer has no room for the uplink.
+    fn write_buffered(
+        &mut self,
+        now: Now,
+        id: FrameId,
+        entry: BufferedUplink,
+        replica: Option<NodeId>,
+    ) -> bool {
+        let (frame, primary) = (entry.frame.clone(), entry.primary);
+        let Some(dropped) = self.buffer.insert(id, entry) else { return false };
+        for (id, entry) in dropped {
+            self.effects
+                .push_back(Effect::Unbuffer { id, outcome: entry.announced.then_some(false) });
+            // Do not report an uplink as lost if this node has only evicted a backup copy. If this
+            // node drops its backup copy of an uplink, another node still has the original.
+            if entry.primary == self.config.owner
+                && let Some(accept) = decode(&entry.frame)
+            {
+                self.report_buffered(now, &accept, FrameOutcome::Dropped { f_cnt: id.f_cnt });
+            }
+        }
+        if planted_bugs::planted(Bug::AckBeforeBuffer)
+            && let Some(entry) = self.buffer.get_mut(&id)
+        {
+            (entry.on_disk, entry.replica) = (true, ReplicaState::Stored);
+            return true;
+        }
+        let token = self.buffer.token(id);
+        self.effects.push_back(Effect::Buffer(BufferWrite { id, frame, primary, replica, token }));
+        true
+    }
+
+    /// Call this when a buffered uplink has been durably written to disk.
+    ///
+    /// * Returns the uplink's identifier and the node that must submit the uplink to the Raft log.
+    ///   If this node stored the uplink as a backup for a peer, the caller must send that peer a
+    ///   confirmation.
+    pub fn handle_buffered(&mut self, now: Now, token: u64) -> Option<(FrameId, NodeId)> {
+        let id = self.buffer.written(token)?;
+        let primary = self.buffer.get(&id)?.primary;
+        self.retry_response(now.instant, &id);
+        Some((id, primary))
+    }
+
+    /// Call this when another node confirms that it has stored a backup copy of a buffered uplink.
+    pub fn handle_replica_stored(&mut self, now: Now, id: &FrameId) {
+        if let Some(entry) = self.buffer.get_mut(id) {
+            entry.replica = ReplicaState::Stored;
+            self.retry_response(now.instant, id);
+        }
+    }
+
+    /// Stores a backup copy of an uplink at the request of another node.
+    ///
+    /// * `frame`: the encoded [`AcceptUplink`].
+    /// * Returns the uplink's identifier if the uplink is already on this node's disk.
+    pub fn handle_replica(&mut self, now: Now, from: NodeId, frame: Bytes) -> Option<FrameId> {
+        let accept = decode(&frame)?;
+        let id = FrameId::of(&accept);
+        if let Some(entry) = self.buffer.get(&id) {
+            return entry.on_disk.then_some(id);
+        }
+        let entry = BufferedUplink {
+            // If the device has requested an ACK, the peer might send one before the uplink is
+            // committed. An acknowledged uplink must not be lost, so never evict such an uplink
+            // from the buffer.
+            acked: accept.confirmed,
+            late: true,
+            ..BufferedUplink::new(accept.received_at, frame, from, now.instant + PRIMARY_TIMEOUT)
+        };
+        if self.write_buffered(now, id, entry, None) {
+            self.schedule_scan(now.instant + PRIMARY_TIMEOUT);
+        }
+        None
+    }
+
+    /// Allows a restarted node to keep using the downlink frame counters that were reserved for it
+    /// before the restart. Call this if the node booted while partitioned from the cluster.
+    pub fn restore_f_cnt(&mut self, used: BTreeMap<DevEui, PersistedFCnt>) {
+        self.f_cnts.restore(used);
+    }
+
+    /// Each node announces its restart with a Raft log entry. Call this when the cluster has
+    /// committed this node's restart announcement. When the cluster records that a node has
+    /// restarted, all downlink frame counters previously reserved for that node become invalid.
+    pub fn void_ranges(&mut self) {
+        self.f_cnts.void();
+    }
+
+    /// Restores a buffered uplink that was found on disk when the node booted.
+    pub fn restore_buffered(&mut self, now: Instant, primary: NodeId, frame: Bytes) {
+        let Some(accept) = decode(&frame) else { return };
+        let id = FrameId::of(&accept);
+        let due = if primary == self.config.owner { now } else { now + PRIMARY_TIMEOUT };
+        let entry = BufferedUplink {
+            on_disk: true,
+            // The node might have acknowledged any confirmed uplink before the restart, and has no
+            // record of which ones. To be safe, treat all confirmed uplinks as acknowledged.
+            acked: accept.confirmed,
+            announced: true,
+            late: true,
+            ..BufferedUplink::new(accept.received_at, frame, primary, due)
+        };
+        if !planted_bugs::planted(Bug::BufferNotRestored) {
+            self.buffer.insert_unbounded(id, entry);
+        }
+    }
+
+    /// Removes an uplink from the buffer, after the cluster has accepted or rejected it.
+    ///
+    /// * `accepted`: true if the cluster accepted the uplink, either now or earlier.
+    pub fn handle_committed(&mut self, id: &FrameId, accepted: bool) {
+        if let Some(entry) = self.buffer.remove(id) {
+            let outcome = entry.announced.then_some(accepted);
+            self.effects.push_back(Effect::Unbuffer { id: *id, outcome });
+        }
+    }
+
+    /// Schedules another attempt to acknowledge an uplink that is buffered on disk. As with any
+    /// response, the node first waits for the deduplication window to close and gives applications
+    /// time to queue a downlink.
+    fn retry_response(&mut self, now: Instant, id: &FrameId) {
+        let FrameId { dev_eui, session_epoch: epoch, f_cnt, digest } = *id;
+        let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
+        let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
+        if let Stage::Buffered { is_last_call, .. } = &mut flow.stage {
+            *is_last_call = false;
+            flow.deadline =
+                (flow.opened_at + self.config.dedup + self.config.downlink_wait).max(now);
+        }
+        self.flows.put(id, flow);
+    }
+
+    /// Tries to respond to a buffered uplink that the cluster has not committed yet. The response
+    /// has no payload, but it can carry a LinkCheckAns or a DeviceTimeAns.
+    ///
+    /// Sending a MAC request or a queued downlink requires a Raft commit. If a MAC request or a
+    /// queued downlink is pending, the node delays its response in the hope that the uplink is
+    /// committed in time. The wait ends just before the last receive window. The node also
+    /// postpones the response while a disk write of the uplink is pending. If the cluster has not
+    /// replied by the device's last receive window, the node sends just an ACK to stop the device
+    /// from retransmitting. Any MAC requests and queued downlinks stay pending until the device's
+    /// next uplink.
+    pub(crate) fn respond_to_buffered(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        request: RequestId,
+        is_last_call: bool,
+    ) {
+        let Some(context) = self.downlink_context(devices, flow) else {
+            return self.done(now, flow);
+        };
+        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        let id = FrameId::of(&body.accept);
+        let Some(entry) = self.buffer.get(&id) else { return self.done(now, flow) };
+        let is_safe = entry.on_disk && entry.replica != ReplicaState::Requested;
+        // A device repeats certain "sticky" MAC answers in every uplink until it receives a
+        // downlink. Any downlink makes the device assume that its sticky answer was delivered. The
+        // device then stops repeating the answer, so losing the buffered uplink would lose the
+        // answer for good. If an uplink contains a sticky MAC answer, the node therefore sends no
+        // downlink until the uplink is committed.
+        let can =
+            context.due && !context.answers.sticky && !body.resets && self.buffer.is_newest(&id);
+        self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
+        let proposal = self.plan_of(&context, body, false);
+        let planned = expected_plan(now, devices, &context, &proposal);
+        // An acknowledgement says that the frame is kept, which memory alone cannot promise.
+        let has_f_cnt = devices.has_disk()
+            && self.owns_newest_range(&proposal, &context)
+            && self.f_cnts.has_f_cnt(id.dev_eui, id.session_epoch);
+        let waits = !can || !is_safe || !has_f_cnt || !planned.is_empty();
+        if waits && !is_last_call {
+            flow.stage = Stage::Buffered { request, is_last_call: true };
+            flow.deadline = context.latest.saturating_sub(RESPONSE_MARGIN).max(now.instant);
+            return;
+        }
+        let (dev_eui, on_disk) = (id.dev_eui, entry.on_disk);
+        if !body.repeat {
+            let AcceptUplink { f_cnt, f_port, data, .. } = body.accept.clone();
+            let best = flow.copies.first().map(|copy| copy.reception.gateway);
+            let outcome = FrameOutcome::Buffered { f_cnt, f_port, data };
+            flow.trace.decide(now, &outcome);
+            self.report_frame(now, dev_eui, best, outcome);
+            if let Some(entry) = self.buffer.get_mut(&id) {
+                entry.announced = true;
+            }
+            self.effects.push_back(Effect::AnnounceBuffered(Box::new(body.accept.clone())));
+        }
+        if !can || !on_disk {
+            return self.done(now, flow);
+        }
+        if let Some(why) = self.cannot_send(now, devices, flow, &context) {
+            return self.leave_unanswered(now, flow, why);
+        }
+        let content = bare(devices, &context, body);
+        if has_f_cnt && self.compose(now, devices, flow, &context, &content) {
+            self.buffer.mark_acked(&id);
+        } else {
+            self.leave_unanswered(now, flow, NotSent::NoFCntRange);
+        }
+    }
+
+    /// Sends the device a plain ACK. This is the fallback when the cluster has accepted the uplink
+    /// but does not commit the `PlanDownlink` proposal in time. The node sends the acknowledgement
+    /// without any MAC requests or queued application payload.
+    pub(crate) fn send_bare_ack(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        let Some(context) = self.downlink_context(devices, flow) else {
+            return self.done(now, flow);
+        };
+        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        let dev_eui = body.accept.dev_eui;
+        self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
+        let proposal = self.plan_of(&context, body, false);
+        let content = bare(devices, &context, body);
+        let can = context.due
+            && self.cannot_send(now, devices, flow, &context).is_none()
+            && self.owns_newest_range(&proposal, &context);
+        if !can || !self.compose(now, devices, flow, &context, &content) {
+            self.report_frame(now, dev_eui, None, FrameOutcome::GivenUp);
+            flow.trace.answer = Some(AnswerTrace::failed(FrameOutcome::GivenUp));
+            self.done(now, flow);
+        }
+    }
+
+    /// Handles the reply to a Raft proposal. Ignores the reply unless it concerns an uplink that
+    /// this node has buffered.
+    ///
+    /// * `is_open`: true if the node is still waiting for this reply in order to respond to the
+    ///   device.
+    pub(crate) fn handle_buffered_reply(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        request: RequestId,
+        is_open: bool,
+        reply: &UplinkReply,
+    ) {
+        let Some(id) = self.buffer.proposal_ended(request) else { return };
+        if is_open && !matches!(reply, UplinkReply::FCntTooLow { .. }) {
+            let accepted = !matches!(reply, UplinkReply::Gone | UplinkReply::Conflict);
+            self.handle_committed(&id, accepted);
+        } else {
+            self.committed_late(now, devices, id, reply);
+        }
+    }
+
+    /// Handles a late reply in which the cluster accepts or rejects a buffered uplink. The
+    /// cluster's decision comes too late to affect the downlink: the node has already answered the
+    /// device or missed the receive windows.
+    fn committed_late(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        id: FrameId,
+        reply: &UplinkReply,
+    ) {
+        let Some(entry) = self.buffer.get_mut(&id) else { return };
+        let (is_late, next_f_cnt) = (core::mem::replace(&mut entry.late, true), entry.next_f_cnt);
+        let Some(accept) = decode(&entry.frame) else { return self.handle_committed(&id, false) };
+        let (dev_eui, f_cnt) = (id.dev_eui, id.f_cnt);
+        let refused = match *reply {
+            // The cluster rejected this uplink because it had already accepted newer uplinks from
+            // the device, which may have ended its session. Propose the uplink again with the
+            // `late` flag, which allows it to be accepted out of order.
+            UplinkReply::FCntTooLow { .. } | UplinkReply::Gone if !is_late => {
+                if let Some(late) = self.late_proposal(now, devices, &accept, reply) {
+                    self.buffer.replace_frame(&id, encode(&late));
+                    return self.schedule_scan(now.instant);
+                }
+                Some(UplinkError::Gone { dev_eui })
+            }
+            UplinkReply::Accepted { session_epoch, range } => {
+                if let Some(range) = range {
+                    let epoch = id.session_epoch;
+                    self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, session_epoch, range);
+                }
+                let (epoch, digest) = (session_epoch, id.digest);
+                let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
+                self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
+                let (f_port, data) = (accept.f_port, accept.data.clone());
+                self.report_buffered(now, &accept, FrameOutcome::Late { f_cnt, f_port, data });
+                None
+            }
+            // The cluster already has this uplink. Either another node proposed the same uplink, or
+            // this node's earlier proposal succeeded and the reply was lost.
+            UplinkReply::Duplicate { .. } | UplinkReply::FCntTooLow { .. } => None,
+            UplinkReply::Gone => Some(UplinkError::Gone { dev_eui }),
+            UplinkReply::Conflict => Some(UplinkError::FCntConflict { dev_eui, f_cnt }),
+            UplinkReply::FCntGapTooLarge { last } => {
+                Some(UplinkError::FCntGap { dev_eui, f_cnt, last })
+            }
+        };
+        let accepted = refused.is_none();
+        if let Some(error) = refused {
+            self.log_refusal(now, &error);
+            self.report_buffered(now, &accept, FrameOutcome::Refused(error));
+        }
+        self.handle_committed(&id, accepted);
+        self.schedule_scan(now.instant);
+    }
+
+    /// Buffers an uplink, and has it proposed with the `late` flag, which lets the cluster accept
+    /// it out of order. If the buffer has no room, the uplink is reported as dropped.
+    pub(crate) fn keep_late(&mut self, now: Now, accept: &AcceptUplink) {
+        let id = FrameId::of(accept);
+        if let Some(entry) = self.buffer.get_mut(&id) {
+            entry.late = true;
+            return self.schedule_scan(now.instant);
+        }
+        let new =
+            BufferedUplink::new(accept.received_at, encode(accept), self.config.owner, now.instant);
+        let entry = BufferedUplink { late: true, ..new };
+        self.schedule_scan(now.instant);
+        if !self.write_buffered(now, id, entry, None) {
+            self.report_buffered(now, accept, FrameOutcome::Dropped { f_cnt: accept.f_cnt });
+        }
+    }
+
+    /// If the cluster has a quorum, proposes the buffered uplinks that are ready for another
+    /// attempt.
+    pub(crate) fn propose_buffered(&mut self, now: Now) {
+        if self.buffer.next_scan.is_none_or(|at| at > now.instant) {
+            return;
+        }
+        self.buffer.next_scan = None;
+        let Some(since) = self.buffer.quorum_since else { return };
+        let own = self.config.owner;
+        let quorum_for = now.instant.since(since);
+        let is_due = |entry: &BufferedUplink| {
+            let patience = if entry.primary == own { CATCH_UP_DELAY } else { PRIMARY_TIMEOUT };
+            entry.due <= now.instant && quorum_for >= patience
+        };
+        while let Some(id) = self.buffer.next(is_due) {
+            let Some(entry) = self.buffer.get_mut(&id) else { break };
+            entry.late |= now.instant.since(entry.due) > LATE_AFTER;
+            let (is_late, frame, request) = (entry.late, entry.frame.clone(), entry.request);
+            let Some(mut accept) = decode(&frame) else {
+                self.handle_committed(&id, false);
+                continue;
+            };
+            let request = request.unwrap_or_else(|| self.draw_request());
+            accept.late = is_late && !planted_bugs::planted(Bug::LateUnmarked);
+            accept.owner = own;
+            accept.received_by = None;
+            accept.next_f_cnt = self.f_cnts.next(id.dev_eui, id.session_epoch);
+            self.buffer.proposed(&id, request, accept.next_f_cnt);
+            self.effects.push_back(Effect::Accept { request, accept: Box::new(accept) });
+        }
+        if self.buffer.has_waiting() {
+            self.schedule_scan(now.instant + CATCH_UP_DELAY);
+        }
+    }
+
+    /// Handles a failed Raft proposal for a buffered uplink.
+    ///
+    /// * `is_late`: whether it is now too late to respond to the device.
+    pub(crate) fn buffered_failed(&mut self, now: Instant, request: RequestId, is_late: bool) {
+        if let Some(id) = self.buffer.proposal_ended(request) {
+            if let Some(entry) = self.buffer.get_mut(&id) {
+                entry.late |= is_late;
+            }
+            self.schedule_scan(now + BUFFER_RETRY);
+        }
+    }
+
+    fn schedule_scan(&mut self, at: Instant) {
+        if self.buffer.quorum_since.is_some() {
+            self.buffer.next_scan = Some(self.buffer.next_scan.map_or(at, |known| known.min(at)));
+        }
+    }
+
+    /// Returns true if the cluster has accepted or rejected all of this node's uplinks.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        let is_open = |flow: &Flow| match flow.stage {
+            Stage::Forwarded { .. }
+            | Stage::Collecting
+            | Stage::Committing { .. }
+            | Stage::Buffered { .. } => matches!(flow.body, Body::Data(_)),
+            Stage::Standby { .. }
+            | Stage::Waiting
+            | Stage::Planning { .. }
+            | Stage::Sending
+            | Stage::Done => false,
+        };
+        let is_empty = self.buffer.is_empty() && self.unverified.is_empty();
+        planted_bugs::planted(Bug::SettledTooEarly) || is_empty && !self.flows.iter().any(is_open)
+    }
+
+    /// Returns how many of this node's own uplinks have been waiting for a Raft commit for more
+    /// than 2 s. The count is capped at 1,000. Uplinks less than 2 s old are not counted, because a
+    /// busy node always has a few that are about to be committed.
+    #[must_use]
+    pub fn backlog(&self, now: Instant) -> usize {
+        self.buffer.backlog(self.config.owner, now.saturating_sub(BACKLOG_AFTER))
+    }
+
+    /// Returns statistics about the uplinks that are buffered until the cluster can commit them.
+    #[must_use]
+    pub fn buffer_stats(&self) -> crate::machine::BufferStats {
+        self.buffer.stats()
+    }
+}
+
+fn encode(accept: &AcceptUplink) -> Bytes {
+    minicbor::to_vec(accept).expect("writing to a vector cannot fail").into()
+}
+
+fn decode(frame: &[u8]) -> Option<AcceptUplink> {
+    minicbor::decode(frame).ok()
+}

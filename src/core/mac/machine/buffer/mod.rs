@@ -1,0 +1,5 @@
+//! Keeps the uplinks that the cluster cannot commit yet, or whose session this node does not know.
+
+pub(super) mod buffering;
+pub(super) mod unverified;
+pub(super) mod uplink_buffer;

@@ -1,0 +1,469 @@
+//! A buffer for uplinks that the cluster could not commit in time. The node also writes each
+//! buffered uplink to disk. When the cluster regains a quorum, the node submits the uplink to the
+//! Raft log again.
+//!
+//! This module only stores and indexes the buffered uplinks. The logic that buffers, acknowledges
+//! and retries these uplinks is in the `buffering` module.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use clock::{Duration, Instant, WallTime};
+use lorawan::DevEui;
+use planted_bugs::Bug;
+
+use crate::{AcceptUplink, Digest, NodeId, RequestId, SessionEpoch};
+
+/// Default of [`crate::MacConfig::buffer_bytes`].
+pub const BUFFER_BYTES_DEFAULT: usize = 256 << 20;
+/// Approximate memory overhead of each buffered uplink, in bytes, on top of its encoded proposal.
+const FRAME_OVERHEAD: usize = 400;
+/// Maximum number of buffered uplinks that can have a Raft proposal in flight at the same time. The
+/// limit keeps a large backlog from delaying the proposals for newly received uplinks.
+const PROPOSED_MAX: usize = 128;
+/// Maximum number of buffered uplinks to scan when choosing the next one to submit to Raft. The
+/// scan skips devices that already have a proposal in flight.
+const SCANNED_MAX: usize = 256;
+/// Upper limit on the reported number of overdue uplinks. An uplink is overdue if it has waited too
+/// long for a Raft commit. The node reports the number of overdue uplinks as its backlog.
+const BACKLOG_MAX: usize = 1_000;
+
+/// A cluster-wide identifier for a buffered uplink.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FrameId {
+    /// The device that sent the frame.
+    pub dev_eui: DevEui,
+    /// Identifies the device session whose keys verified the frame.
+    pub session_epoch: SessionEpoch,
+    /// The full 32-bit uplink frame counter.
+    pub f_cnt: u32,
+    /// Digest that distinguishes the frame from others with the same frame counter.
+    pub digest: Digest,
+}
+
+impl FrameId {
+    /// Length of an encoded `FrameId`, in bytes.
+    pub const LEN: usize = 32;
+
+    /// Returns the identifier of the uplink contained in the proposal `accept`.
+    #[must_use]
+    pub const fn of(accept: &AcceptUplink) -> Self {
+        let AcceptUplink { dev_eui, session_epoch, f_cnt, digest, .. } = *accept;
+        Self { dev_eui, session_epoch, f_cnt, digest }
+    }
+
+    /// Encodes the identifier as bytes. The encoded identifiers sort in the same order as the
+    /// `FrameId` values.
+    #[must_use]
+    pub fn to_bytes(&self) -> [u8; Self::LEN] {
+        let mut bytes = [0; Self::LEN];
+        bytes[..8].copy_from_slice(&self.dev_eui.to_be_bytes());
+        bytes[8..12].copy_from_slice(&self.session_epoch.0.to_be_bytes());
+        bytes[12..16].copy_from_slice(&self.f_cnt.to_be_bytes());
+        bytes[16..].copy_from_slice(&self.digest.0);
+        bytes
+    }
+
+    /// Decodes an identifier from bytes. Returns `None` if `bytes` has the wrong length.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let bytes: &[u8; Self::LEN] = bytes.try_into().ok()?;
+        let number =
+            |at: usize| bytes[at..at + 4].iter().fold(0, |sum, byte| sum << 8 | u32::from(*byte));
+        Some(Self {
+            dev_eui: DevEui::from_be_bytes(*bytes.first_chunk()?),
+            session_epoch: SessionEpoch(number(8)),
+            f_cnt: number(12),
+            digest: Digest(*bytes.last_chunk()?),
+        })
+    }
+}
+
+/// Whether another node has stored a backup copy of a buffered uplink.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplicaState {
+    /// There is no backup copy, because no other node is reachable.
+    Unavailable,
+    /// Another node has been asked to store a backup copy, but has not confirmed it yet.
+    Requested,
+    /// Another node has confirmed that it wrote a backup copy of the uplink to disk.
+    Stored,
+}
+
+/// An uplink that is buffered until the cluster can commit it.
+#[derive(Clone, Debug)]
+pub(crate) struct BufferedUplink {
+    /// The encoded [`AcceptUplink`].
+    pub(crate) frame: Bytes,
+    pub(crate) received_at: WallTime,
+    /// The node with primary responsibility for proposing the uplink to the Raft log. If `primary`
+    /// is a peer, this node holds only a backup copy of the uplink.
+    pub(crate) primary: NodeId,
+    /// This node must not propose the uplink before this time. If this node holds only a backup
+    /// copy, the delay gives the primary node time to propose the uplink first.
+    pub(crate) due: Instant,
+    pub(crate) on_disk: bool,
+    pub(crate) replica: ReplicaState,
+    /// Whether the device might have received an acknowledgement for this uplink. An uplink that
+    /// might have been acknowledged is never evicted from the buffer.
+    pub(crate) acked: bool,
+    /// Whether the node has told operators and applications that this uplink is waiting to be
+    /// committed.
+    pub(crate) announced: bool,
+    /// Whether the node marks this uplink as a late arrival (`late`) when it proposes the uplink.
+    /// The `late` flag allows the cluster to accept an uplink even after it has accepted newer
+    /// ones. If the cluster rejects the uplink because its frame counter is too low, the node
+    /// proposes the uplink again, marked as a late arrival. The node also sets the flag after an
+    /// outage of several seconds.
+    pub(crate) late: bool,
+    /// The request ID used to propose this uplink to the Raft log; `None` until the first attempt.
+    /// Every retry for this uplink reuses the same request ID, so the cluster processes the
+    /// proposal only once.
+    pub(crate) request: Option<RequestId>,
+    /// Whether a proposal for this uplink is in flight.
+    pub(crate) in_flight: bool,
+    /// This node's next unused downlink frame counter at the time when it last proposed this
+    /// uplink. The proposal carried this counter in `AcceptUplink::next_f_cnt`.
+    pub(crate) next_f_cnt: Option<u32>,
+}
+
+impl BufferedUplink {
+    /// Creates the buffer entry for an uplink that has not yet been written to disk, acknowledged
+    /// or proposed.
+    ///
+    /// * `frame`: the uplink, encoded as an `AcceptUplink`.
+    pub(crate) const fn new(
+        received_at: WallTime,
+        frame: Bytes,
+        primary: NodeId,
+        due: Instant,
+    ) -> Self {
+        Self {
+            frame,
+            received_at,
+            primary,
+            due,
+            on_disk: false,
+            replica: ReplicaState::Unavailable,
+            acked: false,
+            announced: false,
+            late: false,
+            request: None,
+            in_flight: false,
+            next_f_cnt: None,
+        }
+    }
+}
+
+/// Statistics about a node's buffered uplinks, for display to operators.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BufferStats {
+    /// Number of uplinks that are buffered until the cluster can commit them.
+    pub frames: usize,
+    /// Number of buffered uplinks that might already have been acknowledged to the device.
+    pub acked: usize,
+    /// Memory used by the buffered uplinks, in bytes.
+    pub bytes: usize,
+    /// Time at which the oldest buffered uplink was received.
+    pub since: Option<WallTime>,
+    /// Number of uplinks that this node has dropped since booting because the buffer was full. The
+    /// node never drops an uplink for which it has sent the device an ACK.
+    pub dropped: u64,
+}
+
+/// The buffer of uplinks that this node is holding until the cluster can commit them.
+#[derive(Debug)]
+pub(crate) struct UplinkBuffer {
+    frames: BTreeMap<FrameId, BufferedUplink>,
+    /// The buffered uplinks that still need to be proposed or retried, oldest first.
+    waiting: BTreeSet<(WallTime, FrameId)>,
+    /// The uplinks that can be evicted, oldest first. The node has not acknowledged these uplinks,
+    /// so dropping them breaks no promise to a device.
+    droppable: BTreeSet<(WallTime, FrameId)>,
+    /// When the uplinks of each device were received.
+    times: BTreeSet<(DevEui, WallTime)>,
+    by_request: BTreeMap<RequestId, FrameId>,
+    by_token: BTreeMap<u64, FrameId>,
+    /// The devices whose buffered uplink is currently being proposed to Raft.
+    busy: BTreeSet<DevEui>,
+    bytes: usize,
+    limit: usize,
+    dropped: u64,
+    last_token: u64,
+    /// Time at which the cluster last became able to commit proposals; `None` while the cluster has
+    /// no quorum.
+    pub(crate) quorum_since: Option<Instant>,
+    /// Time of the node's next attempt to propose buffered uplinks to the Raft log.
+    pub(crate) next_scan: Option<Instant>,
+}
+
+impl UplinkBuffer {
+    pub(crate) fn new(limit: usize) -> Self {
+        Self {
+            frames: BTreeMap::new(),
+            waiting: BTreeSet::new(),
+            droppable: BTreeSet::new(),
+            times: BTreeSet::new(),
+            by_request: BTreeMap::new(),
+            by_token: BTreeMap::new(),
+            busy: BTreeSet::new(),
+            bytes: 0,
+            limit,
+            dropped: 0,
+            last_token: 0,
+            quorum_since: None,
+            next_scan: None,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.frames.is_empty()
+    }
+
+    pub(crate) fn get(&self, id: &FrameId) -> Option<&BufferedUplink> {
+        self.frames.get(id)
+    }
+
+    pub(crate) fn get_mut(&mut self, id: &FrameId) -> Option<&mut BufferedUplink> {
+        self.frames.get_mut(id)
+    }
+
+    pub(crate) fn stats(&self) -> BufferStats {
+        let in_flight = self.by_request.values().filter_map(|id| self.frames.get(id));
+        let in_flight = in_flight.map(|uplink| uplink.received_at);
+        BufferStats {
+            frames: self.frames.len(),
+            acked: self.frames.len() - self.droppable.len(),
+            bytes: self.bytes,
+            since: self.waiting.first().map(|(at, _)| *at).into_iter().chain(in_flight).min(),
+            dropped: self.dropped,
+        }
+    }
+
+    /// Counts this node's buffered uplinks whose `due` time is at or before `until`. The count is
+    /// capped at [`BACKLOG_MAX`]. Backup copies of other nodes' uplinks are not counted.
+    pub(crate) fn backlog(&self, own: NodeId, until: Instant) -> usize {
+        let old =
+            self.frames.values().filter(|uplink| uplink.primary == own && uplink.due <= until);
+        old.take(BACKLOG_MAX).count()
+    }
+
+    /// Returns false if the buffer contains an uplink from the same device with a higher frame
+    /// counter.
+    pub(crate) fn is_newest(&self, id: &FrameId) -> bool {
+        let above = FrameId { f_cnt: id.f_cnt.saturating_add(1), digest: Digest([0; 16]), ..*id };
+        self.frames.range(above..).next().is_none_or(|(other, _)| other.dev_eui != id.dev_eui)
+    }
+
+    /// Returns whether an uplink of the device was received after `from` and before `to`.
+    pub(crate) fn has_between(&self, dev_eui: DevEui, from: WallTime, to: WallTime) -> bool {
+        self.times.range(..(dev_eui, to)).next_back().is_some_and(|last| *last > (dev_eui, from))
+    }
+
+    /// Finds the last buffered uplink with the bytes of this one, and returns its digest and time.
+    pub(crate) fn last_occurrence(&self, id: FrameId) -> Option<(Digest, WallTime)> {
+        let mut end = id;
+        end.digest.0[8..].fill(u8::MAX);
+        let (last, uplink) = self.frames.range(id..=end).next_back()?;
+        Some((last.digest, uplink.received_at))
+    }
+
+    /// Adds an uplink to the buffer. If the buffer is full, the node evicts the oldest uplinks to
+    /// make room. An uplink is never evicted if the device might have received an ACK for it.
+    ///
+    /// * Returns the evicted uplinks, or `None` if the new uplink does not fit.
+    pub(crate) fn insert(
+        &mut self,
+        id: FrameId,
+        uplink: BufferedUplink,
+    ) -> Option<Vec<(FrameId, BufferedUplink)>> {
+        let size = uplink.frame.len() + FRAME_OVERHEAD;
+        let mut dropped = Vec::new();
+        while self.bytes + size > self.limit {
+            let (_, oldest) = *self.oldest_to_drop()?;
+            let uplink = self.remove(&oldest)?;
+            self.dropped += 1;
+            dropped.push((oldest, uplink));
+        }
+        self.insert_unbounded(id, uplink);
+        Some(dropped)
+    }
+
+    /// Adds an uplink to the buffer, ignoring the buffer's size limit. The node uses this method to
+    /// reload uplinks from disk at boot. The node might have acknowledged any of those uplinks
+    /// before it restarted. An acknowledged uplink must not be dropped, even if the operator has
+    /// lowered the buffer's size limit.
+    pub(super) fn insert_unbounded(&mut self, id: FrameId, uplink: BufferedUplink) {
+        self.remove(&id);
+        self.bytes += uplink.frame.len() + FRAME_OVERHEAD;
+        let at = (uplink.received_at, id);
+        if !uplink.acked {
+            self.droppable.insert(at);
+        }
+        if let Some(request) = uplink.request.filter(|_| uplink.in_flight) {
+            self.by_request.insert(request, id);
+        } else {
+            self.waiting.insert(at);
+        }
+        self.times.insert((id.dev_eui, uplink.received_at));
+        self.frames.insert(id, uplink);
+    }
+
+    fn oldest_to_drop(&self) -> Option<&(WallTime, FrameId)> {
+        if planted_bugs::planted(Bug::FullBufferDropsAll) {
+            return self.droppable.first().or(self.waiting.first());
+        }
+        self.droppable.first()
+    }
+
+    pub(crate) fn remove(&mut self, id: &FrameId) -> Option<BufferedUplink> {
+        let uplink = self.frames.remove(id)?;
+        self.bytes -= uplink.frame.len() + FRAME_OVERHEAD;
+        let at = (uplink.received_at, *id);
+        self.waiting.remove(&at);
+        self.droppable.remove(&at);
+        self.times.remove(&(id.dev_eui, uplink.received_at));
+        if let Some(request) = uplink.request.filter(|_| uplink.in_flight) {
+            self.by_request.remove(&request);
+            self.busy.remove(&id.dev_eui);
+        }
+        Some(uplink)
+    }
+
+    /// Allocates a token to track the write that stores this uplink on disk. Pass the token to
+    /// `written` when the write is durable.
+    pub(crate) fn token(&mut self, id: FrameId) -> u64 {
+        self.last_token += 1;
+        self.by_token.insert(self.last_token, id);
+        self.last_token
+    }
+
+    /// Records that the disk write identified by `token` is durable.
+    pub(super) fn written(&mut self, token: u64) -> Option<FrameId> {
+        let id = self.by_token.remove(&token)?;
+        self.frames.get_mut(&id)?.on_disk = true;
+        Some(id)
+    }
+
+    /// Records that the device might have received an acknowledgement for the uplink.
+    pub(super) fn mark_acked(&mut self, id: &FrameId) {
+        if let Some(uplink) = self.frames.get_mut(id) {
+            uplink.acked = true;
+            self.droppable.remove(&(uplink.received_at, *id));
+        }
+    }
+
+    /// Marks a proposal as no longer in flight, and returns the identifier of the proposed uplink.
+    /// The uplink stays in the buffer and will be proposed again later, unless the caller calls
+    /// `remove`.
+    pub(super) fn proposal_ended(&mut self, request: RequestId) -> Option<FrameId> {
+        let id = self.by_request.remove(&request)?;
+        let uplink = self.frames.get_mut(&id)?;
+        uplink.in_flight = false;
+        self.waiting.insert((uplink.received_at, id));
+        self.busy.remove(&id.dev_eui);
+        Some(id)
+    }
+
+    /// Marks a buffered uplink as submitted to the Raft log and awaiting a reply.
+    pub(crate) fn proposed(&mut self, id: &FrameId, request: RequestId, next_f_cnt: Option<u32>) {
+        let Some(uplink) = self.frames.get_mut(id) else { return };
+        (uplink.request, uplink.in_flight, uplink.next_f_cnt) = (Some(request), true, next_f_cnt);
+        self.waiting.remove(&(uplink.received_at, *id));
+        self.by_request.insert(request, *id);
+        self.busy.insert(id.dev_eui);
+    }
+
+    /// Finds the next buffered uplink to submit to the Raft log. Each device has at most one
+    /// proposal in flight, so that the device's uplinks reach the Raft log in order.
+    ///
+    /// * `is_due`: a predicate that returns whether an uplink is ready to be proposed now.
+    pub(crate) fn next(&self, is_due: impl Fn(&BufferedUplink) -> bool) -> Option<FrameId> {
+        if self.busy.len() >= PROPOSED_MAX {
+            return None;
+        }
+        let mut first = self.waiting.iter().take(SCANNED_MAX).map(|(_, id)| *id);
+        first.find(|id| {
+            let uplink = self.frames.get(id);
+            !self.busy.contains(&id.dev_eui) && uplink.is_some_and(&is_due)
+        })
+    }
+
+    /// Changes what is proposed for an uplink. The copy on disk stays as it is.
+    pub(super) fn replace_frame(&mut self, id: &FrameId, frame: Bytes) {
+        if let Some(uplink) = self.frames.get_mut(id) {
+            self.bytes = self.bytes - uplink.frame.len() + frame.len();
+            uplink.frame = frame;
+        }
+    }
+
+    /// Returns whether any buffered uplink still needs to be proposed or retried.
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+}
+
+/// Delay before the node retries a failed proposal for a buffered uplink.
+pub(super) const BUFFER_RETRY: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(device: u8, f_cnt: u32) -> FrameId {
+        let dev_eui = DevEui::from_be_bytes([device; 8]);
+        FrameId { dev_eui, session_epoch: SessionEpoch(1), f_cnt, digest: Digest([9; 16]) }
+    }
+
+    fn uplink(at: i64, bytes: usize) -> BufferedUplink {
+        let frame = Bytes::from(vec![0; bytes]);
+        BufferedUplink::new(WallTime::from_unix_secs(at), frame, NodeId(1), Instant::ZERO)
+    }
+
+    #[test]
+    fn a_name_survives_its_bytes_and_keeps_its_order() {
+        let names = [id(1, 7), id(1, 0x100), id(2, 1)];
+        assert!(names.windows(2).all(|two| two[0].to_bytes() < two[1].to_bytes()));
+        assert!(names.iter().all(|one| FrameId::from_bytes(&one.to_bytes()) == Some(*one)));
+        assert_eq!(FrameId::from_bytes(&[0; 31]), None);
+    }
+
+    #[test]
+    fn a_full_buffer_drops_the_oldest_without_an_acknowledgement_and_then_takes_no_more() {
+        let mut buffer = UplinkBuffer::new(4 * (100 + FRAME_OVERHEAD));
+        for f_cnt in 0..4 {
+            assert!(buffer.insert(id(1, f_cnt), uplink(i64::from(f_cnt), 100)).unwrap().is_empty());
+        }
+        buffer.mark_acked(&id(1, 0));
+        assert_eq!(buffer.insert(id(1, 4), uplink(4, 100)).unwrap()[0].0, id(1, 1));
+        for f_cnt in 2..=4 {
+            buffer.mark_acked(&id(1, f_cnt));
+        }
+        assert!(buffer.insert(id(1, 5), uplink(5, 100)).is_none());
+        let BufferStats { frames, acked, dropped, since, .. } = buffer.stats();
+        assert_eq!((frames, acked, dropped), (4, 4, 1));
+        assert_eq!(since, Some(WallTime::from_unix_secs(0)));
+        for f_cnt in [0, 2, 3, 4] {
+            assert!(buffer.remove(&id(1, f_cnt)).is_some());
+        }
+        assert_eq!((buffer.bytes, buffer.is_empty(), buffer.has_waiting()), (0, true, false));
+    }
+
+    #[test]
+    fn frames_are_proposed_by_age_and_one_at_a_time_for_each_device() {
+        let mut buffer = UplinkBuffer::new(BUFFER_BYTES_DEFAULT);
+        for (device, f_cnt, at) in [(1, 5, 10), (1, 6, 11), (2, 1, 12)] {
+            buffer.insert(id(device, f_cnt), uplink(at, 10));
+        }
+        let request = RequestId([1; 16]);
+        assert_eq!(buffer.next(|_| true), Some(id(1, 5)));
+        buffer.proposed(&id(1, 5), request, None);
+        assert_eq!(buffer.next(|_| true), Some(id(2, 1)));
+        assert_eq!(buffer.next(|uplink| uplink.late), None);
+        assert_eq!(buffer.proposal_ended(request), Some(id(1, 5)));
+        assert_eq!(buffer.proposal_ended(request), None);
+        buffer.remove(&id(1, 5));
+        assert_eq!(buffer.next(|_| true), Some(id(1, 6)));
+        assert!(!buffer.is_newest(&id(1, 5)) && buffer.is_newest(&id(1, 6)));
+    }
+}

@@ -1,0 +1,117 @@
+//! Finds out when a gateway heard a frame that it brings late.
+//!
+//! Many gateways have a wrong clock, and a frame that is taken for an old one gets no answer. So a
+//! gateway's time proves a delay only if it was right at an earlier uplink, and has advanced with
+//! the concentrator's counter since. The delay is measured on this node's monotonic clock.
+
+use std::collections::BTreeMap;
+
+use clock::{Duration, GpsTime, Instant, Now, WallTime};
+use lorawan::{GatewayEui, Uplink};
+
+use crate::clock_reading::{agree, gateway_time};
+use crate::{ClockReading, Reception};
+
+/// No receive window opens so long after an uplink. RX2 has at most 16 s.
+pub(crate) const LATE_AFTER: Duration = Duration::from_secs(20);
+/// A backlog comes faster than it was heard. If frames have the same delay after so long, they are
+/// live, and the node's own clock is ahead.
+const CATCHES_UP_WITHIN: Duration = Duration::from_secs(5);
+/// If a gateway brings nothing but old frames for so long, the node's clock is in doubt, too.
+const BACKLOG_LASTS_MAX: Duration = Duration::from_secs(600);
+
+/// What is known of a gateway's clock.
+#[derive(Clone, Copy, Debug)]
+enum GatewayClock {
+    /// It has agreed with the cluster's at this reading.
+    Right { at: Instant, reading: ClockReading },
+    /// It has not agreed with the cluster's since its first frame, which had this time.
+    Unproven { since: Instant, first: WallTime },
+    /// It has put a frame into the past that another gateway brought at the same moment.
+    Wrong,
+}
+
+/// A frame that is late, unless this node's wall clock is ahead.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ProbablyLate {
+    pub(super) heard: WallTime,
+    /// The gateway's first frame had another delay, which no wrong clock explains.
+    pub(super) catches_up: bool,
+}
+
+/// The clocks of the registered gateways.
+#[derive(Debug, Default)]
+pub(crate) struct GatewayClocks(BTreeMap<GatewayEui, GatewayClock>);
+
+fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+impl GatewayClocks {
+    /// Learns from the receptions of an uplink that the cluster has just accepted, and not as late.
+    pub(crate) fn note(&mut self, now: Now, receptions: &[Reception]) {
+        for one in receptions.iter().filter(|one| agree(one.ns_time, now.wall)) {
+            let Some(time) = gateway_time(one) else { continue };
+            let has_witness = receptions.iter().any(|other| other.gateway != one.gateway);
+            if let Some(reading) = ClockReading::if_right(one) {
+                let at = now.instant.saturating_sub(now.wall.since(one.ns_time));
+                self.0.insert(one.gateway, GatewayClock::Right { at, reading });
+            } else if has_witness && one.ns_time.since(time) > LATE_AFTER {
+                self.0.insert(one.gateway, GatewayClock::Wrong);
+            }
+        }
+    }
+
+    /// Returns when the gateway heard a frame, if its receive windows are over for certain.
+    pub(super) fn proven_late(&self, now: Instant, rx: &Uplink) -> Option<WallTime> {
+        let (heard, delay) = self.proven_delay(now, rx)?;
+        (delay > LATE_AFTER).then_some(heard)
+    }
+
+    /// Returns whether the gateway has heard the frame just now, for certain.
+    pub(crate) fn proven_live(&self, now: Instant, rx: &Uplink) -> bool {
+        self.proven_delay(now, rx).is_some_and(|(_, delay)| delay.is_zero())
+    }
+
+    /// Returns when the gateway heard a frame, and its delay beyond the tolerance of the clocks.
+    fn proven_delay(&self, now: Instant, rx: &Uplink) -> Option<(WallTime, Duration)> {
+        let GatewayClock::Right { at, reading } = *self.0.get(&rx.gateway)? else { return None };
+        let heard = ClockReading::of(rx).filter(|heard| heard.continues(reading))?;
+        let advance_us = heard.time.unix_micros().checked_sub(reading.time.unix_micros())?;
+        let delay = Duration::from_micros(micros(now.since(at)).saturating_sub_signed(advance_us));
+        Some((heard.time, delay.saturating_sub(heard.tolerance(reading))))
+    }
+
+    /// Returns when the gateway heard a frame that is late by the node's wall clock. This serves a
+    /// node that has had no timely frame from the gateway since its start.
+    ///
+    /// * `stored`: the last right reading that the cluster has stored.
+    pub(super) fn probably_late(
+        &mut self,
+        now: Now,
+        rx: &Uplink,
+        stored: ClockReading,
+    ) -> Option<ProbablyLate> {
+        let heard = ClockReading::of(rx).filter(|heard| {
+            heard.continues(stored)
+                && now.wall.since(heard.time) > LATE_AFTER + heard.tolerance(stored)
+        })?;
+        let known = self
+            .0
+            .entry(rx.gateway)
+            .or_insert(GatewayClock::Unproven { since: now.instant, first: heard.time });
+        let GatewayClock::Unproven { since, first } = *known else { return None };
+        let elapsed = now.instant.since(since);
+        let catches_up = !agree(first.saturating_add(elapsed), heard.time);
+        let lasts = if catches_up { BACKLOG_LASTS_MAX } else { CATCHES_UP_WITHIN };
+        (elapsed < lasts).then_some(ProbablyLate { heard: heard.time, catches_up })
+    }
+
+    /// Returns a reception's GPS time and the time of its gateway's own clock, unless that gateway
+    /// is known to tell wrong times.
+    pub(super) fn claims(&self, reception: &Reception) -> impl Iterator<Item = WallTime> {
+        let is_wrong = matches!(self.0.get(&reception.gateway), Some(GatewayClock::Wrong));
+        let gps = reception.gps_micros.map(|micros| GpsTime::from_micros(micros).to_wall());
+        gps.into_iter().chain(reception.gw_time).filter(move |_| !is_wrong)
+    }
+}
