@@ -8,12 +8,12 @@ use imbl::{OrdMap, OrdSet};
 use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::RequestId;
 
-use crate::client_session::ClientSession;
+use crate::broker::client_session::ClientSession;
+use crate::broker::queue_bytes::QueueBytes;
+use crate::broker::subscriptions::Subscriptions;
 use crate::model::{
     Application, Device, DeviceProfile, ENDED_MAX, Gateway, REPLACED_MAX, Tenant, User,
 };
-use crate::queue_bytes::QueueBytes;
-use crate::subscriptions::Subscriptions;
 use crate::{Id, State};
 
 /// Selects one of a device's sessions.

@@ -24,91 +24,66 @@
 //! [`limits`] defines a limit for every growable list, queue and map. The indexes in `index.rs` are
 //! derived from the state and are never sent to other nodes.
 
-mod acl;
-pub mod alerts;
 mod apply;
+mod broker;
 mod cbor_arc;
-mod client;
-mod client_session;
-mod codec;
-mod command;
-mod entry;
-mod event;
-mod event_log;
+mod cluster;
+mod delivery;
+mod events;
 pub mod fuota;
-pub mod held_events;
-mod history_layout;
-mod history_registry;
 mod id;
 mod index;
-pub mod integrations;
-mod inventory;
-mod keep_to_level;
 pub mod levels;
 pub mod limits;
-mod member;
-mod merge;
-mod missing_events;
 pub mod model;
-mod mqtt_limits;
 pub mod multicast;
-mod properties;
-mod proposal_error;
-mod qos2;
-mod queue_bytes;
+mod raft_log;
 mod read;
-pub mod redecode;
-mod replies;
-mod reply;
-mod retained;
-mod schema;
-pub mod set_aside;
-mod shares;
 mod snapshot;
 mod state;
-mod subscriptions;
 mod table;
-mod update;
-mod work;
 
-pub use acl::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
 pub use apply::{
     Applied, ApplyError, Change, Dropped, ImportGuard, ImportedDevice, ImportedKeys, Renewal,
     Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
 };
-pub use client::{MqttMessage, MqttSubscription, MqttWill, Stamp};
-pub use client_session::{
+pub use broker::acl::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
+pub use broker::client::{MqttMessage, MqttSubscription, MqttWill, Stamp};
+pub use broker::client_session::{
     ClientSession, DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage, is_shared,
 };
-pub use codec::{
-    CodecError, decode_entry, decode_event_record, encode_entry, encode_event_record, proposal_size,
-};
-pub use command::Command;
-pub use entry::{Entry, Proposal, Put};
-pub use event::{
+pub use broker::mqtt_limits::MqttLimit;
+pub use broker::qos2::{Qos2Ack, Qos2Publish, Qos2State};
+pub use broker::retained::{RetainedDiff, RetainedScan, ScanStep};
+pub use broker::shares::{ShareGroup, ShareStrategy};
+pub use cluster::alerts;
+pub use cluster::history_layout::LayoutUpdate;
+pub use cluster::inventory::Inventory;
+pub use cluster::member::{ClusterSettings, Member, MemberStatus, NodeIdentity};
+pub use cluster::merge::MergedDevice;
+pub use cluster::schema::{RAM_MEMBERS_MAX, SchemaCopy};
+pub use delivery::{integrations, redecode, set_aside};
+pub use events::event::{
     DeviceInfo, Event, EventHistory, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent,
 };
-pub use history_layout::LayoutUpdate;
-pub use history_registry::HistoryRegistry;
+pub use events::held_events;
+pub use events::history_registry::HistoryRegistry;
+pub use events::missing_events::MissingEvents;
 pub use id::{Id, ParseIdError};
 pub use index::SessionSlot;
-pub use inventory::Inventory;
 pub use levels::Feature;
 pub use mac::{NodeId, RequestId};
-pub use member::{ClusterSettings, Member, MemberStatus, NodeIdentity};
-pub use merge::MergedDevice;
-pub use missing_events::MissingEvents;
-pub use mqtt_limits::MqttLimit;
-pub use proposal_error::ProposalError;
-pub use qos2::{Qos2Ack, Qos2Publish, Qos2State};
+pub use raft_log::codec::{
+    CodecError, decode_entry, decode_event_record, encode_entry, encode_event_record, proposal_size,
+};
+pub use raft_log::command::Command;
+pub use raft_log::entry::{Entry, Proposal, Put};
+pub use raft_log::proposal_error::ProposalError;
+pub use raft_log::reply::{Refusal, Reply};
+pub use raft_log::update::{RootKeys, Update};
 pub use read::{OwnerFilter, Page};
-pub use reply::{Refusal, Reply};
-pub use retained::{RetainedDiff, RetainedScan, ScanStep};
-pub use schema::{RAM_MEMBERS_MAX, SchemaCopy};
-pub use shares::{ShareGroup, ShareStrategy};
 pub use snapshot::{CHUNK_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};
 pub use state::{Cluster, Parent, State};
-pub use update::{RootKeys, Update};
 
 #[cfg(test)]
 mod tests;

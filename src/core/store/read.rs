@@ -7,7 +7,9 @@ use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::{DeviceSession, NodeId};
 use mqtt::TopicName;
 
-use crate::client_session::{ClientSession, MessageRef, QueueEntry, Retained, StoredMessage};
+use crate::broker::client_session::{
+    ClientSession, MessageRef, QueueEntry, Retained, StoredMessage,
+};
 use crate::index::SessionSlot;
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,

@@ -15,11 +15,12 @@ use minicbor::{Decoder, Encode, Encoder};
 use planted_bugs::Bug;
 use sha2::{Digest as _, Sha256};
 
-use crate::event_log::EventLog;
+use crate::State;
+use crate::events::event_log::EventLog;
 use crate::index::Index;
 use crate::limits::ENTRY_BYTES_MAX;
+use crate::raft_log::codec;
 use crate::state::Core;
-use crate::{State, codec};
 
 /// Minimum size in bytes of every snapshot chunk except the last one.
 pub const CHUNK_BYTES: usize = 256 << 10;

@@ -12,15 +12,15 @@ use mac::{ChannelPlan, NodeId, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
 use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
-use crate::client_session::{ClientSession, Retained, StoredMessage};
-use crate::event_log::EventLog;
+use crate::broker::client_session::{ClientSession, Retained, StoredMessage};
+use crate::cluster::history_layout::HistoryLayout;
+use crate::cluster::member::{ClusterSettings, Member, NodeIdentity};
+use crate::events::event_log::EventLog;
+use crate::events::history_registry::Registered;
 use crate::fuota::{Deployment, DeploymentDevice, Target};
 use crate::held_events::{HeldEvent, HeldKey};
-use crate::history_layout::HistoryLayout;
-use crate::history_registry::Registered;
 use crate::index::Index;
 use crate::integrations::Integration;
-use crate::member::{ClusterSettings, Member, NodeIdentity};
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };

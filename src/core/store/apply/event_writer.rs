@@ -8,7 +8,8 @@ use mac::{EventKind, EventSource, event_id};
 
 use super::Applied;
 use crate::model::{Device, Tags};
-use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, State, codec};
+use crate::raft_log::codec;
+use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, State};
 
 /// A helper that appends records to the event log. An `EventWriter` value is used for one device
 /// while one Raft proposal is applied.

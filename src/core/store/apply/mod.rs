@@ -15,53 +15,26 @@
 //! The same holds for all that is read outside the state and the entry: limits, region tables, the
 //! rules of `mac::transition` and the topic rules of `mqtt`. Tests pin them per released level.
 
-mod accounts;
-mod bootstrap;
-mod channel_plans;
-mod class_b_c;
-mod client_queue;
-mod clients;
-mod device;
-mod device_batch;
-mod dissolve;
-mod downlink;
-mod dropped_items;
+mod broker;
+mod cluster;
 mod event_writer;
-mod gateway_credentials;
-mod gateway_reports;
-mod history;
-mod import;
-mod join;
-mod late_uplink;
-mod logouts;
-mod members;
-mod merge;
-mod network;
-mod qos2;
-mod queue;
-mod renew;
-mod schema;
-mod shares;
-mod time;
-mod unchecked_f_cnt;
-mod update;
-mod uplink;
-mod wills;
+mod frames;
+mod registry;
 
 use std::sync::Arc;
 
-use bootstrap::BootstrapParams;
-use clients::SessionRequest;
+use broker::clients::SessionRequest;
 use clock::WallTime;
+use cluster::bootstrap::BootstrapParams;
+pub use cluster::renew::{Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage};
 pub(crate) use event_writer::EventWriter;
-pub use import::{ImportGuard, ImportedDevice, ImportedKeys};
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
 use planted_bugs::Bug;
-pub use renew::{Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage};
+pub use registry::import::{ImportGuard, ImportedDevice, ImportedKeys};
 
 use crate::limits::{ELAPSED_MICROS_MAX, ELAPSED_MICROS_MAX_LEVEL_2, FEATURE_LEVEL};
-use crate::properties::{Class, Properties};
+use crate::raft_log::properties::{Class, Properties};
 use crate::{Command, Entry, EventRecord, Feature, MqttMessage, Proposal, Refusal, Reply, State};
 
 /// The results of applying a Raft log entry.
@@ -404,7 +377,7 @@ impl State {
 
 /// Whether an object may take a name that another one has.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Names {
+pub(crate) enum Names {
     Unique,
     MayBeEqual,
 }

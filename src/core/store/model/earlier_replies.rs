@@ -5,7 +5,8 @@
 use mac::RequestId;
 use minicbor::{Decode, Decoder, Encode};
 
-use crate::{Reply, codec};
+use crate::Reply;
+use crate::raft_log::codec;
 
 /// Maximum number of `PlanDownlink` replies that are cached per device, including the newest reply.
 /// Uplink, join and other replies share a separate quota of the same size. Because the quotas are

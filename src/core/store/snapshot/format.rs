@@ -10,7 +10,7 @@ use minicbor::decode::Error;
 use minicbor::{Decode, Decoder, Encode};
 
 use super::{Chunk, record, session_parts};
-use crate::client_session::{ClientSession, SessionRecord};
+use crate::broker::client_session::{ClientSession, SessionRecord};
 use crate::{Reply, State};
 
 /// The key of the last entry that was written, of the key type of its table.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use minicbor::{Decode, Encode};
 
 use super::{Chunk, record, section};
-use crate::client_session::{ClientSession, SessionRecord};
+use crate::broker::client_session::{ClientSession, SessionRecord};
 use crate::{Feature, MqttSubscription, QueueEntry, State};
 
 #[derive(Encode, Decode)]

@@ -5,7 +5,8 @@ use mac::{FCntRange, PlanReply, UplinkReply};
 
 use super::*;
 use crate::model::EarlierReplies;
-use crate::{Event, LogCode, LogLevel, codec};
+use crate::raft_log::codec;
+use crate::{Event, LogCode, LogLevel};
 
 const OTHER: NodeId = NodeId(2);
 

@@ -12,7 +12,8 @@ use super::clients::{ack, close, message, open, subscribe};
 use super::*;
 use crate::levels::{LEVEL_V0_2, LEVEL_V0_3, RESTORED_LEVEL};
 use crate::limits::RELEASED_LEVEL;
-use crate::{codec, encode_entry, encode_event_record};
+use crate::raft_log::codec;
+use crate::{encode_entry, encode_event_record};
 
 /// The level, the digest of the log, and the digest of what applying it gave. A release adds its
 /// level.

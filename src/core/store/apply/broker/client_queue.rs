@@ -1,0 +1,281 @@
+//! Applies changes to the queues of persistent MQTT sessions and to retained messages. A queue
+//! entry refers either to a record in the event log or to a message that an MQTT client published.
+//! The limits on queues and retained messages are the settings [`MqttLimit`].
+
+use std::sync::Arc;
+
+use mac::RequestId;
+use mqtt::TopicName;
+use planted_bugs::Bug;
+
+use super::shares::shared_place;
+use crate::apply::{Applied, ApplyResult, Change, Dropped};
+use crate::broker::client_session::{
+    DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage,
+};
+use crate::broker::subscriptions::Interest;
+use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_MAX};
+use crate::{EventRecord, Feature, MqttLimit, MqttMessage, Refusal, Reply, State};
+
+/// Application events are published at QoS 1.
+const EVENT_QOS: u8 = 1;
+
+impl State {
+    /// Queues an event for each persistent session that subscribes to the event's topic and is
+    /// authorized to read that topic.
+    pub(crate) fn queue_event(&mut self, record: &EventRecord, applied: &mut Applied) {
+        if self.index.subscriptions.is_empty() && self.index.shares.is_empty() {
+            return;
+        }
+        let Ok(topic) = TopicName::parse(&record.topic()) else { return };
+        let pointer = MessageRef::Event(record.sequence);
+        for (client_id, place) in self.receivers((&topic, ""), pointer, EVENT_QOS, false) {
+            self.queue_for(&client_id, place, applied);
+        }
+    }
+
+    /// Determines which sessions should receive an event or a message. Returns the client ID and a
+    /// new queue entry for each session.
+    fn receivers(
+        &mut self,
+        (topic, publisher): (&TopicName, &str),
+        pointer: MessageRef,
+        qos: u8,
+        retain: bool,
+    ) -> Vec<(String, QueueEntry)> {
+        let mut receivers = Vec::new();
+        for (client_id, interest) in self.sessions_wanting(topic, publisher) {
+            let session = self.client_session(&client_id).filter(|_| qos.min(interest.qos) > 0);
+            if session.is_some_and(|session| self.session_reads(session, topic.as_str())) {
+                receivers.push((client_id, self.place(pointer, qos, retain, interest)));
+            }
+        }
+        for (client_id, wanted) in self.choose_members(topic, publisher) {
+            receivers.push((client_id, shared_place(pointer, qos, retain, &wanted)));
+        }
+        receivers
+    }
+
+    /// Creates the queue entry for an event or a message. The `qos` and `retain` arguments are the
+    /// values that the publisher set on the message.
+    fn place(&self, pointer: MessageRef, qos: u8, retain: bool, interest: Interest) -> QueueEntry {
+        let retain = retain && interest.retain_as_published;
+        let is_marked = retain || !interest.identifiers.is_empty();
+        let options = (is_marked && self.supports(Feature::SessionLimits)).then(|| {
+            let identifiers = interest.identifiers.into_iter().collect();
+            Box::new(DeliveryOptions { retain, identifiers, share: None })
+        });
+        QueueEntry { pointer, qos: qos.min(interest.qos), options }
+    }
+
+    /// Stores a published MQTT message as a retained message, queues it for persistent sessions, or
+    /// does both.
+    pub(crate) fn publish_message(
+        &mut self,
+        request: RequestId,
+        message: &MqttMessage,
+        applied: &mut Applied,
+    ) -> ApplyResult {
+        let topic = TopicName::parse(&message.topic)
+            .map_err(|error| Refusal::Invalid(error.to_string()))?;
+        if let Some(fence) = message.fence {
+            self.owned_session(&message.publisher, fence).map_err(|_| Refusal::Fenced)?;
+        }
+        if message.retain {
+            let dropped = Dropped::NotRetained { topic: message.topic.clone() };
+            self.check_retained(message).inspect_err(|_| applied.dropped.push(dropped))?;
+        }
+        let mut receivers = Vec::new();
+        let number = self.core.last_message + 1;
+        if message.queue {
+            let (origin, pointer) = ((&topic, &*message.publisher), MessageRef::Message(number));
+            receivers = self.receivers(origin, pointer, message.qos, message.retain);
+        }
+        let weight = message.weight();
+        let by_session = self.supports(Feature::SessionLimits);
+        if !by_session
+            && !receivers.is_empty()
+            && self.index.queued_bytes.saturating_add(weight) > QUEUED_BYTES_MAX
+        {
+            let text = "too many messages wait for persistent sessions";
+            return Err(Refusal::LimitReached(text.into()));
+        }
+        if message.retain {
+            self.retain_message(message);
+            applied.retained.push((request, Arc::new(message.clone())));
+        }
+        let bytes_max = self.mqtt_limit(MqttLimit::QueuedBytes);
+        let bytes_max = self.queue_ceiling(bytes_max, self.index.queued_bytes);
+        if let Ok(places) = u32::try_from(receivers.len())
+            && places > 0
+        {
+            self.core.last_message = number;
+            let stored = StoredMessage { message: message.clone(), places, at: self.time() };
+            self.messages.insert(number, Arc::new(stored));
+            self.index.queued_bytes = self.index.queued_bytes.saturating_add(weight);
+            for (client_id, place) in receivers {
+                let own_max = self.mqtt_limit(MqttLimit::SessionQueuedBytes);
+                let own_max = self.queue_ceiling(own_max, self.index.queue_bytes.of(&client_id));
+                self.queue_for(&client_id, place, applied);
+                while by_session
+                    && self.index.queue_bytes.of(&client_id) > own_max
+                    && self.drop_oldest_message(&client_id, applied)
+                {}
+            }
+        }
+        while by_session && self.index.queued_bytes > bytes_max {
+            let heaviest = self.index.queue_bytes.heaviest().map(str::to_owned);
+            if !heaviest.is_some_and(|client_id| self.drop_oldest_message(&client_id, applied)) {
+                break;
+            }
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Drops the oldest client-published message from a session's queue. This function is called to
+    /// bring a queue back under its byte limit. Application events are not dropped here, because
+    /// they do not count towards the queue's byte limit.
+    ///
+    /// * Returns `false` if the queue contains no client-published message.
+    fn drop_oldest_message(&mut self, client_id: &str, applied: &mut Applied) -> bool {
+        let queue = self.client_session(client_id).map(|session| session.queue.iter());
+        let is_message = |place: &QueueEntry| matches!(place.pointer, MessageRef::Message(_));
+        let oldest = queue.into_iter().flatten().find(|(_, place)| is_message(place));
+        let Some((sequence, pointer)) = oldest.map(|(at, place)| (*at, place.pointer)) else {
+            return false;
+        };
+        self.change_client(client_id, |session| {
+            session.queue.remove(&sequence);
+            session.dropped = session.dropped.saturating_add(1);
+        });
+        self.release(client_id, pointer);
+        applied.dropped.push(Dropped::QueueFull { client_id: client_id.to_owned() });
+        true
+    }
+
+    pub(super) fn check_retained(&self, message: &MqttMessage) -> Result<(), Refusal> {
+        let old = self.retained.get(&message.topic).map_or(0, |old| old.message.weight());
+        let new = if message.payload.is_empty() { 0 } else { message.weight() };
+        let bytes = self.index.retained_bytes.saturating_sub(old).saturating_add(new);
+        if new > old && bytes > self.mqtt_limit(MqttLimit::RetainedBytes) {
+            return Err(Refusal::LimitReached("too many bytes are retained".into()));
+        }
+        let max = self.mqtt_count_limit(MqttLimit::RetainedMessages);
+        if new > 0 && old == 0 && self.retained.len() >= max {
+            let text = format!("{max} topics have a retained message already");
+            return Err(Refusal::LimitReached(text));
+        }
+        Ok(())
+    }
+
+    fn retain_message(&mut self, message: &MqttMessage) {
+        let topic = &message.topic;
+        if planted_bugs::planted(Bug::RetainedNotReplaced) && self.retained.contains_key(topic) {
+            return;
+        }
+        let old = if message.payload.is_empty() {
+            self.retained.remove(topic)
+        } else {
+            self.index.retained_bytes += message.weight();
+            let retained = Retained { message: message.clone(), at: self.time() };
+            self.retained.insert(topic.clone(), Arc::new(retained))
+        };
+        let freed = old.map_or(0, |old| old.message.weight());
+        self.index.retained_bytes = self.index.retained_bytes.saturating_sub(freed);
+    }
+
+    /// Removes acknowledged messages from a client's session queue.
+    pub(crate) fn ack_messages(
+        &mut self,
+        client_id: &str,
+        fence: u64,
+        taken: &[u64],
+    ) -> ApplyResult {
+        self.owned_session(client_id, fence)?;
+        let mut gone = Vec::new();
+        self.change_client(client_id, |session| {
+            gone.extend(taken.iter().filter_map(|sequence| session.queue.remove(sequence)));
+        });
+        for place in gone {
+            self.release(client_id, place.pointer);
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Adds an entry to a session's queue. If the queue exceeds its length limit, the oldest
+    /// entries are dropped and added to the session's `dropped` count. An entry is stale if its
+    /// event has been deleted from the event log. Stale entries at the front of the queue are
+    /// dropped and counted in the same way.
+    pub(super) fn queue_for(&mut self, client_id: &str, place: QueueEntry, applied: &mut Applied) {
+        let Some(before) = self.client_session(client_id).map(|one| one.queue.len()) else {
+            return;
+        };
+        self.index.queue_bytes.add(client_id, self.weight_of(place.pointer));
+        let first_event = self.events.first;
+        let queue_max = self.queue_ceiling(self.queue_max(), before);
+        let mut lost = Vec::new();
+        let mut connected = None;
+        self.change_client(client_id, |session| {
+            connected = session.node;
+            let sequence = session.next;
+            session.next += 1;
+            session.queue.insert(sequence, place);
+            while let Some((oldest, place)) = session.queue.get_min().cloned() {
+                let stale =
+                    matches!(place.pointer, MessageRef::Event(record) if record < first_event);
+                if !stale && session.queue.len() <= queue_max {
+                    break;
+                }
+                session.queue.remove(&oldest);
+                session.dropped = session.dropped.saturating_add(1);
+                lost.push(place.pointer);
+            }
+        });
+        for pointer in lost {
+            applied.dropped.push(Dropped::QueueFull { client_id: client_id.to_owned() });
+            self.release(client_id, pointer);
+        }
+        if let Some(node) = connected {
+            let change = Change::ClientQueued { client_id: client_id.to_owned(), node };
+            if applied.changes.last() != Some(&change) {
+                applied.changes.push(change);
+            }
+        }
+    }
+
+    /// Returns the current maximum length of a session's queue.
+    fn queue_max(&self) -> usize {
+        let is_short = !self.supports(Feature::LongQueues);
+        let is_crowded =
+            self.index.queue_bytes.entries() > self.mqtt_limit(MqttLimit::QueuedMessages);
+        let max = self.mqtt_count_limit(MqttLimit::SessionQueuedMessages);
+        if is_short || is_crowded { max.min(SESSION_QUEUE_MAX) } else { max }
+    }
+
+    /// Returns the size of a queue entry in bytes, for the purpose of the queue size limits.
+    /// Application events do not count towards the queue size limits. The events are stored in the
+    /// event log, which has its own limits.
+    pub(crate) fn weight_of(&self, pointer: MessageRef) -> u64 {
+        match pointer {
+            MessageRef::Event(_) => 0,
+            MessageRef::Message(number) => {
+                self.message(number).map_or(0, |stored| stored.message.weight())
+            }
+        }
+    }
+
+    /// Subtracts the size of a removed queue entry from the session's byte count. If no other queue
+    /// entry refers to the same message, the stored message is deleted.
+    pub(super) fn release(&mut self, client_id: &str, pointer: MessageRef) {
+        self.index.queue_bytes.take(client_id, self.weight_of(pointer));
+        let MessageRef::Message(number) = pointer else { return };
+        let Some(stored) = self.messages.get_mut(&number) else { return };
+        if stored.places > 1 {
+            Arc::make_mut(stored).places -= 1;
+            return;
+        }
+        let weight = stored.message.weight();
+        self.messages.remove(&number);
+        self.index.queued_bytes = self.index.queued_bytes.saturating_sub(weight);
+    }
+}

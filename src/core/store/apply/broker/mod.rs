@@ -1,0 +1,7 @@
+//! Applies the commands of the MQTT broker: persistent sessions, their queues, and wills.
+
+mod client_queue;
+pub(super) mod clients;
+mod qos2;
+mod shares;
+mod wills;

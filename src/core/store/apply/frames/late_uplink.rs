@@ -1,0 +1,144 @@
+//! Accepts late uplinks. A late uplink is one that has waited in a gateway's backlog, or that a
+//! node buffered on disk while the cluster was unable to commit it.
+//!
+//! Like any other uplink, a late uplink is accepted at most once. A late uplink might be committed
+//! after newer uplinks from the same device. An out-of-order uplink produces an event, but changes
+//! neither the device's MAC state nor its downlink frame counters.
+
+use lorawan::{DevAddr, DevEui};
+use mac::{AcceptUplink, DeviceSession, NodeId, UplinkReply};
+use planted_bugs::Bug;
+
+use super::uplink::Accepted;
+use crate::apply::ApplyResult;
+use crate::limits::{CLEANED_GRACE_MICROS, LATE_DEFAULT_S};
+use crate::model::{Device, GapHorizon};
+use crate::{Feature, Member, MemberStatus, Refusal, Reply, State};
+
+impl State {
+    /// Returns for how long the cluster waits for an uplink that has left a gap in its device's
+    /// frame counters; `None` without [`Feature::LateUplinks`].
+    pub fn gap_horizon(&self) -> Option<GapHorizon> {
+        self.supports(Feature::LateUplinks).then(|| GapHorizon {
+            index: self.core.applied,
+            settled: self.settled(),
+            clock_s: u32::try_from(self.core.ticks / 1_000_000).unwrap_or(u32::MAX),
+            late_max_s: self.late_max_s(),
+            may_repeat: false,
+        })
+    }
+
+    /// Returns for how many seconds a gateway may bring an uplink that newer ones have overtaken.
+    pub fn late_max_s(&self) -> u32 {
+        let chosen = self.core.settings.as_ref().and_then(|settings| settings.late_max_s);
+        if self.supports(Feature::GatewayBacklogs) { chosen.unwrap_or(LATE_DEFAULT_S) } else { 0 }
+    }
+
+    /// Finds the ended sessions with this address whose uplinks a gateway may still bring.
+    pub fn ended_sessions_by_addr(
+        &self,
+        dev_addr: DevAddr,
+    ) -> impl Iterator<Item = (&Device, &DeviceSession)> {
+        let keys = self.index.ended_addresses.range((dev_addr, DevEui::default())..);
+        let keys = keys.take_while(move |(address, _)| *address == dev_addr);
+        keys.filter_map(|(_, dev_eui)| self.device(*dev_eui)).flat_map(move |device| {
+            let ended = device.kept_sessions().filter(move |one| one.dev_addr == dev_addr);
+            ended.filter_map(move |one| Some((device, one.awaited(self.gap_horizon()?)?)))
+        })
+    }
+
+    /// Each member notifies the cluster when it has no uncommitted uplinks left. The member's
+    /// report includes the index of the last log entry that it has applied. This function takes the
+    /// last log index that each member reported, and returns the minimum. A member can be removed,
+    /// or be marked as `Cleaned` after a long absence. Such a member might still come back and
+    /// deliver the uplinks that it buffered. The cluster waits a week for those uplinks, so this
+    /// function keeps using the absent member's last report for a week.
+    fn settled(&self) -> u64 {
+        let counts = |member: &Member| match member.cleaned_at {
+            // Its successor has taken over its report.
+            Some(_) if member.is_in_memory() && !member.is_live() => false,
+            Some(at) => self.core.ticks.saturating_sub(at) <= CLEANED_GRACE_MICROS,
+            None => member.is_live(),
+        };
+        let waited_for = self.members().filter(|(_, member)| counts(member));
+        waited_for.map(|(_, member)| member.settled.unwrap_or(0)).min().unwrap_or(0)
+    }
+
+    pub(crate) fn settle(&mut self, node: NodeId, index: u64) -> ApplyResult {
+        let Some(member) = self.members.get(&node).filter(|member| member.is_live()) else {
+            return Err(Refusal::NotFound(format!("member {}", node.0)));
+        };
+        // Clamp the reported index, because a member cannot have applied more entries than the Raft
+        // log contains.
+        let index = index.min(self.core.applied);
+        let settled = member.settled.max(Some(index));
+        self.members.insert(node, Member { settled, ..member.clone() });
+        Ok(Reply::Done)
+    }
+
+    /// Returns the time at which the cluster gave up on the member, either by removing it or by
+    /// setting its status to `Cleaned`. A member becomes `Cleaned` after a long absence. Call this
+    /// method when a member's status changes, and pass the new status as `status`. Store the result
+    /// in the member's `cleaned_at` field. The time is measured on the cluster's monotonic clock.
+    pub(crate) fn cleaned_at(&self, member: &Member, status: MemberStatus) -> Option<u64> {
+        let now = member.cleaned_at.unwrap_or(self.core.ticks);
+        let is_out = matches!(status, MemberStatus::Cleaned | MemberStatus::Revoked);
+        (is_out && self.supports(Feature::LateUplinks)).then_some(now)
+    }
+}
+
+/// Handles a buffered uplink from an ABP device that has reset its frame counter. The cluster might
+/// have started a new session for the device while the uplink was buffered. In that case, the
+/// buffered uplink is labelled with a session that has ended.
+///
+/// * Returns a copy of the uplink, relabelled with the device's current session. Returns `None` if
+///   the uplink can be processed unchanged.
+pub(super) fn after_reset(device: &Device, uplink: &AcceptUplink) -> Option<AcceptUplink> {
+    let session = device.session.as_ref().filter(|session| session.abp)?;
+    let ended = device.ended_sessions.as_ref()?;
+    let named = ended.iter().find(|one| one.epoch == uplink.session_epoch)?;
+    let continues = uplink.late && uplink.f_cnt_reset && named.dev_addr == session.dev_addr;
+    let session_epoch = session.epoch;
+    continues.then(|| AcceptUplink { session_epoch, f_cnt_reset: false, ..uplink.clone() })
+}
+
+/// Processes a buffered uplink that is older than the device's last accepted uplink. The older
+/// uplink is accepted only if its frame counter was skipped earlier.
+///
+/// * Returns `None` if the uplink is not out of order after all, for example if it is the device's
+///   newest uplink. The caller must then process the uplink in the normal way.
+pub(super) fn accept_behind(
+    device: &mut Device,
+    uplink: &AcceptUplink,
+    horizon: GapHorizon,
+) -> Option<(UplinkReply, Option<Accepted>)> {
+    let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
+    let spoke = |session: &&mut DeviceSession| session.epoch == session_epoch;
+    let current = device.session.as_mut().filter(spoke);
+    let (is_new, last, dev_addr) = match current.or(device.pending_session.as_mut().filter(spoke)) {
+        Some(session) => {
+            let last = session.uplink.last.filter(|last| f_cnt <= *last)?;
+            let is_last = f_cnt == last && session.uplink.digest == Some(digest);
+            if is_last || uplink.f_cnt_reset {
+                return None;
+            }
+            let mut is_new = mac::transition::fill_gap(&mut session.gaps, f_cnt, horizon.settled);
+            if planted_bugs::planted(Bug::LateFramesRefused) {
+                is_new = false;
+            }
+            (is_new, last, session.dev_addr)
+        }
+        None => {
+            let mut ended = device.ended_sessions.iter_mut().flatten();
+            let session = ended.find(|one| one.epoch == session_epoch)?;
+            let is_new = session.accept(f_cnt, horizon);
+            (is_new, session.last.unwrap_or(f_cnt), session.dev_addr)
+        }
+    };
+    if !is_new {
+        return Some((UplinkReply::FCntTooLow { last }, None));
+    }
+    let reply = UplinkReply::Accepted { session_epoch, range: None };
+    let lost = -i32::from(f_cnt < last);
+    Some((reply, Some(Accepted::event_only(session_epoch, dev_addr, lost))))
+}

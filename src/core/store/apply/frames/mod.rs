@@ -1,0 +1,10 @@
+//! Applies the traffic of devices: joins, uplinks, downlinks and the downlink queue.
+
+mod class_b_c;
+mod downlink;
+mod dropped_items;
+mod join;
+mod late_uplink;
+mod queue;
+mod unchecked_f_cnt;
+mod uplink;

@@ -1,0 +1,473 @@
+//! Accepts each data uplink only once, even if several nodes propose it, and updates the device's
+//! state accordingly.
+//!
+//! Every accepted uplink adds an `up` event to the event log, even if the uplink has no application
+//! payload. The event log therefore contains every uplink that the server has acknowledged. The
+//! events for one uplink are written in the order `log`, `status`, `ack`, `up`.
+
+use std::sync::Arc;
+
+use clock::WallTime;
+use lorawan::{DevAddr, MacCommand as _, UplinkMacCommand};
+use mac::transition::{self, Confirmation, ItemOutcome, PreviousUplink};
+use mac::{
+    AcceptUplink, EventKind, EventSource, RECEPTIONS_MAX, RequestId, SessionEpoch, UplinkReply,
+};
+use planted_bugs::Bug;
+
+use super::downlink::item_view;
+use super::late_uplink;
+use super::unchecked_f_cnt::apply_unchecked;
+use crate::apply::event_writer::EventWriter;
+use crate::apply::registry::device::drop_in_flight;
+use crate::apply::{Applied, Change};
+use crate::held_events::HeldEvent;
+use crate::model::{
+    Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, GapHorizon, ItemState,
+    QueueItem, Tags,
+};
+use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, UpEvent};
+
+// Below feature level 11, these two take the place of a pause.
+const IGNORES_MASK: &str =
+    "the channel mask is not sent again: the device accepts it, but uses other channels";
+const IGNORES_ADR: &str =
+    "ADR stopped for this session: the device accepts a data rate, but does not use it";
+
+const NO_REKEY: &str =
+    "the LoRaWAN 1.1 device has sent no RekeyInd: its uplinks are accepted all the same";
+pub(super) const NO_GPS_TIME: &str = "class B downlinks wait for an uplink: no gateway of the \
+    device has a GPS time that agrees with the server's clock";
+
+/// The changes that an accepted uplink made to the device's state.
+pub(crate) struct Accepted {
+    session_epoch: SessionEpoch,
+    dev_addr: DevAddr,
+    status: Option<transition::DeviceStatus>,
+    settled: Vec<Confirmation>,
+    queue_changed: bool,
+    session_changed: bool,
+    /// True if this uplink made the server stop reserving downlink frame counters in batches. The
+    /// server now reserves them one at a time.
+    became_single_f_cnt: bool,
+    /// See [`crate::EventHistory::lost`].
+    lost: i32,
+    /// What the application must know about its device since this uplink.
+    warnings: Vec<String>,
+}
+
+impl Accepted {
+    /// Creates the result for an uplink that was accepted out of order. An out-of-order uplink
+    /// produces an event but changes no MAC state.
+    pub(super) const fn event_only(
+        session_epoch: SessionEpoch,
+        dev_addr: DevAddr,
+        lost: i32,
+    ) -> Self {
+        Self {
+            session_epoch,
+            dev_addr,
+            status: None,
+            settled: Vec::new(),
+            queue_changed: false,
+            session_changed: false,
+            became_single_f_cnt: false,
+            lost,
+            warnings: Vec::new(),
+        }
+    }
+}
+
+impl State {
+    pub(crate) fn accept_uplink(
+        &mut self,
+        request: RequestId,
+        uplink: &AcceptUplink,
+        applied: &mut Applied,
+    ) -> Reply {
+        let gone = Reply::Uplink(UplinkReply::Gone);
+        let Some(device) = self.device(uplink.dev_eui) else { return gone };
+        if let Some(reply) = device.reply_to(request) {
+            return reply;
+        }
+        let Some(profile) = self.profile_for_mac(device.device_profile_id) else {
+            return gone;
+        };
+        if device.is_disabled {
+            return gone;
+        }
+        let is_unchecked = device.skip_f_cnt_check && self.supports(Feature::RecentUplinks);
+        // The first uplink after an OTAA join ends the device's old session. If the old session is
+        // an ABP session, save its downlink frame counters. An operator might later restore the old
+        // ABP keys. The device's downlink frame counters must then continue where they left off.
+        let personalised = device.session.as_ref().is_some_and(|session| session.abp);
+        if personalised && device.pending_session.is_some() {
+            self.retire_sessions(uplink.dev_eui);
+        }
+        let time = FrameTime {
+            now: self.time(),
+            ticks: self.frame_ticks(),
+            horizon: self.gap_horizon().filter(|_| !planted_bugs::planted(Bug::GapsForgotten)),
+            eager_ranges: self.supports(Feature::EagerFCntRanges),
+            flushes_at_join: self.supports(Feature::FlushAtJoin),
+            follows_restarts: self.supports(Feature::AbpRestart),
+            serves_1_1: self.supports(Feature::LoRaWan1_1),
+            has_dialogue: self.supports(Feature::MacDialogue),
+        };
+        let queue = self.queue_of(uplink.dev_eui);
+        let may_send =
+            |gateway| self.gateway_access(gateway, uplink.dev_eui) == mac::GatewayAccess::Both;
+        let heard_by = self.supports(Feature::Multicast).then(|| mac::heard_by(uplink, may_send));
+        let result = self.change_device(uplink.dev_eui, |device| {
+            let (reply, accepted) = match time.horizon.filter(|_| is_unchecked) {
+                Some(horizon) => apply_unchecked(device, &profile, uplink, &time, horizon),
+                None => {
+                    device.recent_uplinks = None;
+                    apply_uplink(device, &profile, uplink, &time)
+                }
+            };
+            let reply = Reply::Uplink(reply);
+            if accepted.is_some() && (!uplink.late || device.heard_by.is_none()) {
+                device.heard_by = heard_by;
+            }
+            let final_word = accepted.is_some() || reply == Reply::Uplink(UplinkReply::Conflict);
+            if final_word {
+                device.cache_reply(request, &reply);
+            }
+            (reply, accepted)
+        });
+        let Some((reply, accepted)) = result else { return gone };
+        match accepted {
+            Some(accepted) => {
+                if accepted.queue_changed {
+                    self.log_dropped_items(uplink.dev_eui, &queue, applied);
+                }
+                self.write_uplink(uplink, &accepted, applied);
+                self.note_gateway_clocks(&uplink.receptions);
+                self.app_layer_uplink(uplink, applied);
+            }
+            None if reply == Reply::Uplink(UplinkReply::Conflict) => {
+                self.write_conflict(uplink, applied);
+            }
+            None => {}
+        }
+        reply
+    }
+
+    fn write_uplink(&mut self, uplink: &AcceptUplink, accepted: &Accepted, applied: &mut Applied) {
+        let Some(device) = self.devices.get(&uplink.dev_eui).cloned() else { return };
+        if accepted.session_changed {
+            applied.changes.push(Change::Device(uplink.dev_eui));
+        }
+        if accepted.queue_changed {
+            applied.changes.push(Change::DeviceQueue(uplink.dev_eui));
+        }
+        let (f_cnt, digest, time) = (uplink.f_cnt, uplink.digest, uplink.received_at);
+        let source = EventSource::Uplink { session_epoch: accepted.session_epoch, f_cnt, digest };
+        let locations = self.locations_of(&uplink.receptions);
+        let mut events = EventWriter::of(self, applied, &device);
+        if accepted.became_single_f_cnt {
+            events.warn_single_f_cnt_ranges();
+        }
+        for why in &accepted.warnings {
+            events.log(LogLevel::Warning, LogCode::Unknown, why, Tags::new());
+        }
+        if let Some(status) = accepted.status {
+            let (margin_db, battery) = (status.margin_db, status.battery);
+            events.write(&source, time, Event::Status { margin_db, battery });
+        }
+        let mut ack_source = source;
+        for settled in &accepted.settled {
+            let acknowledged = match settled.outcome {
+                ItemOutcome::Acknowledged => true,
+                ItemOutcome::Lost => false,
+                ItemOutcome::Finished => continue,
+            };
+            let (queue_item_id, f_cnt_down) = (Id(settled.item_id), settled.f_cnt_down);
+            events.write(&ack_source, time, Event::Ack { queue_item_id, acknowledged, f_cnt_down });
+            // A device normally has at most one confirmed downlink awaiting acknowledgement. An
+            // imported device can have several unacknowledged downlinks. Give each `ack` event its
+            // own `EventSource`, so that the event IDs differ.
+            ack_source = events.next_source();
+        }
+        let up = UpEvent {
+            dev_addr: accepted.dev_addr,
+            adr: uplink.adr,
+            dr: uplink.dr,
+            f_cnt,
+            f_port: uplink.f_port,
+            confirmed: uplink.confirmed,
+            data: uplink.data.clone(),
+            receptions: uplink.receptions.iter().take(RECEPTIONS_MAX).cloned().collect(),
+            frequency_hz: uplink.frequency_hz,
+            modulation: uplink.modulation,
+            late: uplink.late,
+            locations,
+            object: None,
+        };
+        let record = events.record(&source, time, Event::Up(Box::new(up)), accepted.lost);
+        let decoded = uplink.decoded.clone();
+        let event = HeldEvent { record, decoded, awaits_codec: uplink.awaits_codec };
+        self.write_or_hold(event, applied);
+    }
+
+    fn write_conflict(&mut self, uplink: &AcceptUplink, applied: &mut Applied) {
+        let Some(device) = self.devices.get(&uplink.dev_eui).cloned() else { return };
+        let text = "Uplink refused: its frame-counter was used before with another content";
+        let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
+        let mut context = Tags::from([("f_cnt".to_owned(), f_cnt.to_string())]);
+        let has_details = self.supports(Feature::GatewayReports);
+        let mut events = EventWriter::of(self, applied, &device);
+        if has_details {
+            let source = EventSource::Uplink { session_epoch, f_cnt, digest };
+            let id = events.id_of(EventKind::Up, &source);
+            context.insert("deduplication_id".to_owned(), id.to_string());
+            context.insert("f_cnt_up".to_owned(), f_cnt.to_string());
+        }
+        events.log(LogLevel::Error, LogCode::UplinkFCntReset, text, context);
+    }
+}
+
+/// Tells the uplink logic the current time and the current position in the Raft log.
+pub(crate) struct FrameTime {
+    /// The cluster's replicated wall-clock time.
+    pub(crate) now: WallTime,
+    /// The cluster's monotonic time, which is the same on every node: see [`State::frame_ticks`].
+    pub(crate) ticks: Option<u64>,
+    /// If a device's frame counter skips a value, the missing uplink might still arrive later. The
+    /// cluster uses these Raft log indexes to work out whether any node might still be buffering a
+    /// late uplink. [`State::gap_horizon`] explains the rule.
+    pub(crate) horizon: Option<GapHorizon>,
+    /// See [`Feature::EagerFCntRanges`].
+    pub(crate) eager_ranges: bool,
+    /// See [`Feature::FlushAtJoin`].
+    pub(crate) flushes_at_join: bool,
+    /// See [`Feature::AbpRestart`].
+    pub(crate) follows_restarts: bool,
+    /// See [`Feature::LoRaWan1_1`].
+    pub(crate) serves_1_1: bool,
+    /// See [`Feature::MacDialogue`].
+    pub(crate) has_dialogue: bool,
+}
+
+/// Accepts or rejects a data uplink, and updates the device's state if the uplink is accepted.
+///
+/// * Returns the reply to the proposal. If the uplink was accepted, the result also describes the
+///   changes to the device.
+pub(super) fn apply_uplink(
+    device: &mut Device,
+    profile: &Arc<DeviceProfile>,
+    uplink: &AcceptUplink,
+    time: &FrameTime,
+) -> (UplinkReply, Option<Accepted>) {
+    if let Some(replaced) = device.take_replaced(uplink.session_epoch) {
+        // The pending session stays pending: this uplink may be older than its join-request.
+        let pending = device.pending_session.replace(replaced);
+        let result = accept(device, profile, uplink, time);
+        if let Some(still_unused) = core::mem::replace(&mut device.pending_session, pending) {
+            device.keep_replaced(still_unused, time.horizon);
+        }
+        return result;
+    }
+    if let Some(horizon) = time.horizon {
+        device.drop_kept_sessions(|ended| ended.awaited(horizon).is_some());
+    }
+    let renamed = late_uplink::after_reset(device, uplink);
+    let uplink = renamed.as_ref().unwrap_or(uplink);
+    let behind = time.horizon.filter(|_| uplink.late);
+    match behind.and_then(|horizon| late_uplink::accept_behind(device, uplink, horizon)) {
+        Some(result) => result,
+        None => accept(device, profile, uplink, time),
+    }
+}
+
+/// Processes a device's newest uplink, and updates the device's session and downlink queue.
+pub(crate) fn accept(
+    device: &mut Device,
+    profile: &Arc<DeviceProfile>,
+    uplink: &AcceptUplink,
+    time: &FrameTime,
+) -> (UplinkReply, Option<Accepted>) {
+    let FrameTime { now, ticks, horizon, eager_ranges, .. } = *time;
+    let spoke = |session: &mac::DeviceSession| session.epoch == uplink.session_epoch;
+    let is_current = device.session.as_ref().is_some_and(spoke);
+    let activates = !is_current && device.pending_session.as_ref().is_some_and(spoke);
+    let slot = if activates { &mut device.pending_session } else { &mut device.session };
+    let Some(session) = slot else { return (UplinkReply::Gone, None) };
+    let epoch_before = session.epoch;
+    // An operator can activate a device again with the keys that it had before.
+    let may_repeat = !activates && session.uplink.at.is_none() && device.last_seen_at.is_some();
+    let (previous, skip) = (PreviousUplink::of(session), device.skip_f_cnt_check);
+    let skipped = skipped_before(session, uplink.f_cnt);
+    let before = horizon.filter(|_| skip).map(|horizon| EndedSession::of(session, horizon));
+    let was_single = has_single_f_cnt_ranges(session);
+    let is_overtaken = transition::is_overtaken(session, uplink.f_cnt);
+    if let Some(ticks) = ticks {
+        transition::forget_last(session, skip, uplink, now, ticks);
+    }
+    let owner = device.last_owner;
+    let reply = transition::accept_uplink(session, skip, owner, uplink, now, eager_ranges);
+    let UplinkReply::Accepted { range, .. } = reply else { return (reply, None) };
+    session.uplink.ticks = ticks;
+    // An epoch number identifies each session of a device. A frame counter reset starts a new
+    // session, which needs a number that the device has not used before.
+    let was_reset = session.epoch != epoch_before;
+    if was_reset {
+        device.last_epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
+        session.epoch = device.last_epoch;
+        session.gaps = None;
+    } else if let Some(horizon) = horizon {
+        let horizon = GapHorizon { may_repeat, ..horizon };
+        transition::note_gap(&mut session.gaps, previous.f_cnt, uplink.f_cnt, horizon);
+    }
+    let ignores_mask =
+        ticks.is_some() && transition::note_lost_channels(session, &profile.mac, uplink, was_reset);
+
+    let (session_epoch, dev_addr) = (session.epoch, session.dev_addr);
+    let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
+    let has_restarted = was_reset && !is_overtaken;
+    let history = History { previous, has_restarted, activates, ignores_mask };
+    let (outcome, warnings) = follow_link(session, &profile.mac, uplink, history, time);
+    let items_before = device.queue.len();
+    let mut settled = if activates {
+        let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
+        let ended = replaced.zip(horizon).map(|(old, now)| EndedSession::after_join(old, now));
+        device.remember_ended(ended, horizon);
+        device.end_replaced(|epoch| epoch < epoch_before, horizon);
+        drop_in_flight(device, profile.flush_queue_on_activate && !time.flushes_at_join)
+    } else {
+        let queue: Vec<_> = device.queue.iter().map(item_view).collect();
+        transition::confirm(session, &profile.mac, &queue, uplink.ack, now)
+    };
+    remove_settled(device, &mut settled);
+    let queue_changed = device.queue.len() != items_before;
+    if let Some(transition::DeviceStatus { battery, margin_db }) = outcome.status {
+        device.status = Some(DeviceStatus { battery, margin_db, at: now });
+    }
+    device.saw(uplink.received_at, now);
+    device.last_owner = Some(uplink.owner);
+    if was_reset {
+        device.remember_ended(before, horizon);
+    }
+    let accepted = Accepted {
+        session_epoch,
+        dev_addr,
+        status: outcome.status,
+        settled,
+        queue_changed,
+        session_changed: activates || was_reset,
+        became_single_f_cnt,
+        lost: if was_reset { 0 } else { skipped },
+        warnings,
+    };
+    (UplinkReply::Accepted { session_epoch, range }, Some(accepted))
+}
+
+/// How an uplink relates to the one before it.
+struct History {
+    previous: PreviousUplink,
+    has_restarted: bool,
+    /// Whether it is the first of its session.
+    activates: bool,
+    /// See [`transition::note_lost_channels`].
+    ignores_mask: bool,
+}
+
+/// Applies the uplink's MAC commands and runs ADR. Also returns warnings for the application.
+fn follow_link(
+    session: &mut mac::DeviceSession,
+    profile: &mac::MacProfile,
+    uplink: &AcceptUplink,
+    History { previous, has_restarted, activates, ignores_mask }: History,
+    time: &FrameTime,
+) -> (transition::MacOutcome, Vec<String>) {
+    let commands: Vec<_> =
+        UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).collect();
+    let (now, is_1_1) = (time.now, time.serves_1_1 && session.mac_version.is_1_1());
+    if time.follows_restarts {
+        let says_so = commands.iter().any(|one| matches!(one, UplinkMacCommand::ResetInd { .. }));
+        transition::follow_restart(session, profile, has_restarted || is_1_1 && says_so);
+    }
+    let lacks_gps =
+        |one: &mac::DeviceSession| one.class() == mac::DeviceClass::B && one.class_b_c().is_none();
+    let lacked_gps = lacks_gps(session);
+    transition::note_class_b(session, profile, uplink.class_b, &commands);
+    if is_1_1 {
+        transition::note_device_mode(session, &commands);
+    }
+    let outcome = transition::apply_mac_answers(session, profile, &commands, now);
+    if time.has_dialogue {
+        let previous =
+            PreviousUplink { f_cnt: previous.f_cnt.filter(|_| !has_restarted), ..previous };
+        transition::note_back_off(session, profile, uplink, previous, &outcome);
+    }
+    transition::note_for_adr(session, profile, uplink, (previous.dr, outcome.accepts_link_adr()));
+    transition::steer(session, profile, now);
+    let pauses = transition::review_requests(session, profile, uplink, &commands, now);
+    transition::note_gateways(session, profile, uplink);
+    let not_applied = session.link.as_ref().map_or(0, |link| link.adr.not_applied);
+    let gives_up = outcome.adr == Some(mac::AdrOutcome::NotApplied)
+        && not_applied == transition::ADR_NOT_APPLIED_MAX;
+    let rekeys = commands.iter().any(|one| matches!(one, UplinkMacCommand::RekeyInd { .. }));
+    let warnings = [
+        (gives_up && !time.has_dialogue, IGNORES_ADR),
+        (is_1_1 && activates && !rekeys, NO_REKEY),
+        (lacks_gps(session) && !lacked_gps, NO_GPS_TIME),
+        (ignores_mask && !time.has_dialogue, IGNORES_MASK),
+    ];
+    let warning = warnings.into_iter().find_map(|(holds, text)| holds.then(|| text.to_owned()));
+    (outcome, warning.into_iter().chain(pauses.iter().map(ToString::to_string)).collect())
+}
+
+/// Returns how many frame counters lie between the session's last uplink and `f_cnt`. What a device
+/// has sent before this cluster first heard it, such as before an import, is not lost.
+fn skipped_before(session: &mac::DeviceSession, f_cnt: u32) -> i32 {
+    let last = session.uplink.at.and(session.uplink.last);
+    let skipped = last.map_or(0, |last| f_cnt.saturating_sub(last).saturating_sub(1));
+    i32::try_from(skipped).unwrap_or(i32::MAX)
+}
+
+/// Removes the items listed in `settled` from the device's downlink queue. Each of these downlinks
+/// was acknowledged, was reported as unacknowledged, or needed no acknowledgement.
+fn remove_settled(device: &mut Device, settled: &mut Vec<Confirmation>) {
+    if planted_bugs::planted(Bug::ConfirmedWithoutEnd) {
+        let lost =
+            settled.extract_if(.., |one| one.outcome == ItemOutcome::Lost).collect::<Vec<_>>();
+        let is_lost = |item: &&mut QueueItem| lost.iter().any(|one| one.item_id == item.id.0);
+        device.queue.iter_mut().filter(is_lost).for_each(|item| item.state = ItemState::Queued);
+    }
+    device.queue.retain(|item| settled.iter().all(|one| one.item_id != item.id.0));
+    if device.queue.is_empty() {
+        device.queue = Vec::new();
+    }
+}
+
+/// Returns whether the server reserves only one downlink frame counter at a time for this session.
+/// Counter values that are reserved but never used are skipped, so the device sees its downlink
+/// frame counter jump. Reserving one counter at a time leaves fewer values unused, so the device's
+/// frame counter jumps less.
+pub(super) fn has_single_f_cnt_ranges(session: &mac::DeviceSession) -> bool {
+    session.traffic.is_some_and(|traffic| traffic.single_f_cnt_ranges)
+}
+
+impl Device {
+    /// Returns the cached reply to `request`, if the device's cache of recent replies still
+    /// contains it.
+    pub(super) fn reply_to(&self, request: RequestId) -> Option<Reply> {
+        match &self.last_reply {
+            Some((requested, reply)) if *requested == request => Some(reply.clone()),
+            Some(_) | None => self.earlier_replies.as_ref()?.find(request),
+        }
+    }
+
+    /// Caches the reply to a command that concerns this device, so that a retry of the command
+    /// receives the same reply. The cache for each device holds the latest reply and a few earlier
+    /// replies. The cache has a separate quota for `PlanDownlink` replies, so planning downlinks
+    /// never evicts an uplink reply or a join reply.
+    pub(super) fn cache_reply(&mut self, request: RequestId, reply: &Reply) {
+        if let Some(before) = self.last_reply.replace((request, reply.clone())) {
+            let earlier = self.earlier_replies.take();
+            self.earlier_replies = EarlierReplies::with(reply, before, earlier);
+        }
+    }
+}

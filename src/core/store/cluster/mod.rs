@@ -1,0 +1,8 @@
+//! What the cluster knows about itself: its members, what they keep, and its alerts.
+
+pub mod alerts;
+pub(super) mod history_layout;
+pub(super) mod inventory;
+pub(super) mod member;
+pub(super) mod merge;
+pub(super) mod schema;

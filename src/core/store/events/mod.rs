@@ -1,0 +1,7 @@
+//! The events of devices: their records, the event log, and what they mean to the history.
+
+pub(super) mod event;
+pub(super) mod event_log;
+pub mod held_events;
+pub(super) mod history_registry;
+pub(super) mod missing_events;
