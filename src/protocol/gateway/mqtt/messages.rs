@@ -1,4 +1,7 @@
 //! The fields of ChirpStack's package `gw` that are used here, with their names and numbers.
+//!
+//! They are structs, because reading by descriptor would build a map of fields for every frame.
+//! Tests compare them with the descriptors of the crate `proto`, where both have a message.
 
 use std::collections::BTreeMap;
 

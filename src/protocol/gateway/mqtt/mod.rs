@@ -8,6 +8,8 @@ pub mod forwarder;
 mod json;
 mod messages;
 mod radio;
+#[cfg(test)]
+mod tests;
 
 use std::net::SocketAddr;
 
