@@ -1,4 +1,7 @@
 //! Reads the URL of a target (RFC 3986), and tells public addresses from private ones.
+//!
+//! The crate `url` does not fit: it follows the WHATWG's standard for browsers, which rewrites
+//! host, path and query, and refuses Kafka's list of servers.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -260,6 +263,14 @@ mod tests {
         for url in ["a", "ftp://a", "http://", "http://u:p@a", "http://a/\r\nb", "http://a:99999"] {
             assert!(parts(url).is_err(), "{url}");
         }
+    }
+
+    #[test]
+    fn a_url_is_sent_as_it_was_written() {
+        let url = Url::parse(Kind::Http, "http://Example.org:80/a/../{b}?q='c+d'").unwrap();
+        assert_eq!(url.authority, "Example.org:80");
+        assert_eq!(url.path_and_query, "/a/../{b}?q='c+d'");
+        assert_eq!(url.query["q"], "'c+d'");
     }
 
     #[test]
