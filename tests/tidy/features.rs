@@ -28,7 +28,8 @@ fn every_crate_is_tested_with_the_features_of_the_whole_workspace() {
     let (own, libraries): (BTreeSet<_>, BTreeSet<_>) =
         packages(&TESTED).into_iter().partition(is_own);
     assert!(own.len() > 10 && libraries.len() > 100, "the tree is read");
-    for package in own {
+    // A crate of macros has no tests of its own.
+    for package in own.iter().filter(|package| !package.contains("(proc-macro)")) {
         let name = package.split(' ').next().expect("a name");
         let mut other = packages(&["-p", name]);
         other.retain(|package| !is_own(package) && !libraries.contains(package));

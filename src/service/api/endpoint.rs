@@ -2,17 +2,19 @@
 //! this declaration: the read barrier, the check of rights, the HTTP router, the OpenAPI
 //! description and the manual.
 
+pub(crate) use api_macros::endpoint;
 use serde_json::Value;
 
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::http::Binding;
+use crate::http::Route;
 use crate::ops::{Operation, Outcome};
 
-/// The result of the handler of `E`.
-pub(crate) type Handled<E> = Result<<E as Endpoint>::Response, ApiError>;
+/// The result of a handler, or of one of its steps.
+pub(crate) type ApiResult<T> = Result<T, ApiError>;
 
 /// An operation of the API. The type that implements this trait holds the operation's arguments.
+/// The attribute `#[endpoint]` on a handler writes the implementation.
 ///
 /// The lists in `ops/mod.rs` provide the conversions into [`Operation`] and [`Outcome`], so an
 /// operation that is missing from them does not compile.
@@ -25,10 +27,13 @@ pub trait Endpoint: Into<Operation> + Send + 'static {
     const ACCESS: Access;
 
     /// Returns the HTTP routes of the operation.
-    fn routes() -> Vec<Binding<Self>>;
+    fn routes() -> Vec<Route>;
 
     /// Performs the operation. It runs in the caller's task, outside the node's loop.
-    fn handle(cx: RequestContext, operation: Self) -> impl Future<Output = Handled<Self>> + Send;
+    fn handle(
+        cx: RequestContext,
+        operation: Self,
+    ) -> impl Future<Output = ApiResult<Self::Response>> + Send;
 
     /// Returns the kind of this call, for an operation whose kind depends on its arguments.
     fn kind(&self) -> Kind {

@@ -6,12 +6,11 @@
 //! Routes that are specific to Tern are under `/api/v1`, except for the health checks, the metrics
 //! and the OpenAPI description.
 
-mod binding;
 mod camel;
 mod params;
 mod route;
 
-pub(crate) use binding::{Binding, PAGE, delete, get, metrics, post, put, wrapped, wrapped_as};
 pub use camel::camel_object;
 pub use params::{Params, camel_name};
 pub use route::{HttpMethod, ResponseFormat, Route, SchemaFn, schema};
+pub(crate) use route::{PAGE, wrapped, wrapped_as};

@@ -1,11 +1,15 @@
 //! Defines the entries of the route table. Each route maps an HTTP method and a path to an API
 //! operation.
 
-use schemars::{JsonSchema, Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
 use super::params::Params;
 use crate::ApiError;
+use crate::endpoint::{Access, Endpoint};
 use crate::ops::{Operation, routes};
+
+/// The query parameters of a list that has no filters of its own.
+pub(crate) const PAGE: &[&str] = &["limit", "offset", "search"];
 
 /// The HTTP methods that the API uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,7 +103,7 @@ pub struct Route {
     /// Schema of the request body, if the route accepts a body.
     pub request: Option<SchemaFn>,
     /// A request body with the fields that clients usually set, for the manual and for tests.
-    pub(super) example: Option<&'static str>,
+    pub(crate) example: Option<&'static str>,
     /// Whether the body holds a firmware image, and so can be larger than others.
     pub has_firmware: bool,
     /// Schema of the operation's response. Some formats convert the response into another body.
@@ -113,6 +117,29 @@ pub struct Route {
 }
 
 impl Route {
+    /// Creates a route to the operation `E` that takes no body and no query, and responds in JSON.
+    pub(crate) fn new<E: Endpoint>(
+        verb: HttpMethod,
+        path: &'static str,
+        summary: &'static str,
+        response: SchemaFn,
+        parse: fn(&Params) -> Result<E, ApiError>,
+    ) -> Self {
+        Self {
+            verb,
+            path,
+            summary,
+            query: &[],
+            request: None,
+            example: None,
+            has_firmware: false,
+            response,
+            form: ResponseFormat::Json,
+            is_public: E::ACCESS == Access::Public,
+            build: Box::new(move |params| parse(params).map(Into::into)),
+        }
+    }
+
     /// Returns the example of this route's body. A route without one shares the example of another
     /// route with the same path, or else that of its parent path: `PUT /api/devices/{devEui}` has
     /// the example of `POST /api/devices`.
@@ -132,4 +159,20 @@ impl core::fmt::Debug for Route {
 /// Returns the schema of a type.
 pub fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     generator.subschema_for::<T>()
+}
+
+/// Returns the schema of a JSON object that wraps a `T` in a single field. The field is named after
+/// the type, as in `{"tenantUser": {..}}`.
+pub(crate) fn wrapped<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
+    let of_type = T::schema_name();
+    let mut letters = of_type.chars();
+    let first = letters.next().map(|letter| letter.to_ascii_lowercase());
+    let name: String = first.into_iter().chain(letters).collect();
+    wrapped_as::<T>(generator, &name)
+}
+
+/// Like [`wrapped`], for a field with another name than its type.
+pub(crate) fn wrapped_as<T: JsonSchema>(generator: &mut SchemaGenerator, name: &str) -> Schema {
+    let inner = schema::<T>(generator);
+    json_schema!({"type": "object", "required": [name], "properties": {name: inner}})
 }

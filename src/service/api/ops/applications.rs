@@ -5,10 +5,9 @@ use lorawan::DevEui;
 use store::model::Application;
 use store::{Command, Feature, Id, Put, Update};
 
-use crate::ApiError;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, put, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::wrapped;
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
 /// Maximum number of devices to delete in a single Raft log entry. A node applies a log entry of
@@ -16,177 +15,131 @@ use crate::wire::{self, Created, Empty, List, ListQuery};
 const DELETED_AT_ONCE: usize = 250;
 
 /// Create an application.
-#[derive(Clone, Debug)]
-pub struct CreateApplication(pub wire::Application);
-
-impl Endpoint for CreateApplication {
-    type Response = Created;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post("/api/applications", "Make an application.", wrapped::<wire::Application>, |p| {
-                Ok(Self(p.needed("application")?))
-            })
-            .example(r#"{"application": {"name": "office", "tenantId": "acme"}}"#),
-        ]
+#[endpoint(PerObject, Write, POST "/api/applications" {
+    summary: "Make an application.",
+    body: wrapped::<wire::Application>,
+    example: r#"{"application": {"name": "office", "tenantId": "acme"}}"#,
+    parse: |params| Ok(Self(params.needed("application")?)),
+})]
+async fn create_application(
+    cx: RequestContext,
+    application: wire::Application,
+) -> ApiResult<Created> {
+    let tenant_id = cx.tenant(&application.tenant_id)?.id;
+    if !cx.rights(tenant_id).devices {
+        return Err(denied("a device administrator"));
     }
-
-    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
-        let tenant_id = cx.tenant(&one.tenant_id)?.id;
-        if !cx.rights(tenant_id).devices {
-            return Err(denied("a device administrator"));
-        }
-        check_text(&one.description, &[("tags", &one.tags)])?;
-        let id = cx.new_id();
-        let value = Application {
-            id,
-            tenant_id,
-            name: checked_name("name", &one.name)?,
-            description: one.description,
-            tags: one.tags,
-            ..Application::default()
-        };
-        let command = Command::PutApplication(Put { must_exist: Some(false), value });
-        cx.commit([command]).await?;
-        Ok(created(id))
-    }
+    check_text(&application.description, &[("tags", &application.tags)])?;
+    let id = cx.new_id();
+    let value = Application {
+        id,
+        tenant_id,
+        name: checked_name("name", &application.name)?,
+        description: application.description,
+        tags: application.tags,
+        ..Application::default()
+    };
+    let command = Command::PutApplication(Put { must_exist: Some(false), value });
+    cx.commit([command]).await?;
+    Ok(created(id))
 }
 
 /// List the applications of a tenant, or all applications that the caller can see.
-#[derive(Clone, Debug)]
-pub struct ListApplications(pub ListQuery);
-
-impl Endpoint for ListApplications {
-    type Response = List<wire::ApplicationListItem>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/applications", "List applications.", |p| Ok(Self(p.list()?)))
-                .query(&["limit", "offset", "search", "tenantId"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
-        let of = match query.tenant_id.as_str() {
-            "" => None,
-            tenant => Some(cx.tenant(tenant)?.id),
-        };
-        let state = &cx.state;
-        let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
-        let tenants = tenants.filter(|one| cx.rights(one.id).read);
-        let all = tenants.flat_map(|tenant| state.applications_of(tenant.id));
-        let all = all.filter(|one| contains(&query.search, &[&one.name]));
-        let (total_count, items) = page(query.limit, query.offset, all);
-        let item = |one: &Application| wire::ApplicationListItem {
-            id: one.id.to_string(),
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-            name: one.name.clone(),
-            description: one.description.clone(),
-            tenant_id: one.tenant_id.to_string(),
-        };
-        let result = items.into_iter().map(item).collect();
-        Ok(List { total_count, result })
-    }
+#[endpoint(PerObject, List, GET "/api/applications" {
+    summary: "List applications.",
+    query: &["limit", "offset", "search", "tenantId"],
+    parse: |params| Ok(Self(params.list()?)),
+})]
+async fn list_applications(
+    cx: RequestContext,
+    query: ListQuery,
+) -> ApiResult<List<wire::ApplicationListItem>> {
+    let of = match query.tenant_id.as_str() {
+        "" => None,
+        tenant => Some(cx.tenant(tenant)?.id),
+    };
+    let state = &cx.state;
+    let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
+    let tenants = tenants.filter(|one| cx.rights(one.id).read);
+    let all = tenants.flat_map(|tenant| state.applications_of(tenant.id));
+    let all = all.filter(|one| contains(&query.search, &[&one.name]));
+    let (total_count, items) = page(query.limit, query.offset, all);
+    let item = |one: &Application| wire::ApplicationListItem {
+        id: one.id.to_string(),
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+        name: one.name.clone(),
+        description: one.description.clone(),
+        tenant_id: one.tenant_id.to_string(),
+    };
+    let result = items.into_iter().map(item).collect();
+    Ok(List { total_count, result })
 }
 
 /// Show one application, by id or name.
-#[derive(Clone, Debug)]
-pub struct GetApplication(pub String);
-
-impl Endpoint for GetApplication {
-    type Response = wire::ApplicationDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/applications/{id}", "One application.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let one = cx.application(&id)?;
-        Ok(wire::ApplicationDetails {
-            application: wire::Application {
-                id: one.id.to_string(),
-                name: one.name.clone(),
-                description: one.description.clone(),
-                tenant_id: one.tenant_id.to_string(),
-                tags: one.tags.clone(),
-            },
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-        })
-    }
+#[endpoint(PerObject, Read, GET "/api/applications/{id}" {
+    summary: "One application.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_application(cx: RequestContext, id: String) -> ApiResult<wire::ApplicationDetails> {
+    let one = cx.application(&id)?;
+    Ok(wire::ApplicationDetails {
+        application: wire::Application {
+            id: one.id.to_string(),
+            name: one.name.clone(),
+            description: one.description.clone(),
+            tenant_id: one.tenant_id.to_string(),
+            tags: one.tags.clone(),
+        },
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+    })
 }
 
 /// Change an application.
-/// The second field is `ifUpdatedAt`.
-#[derive(Clone, Debug)]
-pub struct UpdateApplication(pub wire::Application, pub Option<WallTime>);
-
-impl Endpoint for UpdateApplication {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/api/applications/{id}",
-                "Change an application.",
-                wrapped::<wire::Application>,
-                |p| {
-                    let set = |one: &mut wire::Application, id| one.id = id;
-                    Ok(Self(p.with_path("application", "id", set)?, p.if_updated_at()?))
-                },
-            )
-            .query(&["ifUpdatedAt"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
-        let old = cx.application_to_change(&one.id)?;
-        check_text(&one.description, &[("tags", &one.tags)])?;
-        let value = Application {
-            name: checked_name("name", &one.name)?,
-            description: one.description,
-            tags: one.tags,
-            ..old.clone()
-        };
-        let update = Update::Application(Put { must_exist: Some(true), value });
-        cx.commit([cx.update_command(update, version)?]).await
-    }
+/// `version` is `ifUpdatedAt`.
+#[endpoint(PerObject, Write, PUT "/api/applications/{id}" {
+    summary: "Change an application.",
+    body: wrapped::<wire::Application>,
+    query: &["ifUpdatedAt"],
+    parse: |params| {
+        let set = |application: &mut wire::Application, id| application.id = id;
+        Ok(Self(params.with_path("application", "id", set)?, params.if_updated_at()?))
+    },
+})]
+async fn update_application(
+    cx: RequestContext,
+    application: wire::Application,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let old = cx.application_to_change(&application.id)?;
+    check_text(&application.description, &[("tags", &application.tags)])?;
+    let value = Application {
+        name: checked_name("name", &application.name)?,
+        description: application.description,
+        tags: application.tags,
+        ..old.clone()
+    };
+    let update = Update::Application(Put { must_exist: Some(true), value });
+    cx.commit([cx.update_command(update, version)?]).await
 }
 
 /// Delete an application and its devices.
-#[derive(Clone, Debug)]
-pub struct DeleteApplication(pub String);
-
-impl Endpoint for DeleteApplication {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/applications/{id}", "Delete an application.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let id = cx.application_to_change(&id)?.id;
-        let mut commands = cx.without_devices([id]);
-        let scope = store::model::MqttScope::Application(id);
-        commands.extend(cx.state.session_batches(|account| account.scope == scope));
-        commands.push(Command::DeleteApplication(id));
-        cx.commit(commands).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/applications/{id}" {
+    summary: "Delete an application.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn delete_application(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    let id = cx.application_to_change(&id)?.id;
+    let mut commands = cx.without_devices([id]);
+    let scope = store::model::MqttScope::Application(id);
+    commands.extend(cx.state.session_batches(|account| account.scope == scope));
+    commands.push(Command::DeleteApplication(id));
+    cx.commit(commands).await
 }
 
 impl RequestContext {
-    pub(super) fn application_to_change(&self, id: &str) -> Result<&Application, ApiError> {
+    pub(super) fn application_to_change(&self, id: &str) -> ApiResult<&Application> {
         let one = self.application(id)?;
         let may = self.rights(one.tenant_id).devices;
         if may { Ok(one) } else { Err(denied("a device administrator")) }

@@ -82,7 +82,7 @@ macro_rules! operations {
 
         /// Returns the HTTP routes of all operations.
         pub fn routes() -> Vec<Route> {
-            let all = [$($(Route::of::<$name>(),)+)+];
+            let all = [$($($name::routes(),)+)+];
             all.into_iter().flatten().collect()
         }
     };

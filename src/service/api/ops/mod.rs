@@ -1,6 +1,6 @@
-//! The operations of the API, one file for each resource. Each operation is a type that implements
-//! `Endpoint`: it states its routes, rights, kind, response type and handler there. This file only
-//! lists the operations and the response types.
+//! The operations of the API, grouped by subject. Each is an async function under the attribute
+//! [`api_macros::endpoint`], which states its rights, kind and routes. The function `get_tenant`
+//! handles the operation [`GetTenant`]. This file only lists the operations and the response types.
 
 mod accounts;
 mod applications;

@@ -10,8 +10,8 @@ use super::users::user_to_wire;
 use crate::ApiError;
 use crate::auth::{Rights, verify_generated_secret};
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, Params, ResponseFormat, delete, get, post, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{Params, ResponseFormat, schema};
 use crate::login::{LOGIN_LIFETIME, login_id};
 use crate::login_throttle::LoginAttempt;
 use crate::wire::{self, Empty};
@@ -28,125 +28,89 @@ pub struct Login {
 }
 
 impl Login {
-    fn read(params: &Params) -> Result<Self, ApiError> {
+    fn read(params: &Params) -> ApiResult<Self> {
         let password = Secret::new(params.part("password")?);
         Ok(Self { email: params.part("email")?, password })
     }
 }
 
-impl Endpoint for Login {
-    type Response = wire::LoginToken;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::Public;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let example = r#"{"email": "admin", "password": "correct horse"}"#;
-        vec![
-            post(
-                "/api/internal/login",
-                "Log in; the token goes into Authorization: Bearer.",
-                login_body,
-                Self::read,
-            )
-            .example(example),
-            post(
-                "/api/v1/session",
-                "Log a browser in; the token goes into a cookie. Send X-Requested-With: tern.",
-                login_body,
-                Self::read,
-            )
-            .example(example)
-            .form(ResponseFormat::SetCookie),
-        ]
+#[endpoint(Public, Read, POST "/api/internal/login" {
+    summary: "Log in; the token goes into Authorization: Bearer.",
+    body: login_body,
+    example: r#"{"email": "admin", "password": "correct horse"}"#,
+    parse: Self::read,
+}, POST "/api/v1/session" {
+    summary: "Log a browser in; the token goes into a cookie. Send X-Requested-With: tern.",
+    body: login_body,
+    example: r#"{"email": "admin", "password": "correct horse"}"#,
+    form: ResponseFormat::SetCookie,
+    parse: Self::read,
+})]
+async fn login(cx: RequestContext, call: Login) -> ApiResult<wire::LoginToken> {
+    let Login { email, password } = call;
+    let attempt = LoginAttempt::new(cx.client_ip, &email);
+    if let Some(wait) = cx.memory.failed_logins().must_wait(&attempt, cx.now.instant) {
+        return Err(ApiError::ResourceExhausted(format!(
+            "too many failed logins from this address: wait {} s, or use the command line on \
+             the server's own host",
+            wait.as_secs().max(1)
+        )));
     }
-
-    async fn handle(cx: RequestContext, Self { email, password }: Self) -> Handled<Self> {
-        let attempt = LoginAttempt::new(cx.client_ip, &email);
-        if let Some(wait) = cx.memory.failed_logins().must_wait(&attempt, cx.now.instant) {
-            return Err(ApiError::ResourceExhausted(format!(
-                "too many failed logins from this address: wait {} s, or use the command line on \
-                 the server's own host",
-                wait.as_secs().max(1)
-            )));
-        }
-        if password.expose().len() > 1_024 {
-            return Err(ApiError::invalid("password", "at most 1,024 bytes"));
-        }
-        let user = cx.state.user_named(email.trim()).filter(|user| user.is_active);
-        let fits = match user.map(|user| &user.password) {
-            Some(PasswordHash::Phc(phc)) => cx.verify_password(password, Some(phc.clone())).await?,
-            Some(generated) if verify_generated_secret(generated, password.expose().as_bytes()) => {
-                true
-            }
-            Some(PasswordHash::Sha256(_)) | None => cx.verify_password(password, None).await?,
-        };
-        let Some(user) = user.filter(|_| fits) else {
-            cx.memory.failed_logins().failed(attempt, cx.now.instant);
-            return Err(ApiError::Unauthenticated("wrong name or password".to_owned()));
-        };
-        let ends = cx.now.wall.saturating_add(LOGIN_LIFETIME);
-        let login = crate::login::Login { user: user.id, generation: user.generation, ends };
-        let jwt = login.token(&cx.vault, cx.random_bytes());
-        Ok(wire::LoginToken { jwt, expires_at: Some(ends) })
+    if password.expose().len() > 1_024 {
+        return Err(ApiError::invalid("password", "at most 1,024 bytes"));
     }
+    let user = cx.state.user_named(email.trim()).filter(|user| user.is_active);
+    let fits = match user.map(|user| &user.password) {
+        Some(PasswordHash::Phc(phc)) => cx.verify_password(password, Some(phc.clone())).await?,
+        Some(generated) if verify_generated_secret(generated, password.expose().as_bytes()) => true,
+        Some(PasswordHash::Sha256(_)) | None => cx.verify_password(password, None).await?,
+    };
+    let Some(user) = user.filter(|_| fits) else {
+        cx.memory.failed_logins().failed(attempt, cx.now.instant);
+        return Err(ApiError::Unauthenticated("wrong name or password".to_owned()));
+    };
+    let ends = cx.now.wall.saturating_add(LOGIN_LIFETIME);
+    let login = crate::login::Login { user: user.id, generation: user.generation, ends };
+    let jwt = login.token(&cx.vault, cx.random_bytes());
+    Ok(wire::LoginToken { jwt, expires_at: Some(ends) })
 }
 
 /// Show the caller's user account and permissions.
-#[derive(Clone, Debug)]
-pub struct GetProfile;
-
-impl Endpoint for GetProfile {
-    type Response = wire::Profile;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::Authenticated;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/internal/profile", "The user who asks.", |_| Ok(Self))]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let user = match cx.caller.user.and_then(|id| cx.state.user(id)) {
-            Some(user) => user_to_wire(user),
-            None => wire::User {
-                email: if cx.caller.key_tenant.is_some() { "api-key" } else { "local" }.into(),
-                is_admin: cx.caller.is_admin,
-                is_active: true,
-                ..wire::User::default()
-            },
-        };
-        let tenants = cx.profile_tenants();
-        Ok(wire::Profile { user, tenants })
-    }
+#[endpoint(Authenticated, Read, GET "/api/internal/profile" {
+    summary: "The user who asks.",
+})]
+async fn get_profile(cx: RequestContext) -> ApiResult<wire::Profile> {
+    let user = match cx.caller.user.and_then(|id| cx.state.user(id)) {
+        Some(user) => user_to_wire(user),
+        None => wire::User {
+            email: if cx.caller.key_tenant.is_some() { "api-key" } else { "local" }.into(),
+            is_admin: cx.caller.is_admin,
+            is_active: true,
+            ..wire::User::default()
+        },
+    };
+    let tenants = cx.profile_tenants();
+    Ok(wire::Profile { user, tenants })
 }
 
 /// Log out, revoking the login token that authenticated this call.
-#[derive(Clone, Debug)]
-pub struct Logout;
-
-impl Endpoint for Logout {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Authenticated;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post("/api/v1/logout", "End the login of this token.", schema::<Empty>, |_| Ok(Self)),
-            delete("/api/v1/session", "End the login of this cookie, and delete it.", |_| Ok(Self))
-                .form(ResponseFormat::ClearCookie),
-        ]
+#[endpoint(Authenticated, Write, POST "/api/v1/logout" {
+    summary: "End the login of this token.",
+    body: schema::<Empty>,
+}, DELETE "/api/v1/session" {
+    summary: "End the login of this cookie, and delete it.",
+    form: ResponseFormat::ClearCookie,
+})]
+async fn logout(cx: RequestContext) -> ApiResult<Empty> {
+    let Some((user_id, (hash, ends))) = cx.caller.user.zip(cx.caller.login) else {
+        return Ok(Empty {});
+    };
+    let command = Command::LogOut { user_id, login: login_id(&hash), ends };
+    if !cx.state.may_propose(&command) || planted_bugs::planted(Bug::LogoutOnOneNode) {
+        cx.memory.revoked_logins().end(hash, ends, cx.now.wall);
+        return Ok(Empty {});
     }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let Some((user_id, (hash, ends))) = cx.caller.user.zip(cx.caller.login) else {
-            return Ok(Empty {});
-        };
-        let command = Command::LogOut { user_id, login: login_id(&hash), ends };
-        if !cx.state.may_propose(&command) || planted_bugs::planted(Bug::LogoutOnOneNode) {
-            cx.memory.revoked_logins().end(hash, ends, cx.now.wall);
-            return Ok(Empty {});
-        }
-        cx.commit([command]).await
-    }
+    cx.commit([command]).await
 }
 
 impl RequestContext {

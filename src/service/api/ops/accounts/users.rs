@@ -9,182 +9,138 @@ use store::{Command, Put, Update};
 use crate::ApiError;
 use crate::auth::digest;
 use crate::context::{RequestContext, checked_name, contains, denied, page, text_of_password};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, PAGE, delete, get, post, put, schema, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{PAGE, schema, wrapped};
 use crate::passwords::checked_password;
 use crate::wire::{self, Empty, List, ListQuery, NewPassword};
 
 /// Create a user.
-#[derive(Clone, Debug)]
-pub struct CreateUser(pub wire::NewUser);
-
-impl Endpoint for CreateUser {
-    type Response = wire::UserCreated;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post("/api/users", "Make a user.", schema::<wire::NewUser>, |p| Ok(Self(p.whole()?)))
-                .example(
-                    r#"{"user": {"email": "anna", "isActive": true}, "password": "correct horse",
+#[endpoint(Admin, Write, POST "/api/users" {
+    summary: "Make a user.",
+    body: schema::<wire::NewUser>,
+    example: r#"{"user": {"email": "anna", "isActive": true}, "password": "correct horse",
                 "tenants": [{"tenantId": "acme", "isDeviceAdmin": true}]}"#,
-                ),
-        ]
+    parse: |params| Ok(Self(params.whole()?)),
+})]
+async fn create_user(cx: RequestContext, new: wire::NewUser) -> ApiResult<wire::UserCreated> {
+    let id = cx.new_id();
+    let user = User {
+        id,
+        email: checked_name("email", &new.user.email)?,
+        note: new.user.note,
+        is_admin: new.user.is_admin,
+        is_active: new.user.is_active,
+        password: no_password(),
+        generation: 0,
+        created_at: cx.now.wall,
+        updated_at: cx.now.wall,
+    };
+    let mut rows = Vec::new();
+    for row in &new.tenants {
+        let tenant_id = cx.tenant(&row.tenant_id)?.id;
+        let rights = Some(TenantUser {
+            is_admin: row.is_admin,
+            is_device_admin: row.is_device_admin,
+            is_gateway_admin: row.is_gateway_admin,
+            ..TenantUser::default()
+        });
+        rows.push(Command::SetTenantUser { tenant_id, user_id: id, rights });
     }
-
-    async fn handle(cx: RequestContext, Self(new): Self) -> Handled<Self> {
-        let id = cx.new_id();
-        let user = User {
-            id,
-            email: checked_name("email", &new.user.email)?,
-            note: new.user.note,
-            is_admin: new.user.is_admin,
-            is_active: new.user.is_active,
-            password: no_password(),
-            generation: 0,
-            created_at: cx.now.wall,
-            updated_at: cx.now.wall,
-        };
-        let mut rows = Vec::new();
-        for row in &new.tenants {
-            let tenant_id = cx.tenant(&row.tenant_id)?.id;
-            let rights = Some(TenantUser {
-                is_admin: row.is_admin,
-                is_device_admin: row.is_device_admin,
-                is_gateway_admin: row.is_gateway_admin,
-                ..TenantUser::default()
-            });
-            rows.push(Command::SetTenantUser { tenant_id, user_id: id, rights });
-        }
-        let mut made = wire::UserCreated { id: id.to_string(), password: String::new() };
-        let password = if new.password.is_empty() {
-            made.password = text_of_password(cx.random_bytes());
-            PasswordHash::Sha256(digest(made.password.as_bytes()))
-        } else {
-            cx.hash_password(checked_password(new.password)?).await?
-        };
-        let value = User { password, ..user };
-        let mut commands = vec![Command::PutUser(Put { must_exist: Some(false), value })];
-        commands.extend(rows);
-        cx.commit(commands).await?;
-        Ok(made)
-    }
+    let mut made = wire::UserCreated { id: id.to_string(), password: String::new() };
+    let password = if new.password.is_empty() {
+        made.password = text_of_password(cx.random_bytes());
+        PasswordHash::Sha256(digest(made.password.as_bytes()))
+    } else {
+        cx.hash_password(checked_password(new.password)?).await?
+    };
+    let value = User { password, ..user };
+    let mut commands = vec![Command::PutUser(Put { must_exist: Some(false), value })];
+    commands.extend(rows);
+    cx.commit(commands).await?;
+    Ok(made)
 }
 
 /// List all users.
-#[derive(Clone, Debug)]
-pub struct ListUsers(pub ListQuery);
-
-impl Endpoint for ListUsers {
-    type Response = List<wire::UserListItem>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::AdminRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/users", "List users.", |p| Ok(Self(p.list()?))).query(PAGE)]
-    }
-
-    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
-        let all = cx.state.users().filter(|one| contains(&query.search, &[&one.email]));
-        let (total_count, items) = page(query.limit, query.offset, all);
-        let item = |one: &User| wire::UserListItem {
-            id: one.id.to_string(),
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-            email: one.email.clone(),
-            is_admin: one.is_admin,
-            is_active: one.is_active,
-        };
-        let result = items.into_iter().map(item).collect();
-        Ok(List { total_count, result })
-    }
+#[endpoint(AdminRead, List, GET "/api/users" {
+    summary: "List users.",
+    query: PAGE,
+    parse: |params| Ok(Self(params.list()?)),
+})]
+async fn list_users(cx: RequestContext, query: ListQuery) -> ApiResult<List<wire::UserListItem>> {
+    let all = cx.state.users().filter(|one| contains(&query.search, &[&one.email]));
+    let (total_count, items) = page(query.limit, query.offset, all);
+    let item = |one: &User| wire::UserListItem {
+        id: one.id.to_string(),
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+        email: one.email.clone(),
+        is_admin: one.is_admin,
+        is_active: one.is_active,
+    };
+    let result = items.into_iter().map(item).collect();
+    Ok(List { total_count, result })
 }
 
 /// Show one user, by id or login name.
-#[derive(Clone, Debug)]
-pub struct GetUser(pub String);
-
-impl Endpoint for GetUser {
-    type Response = wire::UserDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/users/{id}", "One user.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let user = cx.user_to_see(&id)?;
-        Ok(wire::UserDetails {
-            user: user_to_wire(user),
-            created_at: Some(user.created_at),
-            updated_at: Some(user.updated_at),
-        })
-    }
+#[endpoint(PerObject, Read, GET "/api/users/{id}" {
+    summary: "One user.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_user(cx: RequestContext, id: String) -> ApiResult<wire::UserDetails> {
+    let user = cx.user_to_see(&id)?;
+    Ok(wire::UserDetails {
+        user: user_to_wire(user),
+        created_at: Some(user.created_at),
+        updated_at: Some(user.updated_at),
+    })
 }
 
 /// Replace all of a user's fields except the password.
-/// The second field is `ifUpdatedAt`.
-#[derive(Clone, Debug)]
-pub struct UpdateUser(pub wire::User, pub Option<WallTime>);
-
-impl Endpoint for UpdateUser {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put("/api/users/{id}", "Change a user.", wrapped::<wire::User>, |p| {
-                let set = |one: &mut wire::User, id| one.id = id;
-                Ok(Self(p.with_path("user", "id", set)?, p.if_updated_at()?))
-            })
-            .query(&["ifUpdatedAt"])
-            .example(r#"{"user": {"email": "anna", "isActive": true}}"#),
-        ]
+/// `version` is `ifUpdatedAt`.
+#[endpoint(Admin, Write, PUT "/api/users/{id}" {
+    summary: "Change a user.",
+    body: wrapped::<wire::User>,
+    query: &["ifUpdatedAt"],
+    example: r#"{"user": {"email": "anna", "isActive": true}}"#,
+    parse: |params| {
+        let set = |user: &mut wire::User, id| user.id = id;
+        Ok(Self(params.with_path("user", "id", set)?, params.if_updated_at()?))
+    },
+})]
+async fn update_user(
+    cx: RequestContext,
+    user: wire::User,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let named = if user.id.is_empty() { &user.email } else { &user.id };
+    let old = cx.user(named)?;
+    if cx.caller.user == Some(old.id) && !(user.is_active && user.is_admin) {
+        let why = "you cannot remove your own rights: another administrator can";
+        return Err(ApiError::invalid("isAdmin", why));
     }
-
-    async fn handle(cx: RequestContext, Self(user, version): Self) -> Handled<Self> {
-        let named = if user.id.is_empty() { &user.email } else { &user.id };
-        let old = cx.user(named)?;
-        if cx.caller.user == Some(old.id) && !(user.is_active && user.is_admin) {
-            let why = "you cannot remove your own rights: another administrator can";
-            return Err(ApiError::invalid("isAdmin", why));
-        }
-        let value = User {
-            email: checked_name("email", &user.email)?,
-            note: user.note.clone(),
-            is_admin: user.is_admin,
-            is_active: user.is_active,
-            ..old.clone()
-        };
-        let update = Update::User(Put { must_exist: Some(true), value });
-        cx.commit([cx.update_command(update, version)?]).await
-    }
+    let value = User {
+        email: checked_name("email", &user.email)?,
+        note: user.note.clone(),
+        is_admin: user.is_admin,
+        is_active: user.is_active,
+        ..old.clone()
+    };
+    let update = Update::User(Put { must_exist: Some(true), value });
+    cx.commit([cx.update_command(update, version)?]).await
 }
 
 /// Delete a user.
-#[derive(Clone, Debug)]
-pub struct DeleteUser(pub String);
-
-impl Endpoint for DeleteUser {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/users/{id}", "Delete a user.", |p| Ok(Self(p.path("id"))))]
+#[endpoint(Admin, Write, DELETE "/api/users/{id}" {
+    summary: "Delete a user.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn delete_user(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    let user = cx.user(&id)?;
+    if cx.caller.user == Some(user.id) {
+        let why = "you cannot delete yourself: another administrator can";
+        return Err(ApiError::invalid("id", why));
     }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let user = cx.user(&id)?;
-        if cx.caller.user == Some(user.id) {
-            let why = "you cannot delete yourself: another administrator can";
-            return Err(ApiError::invalid("id", why));
-        }
-        cx.commit([Command::DeleteUser(user.id)]).await
-    }
+    cx.commit([Command::DeleteUser(user.id)]).await
 }
 
 /// Set a user's password and revoke all of the user's login tokens.
@@ -196,70 +152,51 @@ pub struct SetPassword {
     pub password: Secret,
 }
 
-impl Endpoint for SetPassword {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post("/api/users/{id}/password", "Set a user's password.", password_body, |p| {
-                let password = Secret::new(p.part("password")?);
-                Ok(Self { user: p.path("id"), password })
-            })
-            .example(r#"{"password": "correct horse"}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self { user, password }: Self) -> Handled<Self> {
-        let user_id = cx.password_owner(&user)?.id;
-        let password = cx.hash_password(checked_password(password.expose().to_owned())?).await?;
-        cx.commit([Command::SetPassword { user_id, password }]).await
-    }
+#[endpoint(PerObject, Write, POST "/api/users/{id}/password" {
+    summary: "Set a user's password.",
+    body: password_body,
+    example: r#"{"password": "correct horse"}"#,
+    parse: |params| {
+        let password = Secret::new(params.part("password")?);
+        Ok(Self { user: params.path("id"), password })
+    },
+})]
+async fn set_password(cx: RequestContext, call: SetPassword) -> ApiResult<Empty> {
+    let SetPassword { user, password } = call;
+    let user_id = cx.password_owner(&user)?.id;
+    let password = cx.hash_password(checked_password(password.expose().to_owned())?).await?;
+    cx.commit([Command::SetPassword { user_id, password }]).await
 }
 
 /// Generate a password for a user, by id or login name, and show it once. This revokes all of the
 /// user's login tokens.
-#[derive(Clone, Debug)]
-pub struct ResetPassword(pub String);
-
-impl Endpoint for ResetPassword {
-    type Response = NewPassword;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![post(
-            "/api/v1/users/{id}/reset-password",
-            "Draw a new password and show it once.",
-            schema::<Empty>,
-            |p| Ok(Self(p.path("id"))),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, Self(user): Self) -> Handled<Self> {
-        let user = cx.password_owner(&user)?;
-        let (user_id, email) = (user.id, user.email.clone());
-        let password = text_of_password(cx.random_bytes());
-        let verifier = PasswordHash::Sha256(digest(password.as_bytes()));
-        let command = Command::SetPassword { user_id, password: verifier };
-        cx.commit([command]).await?;
-        Ok(NewPassword { email, password })
-    }
+#[endpoint(PerObject, Write, POST "/api/v1/users/{id}/reset-password" {
+    summary: "Draw a new password and show it once.",
+    body: schema::<Empty>,
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn reset_password(cx: RequestContext, user: String) -> ApiResult<NewPassword> {
+    let user = cx.password_owner(&user)?;
+    let (user_id, email) = (user.id, user.email.clone());
+    let password = text_of_password(cx.random_bytes());
+    let verifier = PasswordHash::Sha256(digest(password.as_bytes()));
+    let command = Command::SetPassword { user_id, password: verifier };
+    cx.commit([command]).await?;
+    Ok(NewPassword { email, password })
 }
 
 impl RequestContext {
     /// Looks up a user and checks that the caller is allowed to see that user. A global
     /// administrator can see all users. A user who is not a global administrator can see only their
     /// own account.
-    fn user_to_see(&self, text: &str) -> Result<&User, ApiError> {
+    fn user_to_see(&self, text: &str) -> ApiResult<&User> {
         let user = self.user(text)?;
         let may = self.caller.is_admin || self.caller.user == Some(user.id);
         if may { Ok(user) } else { Err(denied("a global administrator, or that user")) }
     }
 
     /// Looks up a user and checks that the caller is allowed to change that user's password.
-    fn password_owner(&self, text: &str) -> Result<&User, ApiError> {
+    fn password_owner(&self, text: &str) -> ApiResult<&User> {
         let user = self.user(text)?;
         let may = self.caller.is_writing_admin() || self.caller.user == Some(user.id);
         if may { Ok(user) } else { Err(denied("a global administrator, or that user")) }

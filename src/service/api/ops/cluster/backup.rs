@@ -7,8 +7,8 @@ use serde::Deserialize;
 
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, ResponseFormat, post, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{ResponseFormat, schema};
 use crate::wire::Empty;
 
 /// Minimum length of a backup passphrase, in characters. Anyone who obtains the backup file could
@@ -34,35 +34,24 @@ pub struct Omissions {
     pub history: bool,
 }
 
-impl Endpoint for BackUp {
-    type Response = Empty;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/backup",
-                "Everything that the cluster has committed, as a file for `tern restore`.",
-                schema::<BackupOrder>,
-                |p| {
-                    let BackupOrder { passphrase, without_events, without_history } = p.whole()?;
-                    let without = Omissions { events: without_events, history: without_history };
-                    Ok(Self { passphrase: Secret::new(passphrase), without })
-                },
-            )
-            .form(ResponseFormat::Backup)
-            .example(r#"{"passphrase": "correct horse battery"}"#),
-        ]
+#[endpoint(Admin, AlwaysLocal, POST "/api/v1/backup" {
+    summary: "Everything that the cluster has committed, as a file for `tern restore`.",
+    body: schema::<BackupOrder>,
+    form: ResponseFormat::Backup,
+    example: r#"{"passphrase": "correct horse battery"}"#,
+    parse: |params| {
+        let BackupOrder { passphrase, without_events, without_history } = params.whole()?;
+        let without = Omissions { events: without_events, history: without_history };
+        Ok(Self { passphrase: Secret::new(passphrase), without })
+    },
+})]
+async fn back_up(_: RequestContext, call: BackUp) -> ApiResult<Empty> {
+    let BackUp { passphrase, .. } = call;
+    if passphrase.expose().chars().count() < PASSPHRASE_MIN {
+        let why = format!("at least {PASSPHRASE_MIN} characters are needed");
+        return Err(ApiError::invalid("passphrase", why));
     }
-
-    async fn handle(_: RequestContext, Self { passphrase, .. }: Self) -> Handled<Self> {
-        if passphrase.expose().chars().count() < PASSPHRASE_MIN {
-            let why = format!("at least {PASSPHRASE_MIN} characters are needed");
-            return Err(ApiError::invalid("passphrase", why));
-        }
-        Ok(Empty {})
-    }
+    Ok(Empty {})
 }
 
 /// The options of a backup.

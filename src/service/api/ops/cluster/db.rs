@@ -5,58 +5,36 @@ use store::{Command, Feature};
 
 use crate::ApiError;
 use crate::context::{RequestContext, unfinished_upgrade};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get, put, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::wire::{self, CopyRequest, CopyType, Empty, ReplicationRequest};
 
 /// Show all tables, and the copy that each member has of them.
-#[derive(Clone, Debug)]
-pub struct GetDbInfo;
-
-impl Endpoint for GetDbInfo {
-    type Response = wire::DbInfo;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/v1/tables", "All tables, and the copy that each member has.", |_| Ok(Self))]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.db_info().await
-    }
+#[endpoint(ClusterRead, AlwaysLocal, GET "/api/v1/tables" {
+    summary: "All tables, and the copy that each member has.",
+})]
+async fn get_db_info(cx: RequestContext) -> ApiResult<wire::DbInfo> {
+    cx.membership()?.db_info().await
 }
 
-impl Endpoint for SetCopy {
-    type Response = wire::CopyChange;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/api/v1/tables/{table}/copies/{member}",
-                "Change where a member keeps a table; 409 with the reason if that is refused.",
-                schema::<CopyRequest>,
-                |p| {
-                    let kind = copy_type(&p.whole::<CopyRequest>()?.kind)?;
-                    Ok(Self { table: p.path("table"), member: p.path("member"), kind })
-                },
-            )
-            .example(r#"{"kind": "disc"}"#),
-        ]
+#[endpoint(Admin, Write, PUT "/api/v1/tables/{table}/copies/{member}" {
+    summary: "Change where a member keeps a table; 409 with the reason if that is refused.",
+    body: schema::<CopyRequest>,
+    example: r#"{"kind": "disc"}"#,
+    parse: |params| {
+        let kind = copy_type(&params.whole::<CopyRequest>()?.kind)?;
+        Ok(Self { table: params.path("table"), member: params.path("member"), kind })
+    },
+})]
+async fn set_copy(cx: RequestContext, change: SetCopy) -> ApiResult<wire::CopyChange> {
+    if !cx.state.supports(Feature::History) {
+        return Err(unfinished_upgrade());
     }
-
-    async fn handle(cx: RequestContext, change: Self) -> Handled<Self> {
-        if !cx.state.supports(Feature::History) {
-            return Err(unfinished_upgrade());
-        }
-        cx.membership()?.set_copy(change).await
-    }
+    cx.membership()?.set_copy(change).await
 }
 
 /// Reads a kind of copy in Tern's words, in Mnesia's, or as ejabberd's web admin labels it.
-fn copy_type(text: &str) -> Result<Option<CopyType>, ApiError> {
+fn copy_type(text: &str) -> ApiResult<Option<CopyType>> {
     let name = text.trim().to_lowercase().replace(['-', ' '], "_").replace("disk", "disc");
     let stem = name.strip_suffix("_copies").or_else(|| name.strip_suffix("_copy"));
     Ok(Some(match stem.unwrap_or(&name) {
@@ -73,34 +51,19 @@ fn copy_type(text: &str) -> Result<Option<CopyType>, ApiError> {
 }
 
 /// Change on how many members each row of the history lies.
-#[derive(Clone, Debug)]
-pub struct SetReplicationFactor(pub u8);
-
-impl Endpoint for SetReplicationFactor {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/api/v1/tables/replication",
-                "Change on how many members each row of the history lies.",
-                schema::<ReplicationRequest>,
-                |p| Ok(Self(p.whole::<ReplicationRequest>()?.factor)),
-            )
-            .example(r#"{"factor": 1}"#),
-        ]
+#[endpoint(Admin, Write, PUT "/api/v1/tables/replication" {
+    summary: "Change on how many members each row of the history lies.",
+    body: schema::<ReplicationRequest>,
+    example: r#"{"factor": 1}"#,
+    parse: |params| Ok(Self(params.whole::<ReplicationRequest>()?.factor)),
+})]
+async fn set_replication_factor(cx: RequestContext, factor: u8) -> ApiResult<Empty> {
+    if !cx.state.supports(Feature::History) {
+        return Err(unfinished_upgrade());
     }
-
-    async fn handle(cx: RequestContext, Self(factor): Self) -> Handled<Self> {
-        if !cx.state.supports(Feature::History) {
-            return Err(unfinished_upgrade());
-        }
-        let checked = cx.state.history_layout().check_factor(factor);
-        checked.map_err(|why| ApiError::invalid("factor", why.to_string()))?;
-        cx.commit([Command::SetReplicationFactor(factor)]).await
-    }
+    let checked = cx.state.history_layout().check_factor(factor);
+    checked.map_err(|why| ApiError::invalid("factor", why.to_string()))?;
+    cx.commit([Command::SetReplicationFactor(factor)]).await
 }
 
 #[cfg(test)]

@@ -10,11 +10,11 @@ use backend::JoinRequest;
 use super::elias_answers::{eject, forbidden, log_line, member_info, reach, state};
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, put, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::wire::{self, EliasMember, EliasPeer, Empty};
 
-fn required(field: &str, value: &str) -> Result<(), ApiError> {
+fn required(field: &str, value: &str) -> ApiResult<()> {
     if value.trim().is_empty() {
         return Err(ApiError::invalid(field, "this argument is required"));
     }
@@ -22,188 +22,95 @@ fn required(field: &str, value: &str) -> Result<(), ApiError> {
 }
 
 /// Show the members, and those of them that have failed.
-#[derive(Clone, Debug)]
-pub struct GetEliasState;
-
-impl Endpoint for GetEliasState {
-    type Response = wire::EliasState;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/db/v1/cluster/", "The members, and those that have failed.", |_| Ok(Self))]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        state(&cx).await
-    }
+#[endpoint(ClusterRead, AlwaysLocal, GET "/db/v1/cluster/" {
+    summary: "The members, and those that have failed.",
+})]
+async fn get_elias_state(cx: RequestContext) -> ApiResult<wire::EliasState> {
+    state(&cx).await
 }
 
 /// Show where each member's terminal is.
-#[derive(Clone, Debug)]
-pub struct GetEliasMemberInfos;
-
-impl Endpoint for GetEliasMemberInfos {
-    type Response = wire::EliasMemberInfos;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/db/v1/cluster/memberinfos",
-            "For each member `termurl`, the URL of its terminal, or `error`.",
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let members = cx.membership()?.members().await?.members;
-        Ok(members.into_iter().map(member_info).collect())
-    }
+#[endpoint(ClusterRead, AlwaysLocal, GET "/db/v1/cluster/memberinfos" {
+    summary: "For each member `termurl`, the URL of its terminal, or `error`.",
+})]
+async fn get_elias_member_infos(cx: RequestContext) -> ApiResult<wire::EliasMemberInfos> {
+    let members = cx.membership()?.members().await?.members;
+    Ok(members.into_iter().map(member_info).collect())
 }
 
 /// Show this node's recent log.
-#[derive(Clone, Debug)]
-pub struct GetEliasLog;
-
-impl Endpoint for GetEliasLog {
-    type Response = wire::EliasLog;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/db/v1/cluster/log", "The recent log of this node.", |_| Ok(Self))]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let cleared = cx.memory.log_cleared.load(Ordering::Relaxed);
-        let log = cx.membership()?.log(String::new(), cleared).await?;
-        Ok(wire::EliasLog(log.lines.into_iter().map(log_line).collect()))
-    }
+#[endpoint(ClusterRead, AlwaysLocal, GET "/db/v1/cluster/log" {
+    summary: "The recent log of this node.",
+})]
+async fn get_elias_log(cx: RequestContext) -> ApiResult<wire::EliasLog> {
+    let cleared = cx.memory.log_cleared.load(Ordering::Relaxed);
+    let log = cx.membership()?.log(String::new(), cleared).await?;
+    Ok(wire::EliasLog(log.lines.into_iter().map(log_line).collect()))
 }
 
 /// Hide the lines that were logged so far from [`GetEliasLog`].
-#[derive(Clone, Debug)]
-pub struct ClearEliasLog;
-
-impl Endpoint for ClearEliasLog {
-    type Response = Empty;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete(
-            "/db/v1/cluster/log",
-            "Leave the lines so far out of this route; the member's log keeps them.",
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let log = cx.membership()?.log(String::new(), 0).await?;
-        cx.memory.log_cleared.store(log.next, Ordering::Relaxed);
-        Ok(Empty {})
-    }
+#[endpoint(Admin, AlwaysLocal, DELETE "/db/v1/cluster/log" {
+    summary: "Leave the lines so far out of this route; the member's log keeps them.",
+})]
+async fn clear_elias_log(cx: RequestContext) -> ApiResult<Empty> {
+    let log = cx.membership()?.log(String::new(), 0).await?;
+    cx.memory.log_cleared.store(log.next, Ordering::Relaxed);
+    Ok(Empty {})
 }
 
 /// Ping another node.
-#[derive(Clone, Debug)]
-pub struct EliasPing(pub EliasPeer);
-
-impl Endpoint for EliasPing {
-    type Response = wire::EliasPong;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/db/v1/cluster/ping",
-                "Ping another node; 403 if it does not answer.",
-                schema::<EliasPeer>,
-                |p| {
-                    let peer: EliasPeer = p.whole()?;
-                    required("name", &peer.name)?;
-                    Ok(Self(peer))
-                },
-            )
-            .example(r#"{"name": "n1", "netaddr": "10.0.0.11:6369"}"#),
-        ]
+#[endpoint(Admin, AlwaysLocal, PUT "/db/v1/cluster/ping" {
+    summary: "Ping another node; 403 if it does not answer.",
+    body: schema::<EliasPeer>,
+    example: r#"{"name": "n1", "netaddr": "10.0.0.11:6369"}"#,
+    parse: |params| {
+        let peer: EliasPeer = params.whole()?;
+        required("name", &peer.name)?;
+        Ok(Self(peer))
+    },
+})]
+async fn elias_ping(cx: RequestContext, peer: EliasPeer) -> ApiResult<wire::EliasPong> {
+    let reached = reach(&cx, &peer).await;
+    let reached = reached.map_err(|why| forbidden("Ping returned an error", why))?;
+    let mut pong = vec!["Pong".to_owned()];
+    if reached.is_member {
+        let wire::EliasState { ts, tsold, .. } = state(&cx).await?;
+        pong.extend(ts.into_iter().chain(tsold));
     }
-
-    async fn handle(cx: RequestContext, Self(peer): Self) -> Handled<Self> {
-        let reached = reach(&cx, &peer).await;
-        let reached = reached.map_err(|why| forbidden("Ping returned an error", why))?;
-        let mut pong = vec!["Pong".to_owned()];
-        if reached.is_member {
-            let wire::EliasState { ts, tsold, .. } = state(&cx).await?;
-            pong.extend(ts.into_iter().chain(tsold));
-        }
-        Ok(wire::EliasPong(pong))
-    }
+    Ok(wire::EliasPong(pong))
 }
 
 /// Form one cluster with another node, as [`crate::ops::JoinCluster`] does.
-#[derive(Clone, Debug)]
-pub struct EliasJoin(pub EliasPeer);
-
-impl Endpoint for EliasJoin {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/db/v1/cluster/join",
-                "Form one cluster with another node, like `/api/v1/cluster/join`; 403 if refused.",
-                schema::<EliasPeer>,
-                |p| {
-                    let peer: EliasPeer = p.whole()?;
-                    required("name", &peer.name)?;
-                    required("netaddr", &peer.netaddr)?;
-                    Ok(Self(peer))
-                },
-            )
-            .example(r#"{"name": "n1", "netaddr": "10.0.0.11:6369"}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(peer): Self) -> Handled<Self> {
-        let refused = |why| forbidden("Could not join the cluster", why);
-        reach(&cx, &peer).await.map_err(refused)?;
-        let request = JoinRequest { target: peer.netaddr, discard_local: false, attach: false };
-        cx.membership()?.join(request).await.map_err(refused)
-    }
+#[endpoint(Admin, Write, PUT "/db/v1/cluster/join" {
+    summary: "Form one cluster with another node, like `/api/v1/cluster/join`; 403 if refused.",
+    body: schema::<EliasPeer>,
+    example: r#"{"name": "n1", "netaddr": "10.0.0.11:6369"}"#,
+    parse: |params| {
+        let peer: EliasPeer = params.whole()?;
+        required("name", &peer.name)?;
+        required("netaddr", &peer.netaddr)?;
+        Ok(Self(peer))
+    },
+})]
+async fn elias_join(cx: RequestContext, peer: EliasPeer) -> ApiResult<wire::MembershipResponse> {
+    let refused = |why| forbidden("Could not join the cluster", why);
+    reach(&cx, &peer).await.map_err(refused)?;
+    let request = JoinRequest { target: peer.netaddr, discard_local: false, attach: false };
+    cx.membership()?.join(request).await.map_err(refused)
 }
 
 /// Remove the member with this name.
-#[derive(Clone, Debug)]
-pub struct EliasEject(pub String);
-
-impl Endpoint for EliasEject {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/db/v1/cluster/eject",
-                "Remove another member; 403 if refused.",
-                schema::<EliasMember>,
-                |p| {
-                    let EliasMember { name } = p.whole()?;
-                    required("name", &name)?;
-                    Ok(Self(name))
-                },
-            )
-            .example(r#"{"name": "n3"}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(member): Self) -> Handled<Self> {
-        let ejected = eject(&cx, &member).await;
-        ejected.map_err(|why| forbidden(&format!("Could not eject {member}"), why))
-    }
+#[endpoint(Admin, Write, PUT "/db/v1/cluster/eject" {
+    summary: "Remove another member; 403 if refused.",
+    body: schema::<EliasMember>,
+    example: r#"{"name": "n3"}"#,
+    parse: |params| {
+        let EliasMember { name } = params.whole()?;
+        required("name", &name)?;
+        Ok(Self(name))
+    },
+})]
+async fn elias_eject(cx: RequestContext, member: String) -> ApiResult<wire::MembershipResponse> {
+    let ejected = eject(&cx, &member).await;
+    ejected.map_err(|why| forbidden(&format!("Could not eject {member}"), why))
 }

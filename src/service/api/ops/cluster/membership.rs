@@ -6,8 +6,8 @@ use serde::Deserialize;
 
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get, post, schema};
+use crate::endpoint::{ApiResult, Endpoint, Kind, endpoint};
+use crate::http::schema;
 use crate::wire::{self, Empty};
 
 /// Make this node join another node's cluster, or make the other node join this node's cluster.
@@ -19,80 +19,46 @@ pub struct JoinCluster {
     pub discard_local: bool,
 }
 
-impl Endpoint for JoinCluster {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/cluster/join",
-                "Form one cluster with another node; one that holds nothing sets its data aside.",
-                schema::<JoinNode>,
-                |p| {
-                    let JoinNode { node, discard_local } = p.whole()?;
-                    Ok(Self { target: named_node(node, "node")?, discard_local })
-                },
-            )
-            .example(r#"{"node": "n1@10.0.0.11"}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self { target, discard_local }: Self) -> Handled<Self> {
-        cx.membership()?.join(JoinRequest { target, discard_local, attach: false }).await
-    }
-
+impl JoinCluster {
     /// A node that gives up its data needs no quorum of the cluster that it leaves.
-    fn kind(&self) -> Kind {
+    fn kind_of_call(&self) -> Kind {
         if self.discard_local { Kind::Local } else { Self::KIND }
     }
 }
 
+#[endpoint(Admin, Write, POST "/api/v1/cluster/join" {
+    summary: "Form one cluster with another node; one that holds nothing sets its data aside.",
+    body: schema::<JoinNode>,
+    example: r#"{"node": "n1@10.0.0.11"}"#,
+    parse: |params| {
+        let JoinNode { node, discard_local } = params.whole()?;
+        Ok(Self { target: named_node(node, "node")?, discard_local })
+    },
+}, kind = Self::kind_of_call)]
+async fn join_cluster(
+    cx: RequestContext,
+    call: JoinCluster,
+) -> ApiResult<wire::MembershipResponse> {
+    let JoinCluster { target, discard_local } = call;
+    cx.membership()?.join(JoinRequest { target, discard_local, attach: false }).await
+}
+
 /// Leave the cluster. A node that has left its cluster runs standalone, with no data.
-#[derive(Clone, Debug)]
-pub struct LeaveCluster;
-
-impl Endpoint for LeaveCluster {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![post(
-            "/api/v1/cluster/leave",
-            "Take this node out of its cluster; it runs on without data and does not serve.",
-            schema::<Empty>,
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.leave().await
-    }
+#[endpoint(Admin, Write, POST "/api/v1/cluster/leave" {
+    summary: "Take this node out of its cluster; it runs on without data and does not serve.",
+    body: schema::<Empty>,
+})]
+async fn leave_cluster(cx: RequestContext) -> ApiResult<wire::MembershipResponse> {
+    cx.membership()?.leave().await
 }
 
 /// Create a new cluster on a node that has left its old cluster.
-#[derive(Clone, Debug)]
-pub struct StandAlone;
-
-impl Endpoint for StandAlone {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![post(
-            "/api/v1/cluster/standalone",
-            "Let a node that left its cluster, or was removed, serve as a new cluster of its own.",
-            schema::<Empty>,
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.stand_alone().await
-    }
+#[endpoint(Admin, Write, POST "/api/v1/cluster/standalone" {
+    summary: "Let a node that left its cluster, or was removed, serve as a new cluster of its own.",
+    body: schema::<Empty>,
+})]
+async fn stand_alone(cx: RequestContext) -> ApiResult<wire::MembershipResponse> {
+    cx.membership()?.stand_alone().await
 }
 
 /// Remove another node from the cluster, whether or not that node is running.
@@ -102,26 +68,18 @@ pub struct RemoveMember {
     pub member: String,
 }
 
-impl Endpoint for RemoveMember {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/cluster/remove",
-                "Remove another member, whether it runs or not, by name or raft id.",
-                schema::<RemoveNode>,
-                |p| Ok(Self { member: named_node(p.whole::<RemoveNode>()?.node, "node")? }),
-            )
-            .example(r#"{"node": "n3@10.0.0.13"}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self { member }: Self) -> Handled<Self> {
-        cx.membership()?.remove(member).await
-    }
+#[endpoint(Admin, Write, POST "/api/v1/cluster/remove" {
+    summary: "Remove another member, whether it runs or not, by name or raft id.",
+    body: schema::<RemoveNode>,
+    example: r#"{"node": "n3@10.0.0.13"}"#,
+    parse: |params| Ok(Self { member: named_node(params.whole::<RemoveNode>()?.node, "node")? }),
+})]
+async fn remove_member(
+    cx: RequestContext,
+    call: RemoveMember,
+) -> ApiResult<wire::MembershipResponse> {
+    let RemoveMember { member } = call;
+    cx.membership()?.remove(member).await
 }
 
 /// Turn this node into a new single-node cluster after its old cluster has permanently lost its
@@ -132,78 +90,42 @@ pub struct RecoverCluster {
     pub end_sessions: bool,
 }
 
-impl Endpoint for RecoverCluster {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/cluster/recover",
-                "Let this node go on alone when the majority of its cluster is lost for good.",
-                schema::<Recovery>,
-                |p| {
-                    let Recovery { accept_data_loss, end_sessions } = p.whole()?;
-                    if !accept_data_loss {
-                        let why = "must be true: what only the lost nodes knew is gone";
-                        return Err(ApiError::invalid("acceptDataLoss", why));
-                    }
-                    Ok(Self { end_sessions })
-                },
-            )
-            .example(r#"{"acceptDataLoss": true}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self { end_sessions }: Self) -> Handled<Self> {
-        cx.membership()?.recover(end_sessions).await
-    }
+#[endpoint(Admin, AlwaysLocal, POST "/api/v1/cluster/recover" {
+    summary: "Let this node go on alone when the majority of its cluster is lost for good.",
+    body: schema::<Recovery>,
+    example: r#"{"acceptDataLoss": true}"#,
+    parse: |params| {
+        let Recovery { accept_data_loss, end_sessions } = params.whole()?;
+        if !accept_data_loss {
+            let why = "must be true: what only the lost nodes knew is gone";
+            return Err(ApiError::invalid("acceptDataLoss", why));
+        }
+        Ok(Self { end_sessions })
+    },
+})]
+async fn recover_cluster(
+    cx: RequestContext,
+    call: RecoverCluster,
+) -> ApiResult<wire::MembershipResponse> {
+    let RecoverCluster { end_sessions } = call;
+    cx.membership()?.recover(end_sessions).await
 }
 
 /// Show the results of node discovery.
-#[derive(Clone, Debug)]
-pub struct GetDiscovery;
-
-impl Endpoint for GetDiscovery {
-    type Response = wire::DiscoveryInfo;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/v1/discovery",
-            "The addresses that discovery gives this node, and who answers there.",
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.describe_discovery().await
-    }
+#[endpoint(ClusterRead, AlwaysLocal, GET "/api/v1/discovery" {
+    summary: "The addresses that discovery gives this node, and who answers there.",
+})]
+async fn get_discovery(cx: RequestContext) -> ApiResult<wire::DiscoveryInfo> {
+    cx.membership()?.describe_discovery().await
 }
 
 /// Let a node that has left its cluster take part in discovery again.
-#[derive(Clone, Debug)]
-pub struct EnableDiscovery;
-
-impl Endpoint for EnableDiscovery {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![post(
-            "/api/v1/discovery/enable",
-            "Let a node that has left its cluster join the one that discovery finds.",
-            schema::<Empty>,
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.enable_discovery().await
-    }
+#[endpoint(Admin, Write, POST "/api/v1/discovery/enable" {
+    summary: "Let a node that has left its cluster join the one that discovery finds.",
+    body: schema::<Empty>,
+})]
+async fn enable_discovery(cx: RequestContext) -> ApiResult<wire::MembershipResponse> {
+    cx.membership()?.enable_discovery().await
 }
 
 /// A request to form one cluster with another node.
@@ -240,7 +162,7 @@ struct Recovery {
     end_sessions: bool,
 }
 
-pub(super) fn named_node(node: String, field: &str) -> Result<String, ApiError> {
+pub(super) fn named_node(node: String, field: &str) -> ApiResult<String> {
     if node.trim().is_empty() {
         return Err(ApiError::invalid(field, "name the other node: name@host or name@host:port"));
     }

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use super::membership::named_node;
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, ResponseFormat, delete, get, post, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{ResponseFormat, schema};
 use crate::wire;
 
 /// The error message that `POST /api/servers` returns unless the request sets `confirm`. The
@@ -19,79 +19,39 @@ const WARNING: &str = "Database on the node you enter will be DELETED, then it w
     \"confirm\": true";
 
 /// Show the members of the cluster.
-#[derive(Clone, Debug)]
-pub struct ListServers;
-
-impl Endpoint for ListServers {
-    type Response = wire::ClusterMembers;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/servers", "The members, with their memory, disk and alerts.", |_| Ok(Self))
-                .form(ResponseFormat::Servers),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.members().await
-    }
+#[endpoint(ClusterRead, AlwaysLocal, GET "/api/servers" {
+    summary: "The members, with their memory, disk and alerts.",
+    form: ResponseFormat::Servers,
+})]
+async fn list_servers(cx: RequestContext) -> ApiResult<wire::ClusterMembers> {
+    cx.membership()?.members().await
 }
 
 /// Make the node with this name give up what it holds and join this node's cluster.
-#[derive(Clone, Debug)]
-pub struct AttachServer(pub String);
-
-impl Endpoint for AttachServer {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/servers",
-                "Attach another node, whose data is set aside.",
-                schema::<AttachNode>,
-                |p| {
-                    let AttachNode { sname, confirm } = p.whole()?;
-                    let target = named_node(sname, "sname")?;
-                    if !confirm {
-                        return Err(ApiError::Conflict(WARNING.to_owned()));
-                    }
-                    Ok(Self(target))
-                },
-            )
-            .example(r#"{"sname": "n2@10.0.0.12", "confirm": true}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(target): Self) -> Handled<Self> {
-        cx.membership()?.join(JoinRequest { target, discard_local: false, attach: true }).await
-    }
+#[endpoint(Admin, Write, POST "/api/servers" {
+    summary: "Attach another node, whose data is set aside.",
+    body: schema::<AttachNode>,
+    example: r#"{"sname": "n2@10.0.0.12", "confirm": true}"#,
+    parse: |params| {
+        let AttachNode { sname, confirm } = params.whole()?;
+        let target = named_node(sname, "sname")?;
+        if !confirm {
+            return Err(ApiError::Conflict(WARNING.to_owned()));
+        }
+        Ok(Self(target))
+    },
+})]
+async fn attach_server(cx: RequestContext, target: String) -> ApiResult<wire::MembershipResponse> {
+    cx.membership()?.join(JoinRequest { target, discard_local: false, attach: true }).await
 }
 
 /// Remove the node with this name from the cluster.
-#[derive(Clone, Debug)]
-pub struct RemoveServer(pub String);
-
-impl Endpoint for RemoveServer {
-    type Response = wire::MembershipResponse;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete(
-            "/api/servers/{sname}",
-            "Remove a member; its process ends, its data is set aside.",
-            |p| Ok(Self(p.path("sname"))),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, Self(member): Self) -> Handled<Self> {
-        cx.membership()?.remove(member).await
-    }
+#[endpoint(Admin, Write, DELETE "/api/servers/{sname}" {
+    summary: "Remove a member; its process ends, its data is set aside.",
+    parse: |params| Ok(Self(params.path("sname"))),
+})]
+async fn remove_server(cx: RequestContext, member: String) -> ApiResult<wire::MembershipResponse> {
+    cx.membership()?.remove(member).await
 }
 
 /// A request to add another node to this cluster.

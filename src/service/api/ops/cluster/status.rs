@@ -5,157 +5,107 @@ use store::{Command, Feature, ShareStrategy};
 
 use crate::ApiError;
 use crate::context::{RequestContext, unfinished_upgrade};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get, put, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::wire::{self, ClusterSettings, Empty};
 
 /// Show the cluster as this node sees it. Only global administrators can see this, because it
 /// contains the nodes' addresses.
-#[derive(Clone, Debug)]
-pub struct GetCluster;
-
-impl Endpoint for GetCluster {
-    type Response = wire::ClusterInfo;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/v1/cluster", "The cluster as this node sees it.", |_| Ok(Self))]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.describe().await
-    }
+#[endpoint(ClusterRead, AlwaysLocal, GET "/api/v1/cluster" {
+    summary: "The cluster as this node sees it.",
+})]
+async fn get_cluster(cx: RequestContext) -> ApiResult<wire::ClusterInfo> {
+    cx.membership()?.describe().await
 }
 
 /// Show which nodes can talk with each other.
-#[derive(Clone, Debug)]
-pub struct GetPartitions;
-
-impl Endpoint for GetPartitions {
-    type Response = wire::PartitionInfo;
-    const KIND: Kind = Kind::Local;
-    const ACCESS: Access = Access::AdminRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/v1/cluster/partitions",
-            "Which nodes can talk with each other now, and which side has the quorum.",
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.backend.with_node(|node, _| node.partitions()).await
-    }
+#[endpoint(AdminRead, Local, GET "/api/v1/cluster/partitions" {
+    summary: "Which nodes can talk with each other now, and which side has the quorum.",
+})]
+async fn get_partitions(cx: RequestContext) -> ApiResult<wire::PartitionInfo> {
+    cx.backend.with_node(|node, _| node.partitions()).await
 }
 
 /// Show the cluster-wide settings that can be changed at runtime.
-#[derive(Clone, Debug)]
-pub struct GetClusterSettings;
-
-impl Endpoint for GetClusterSettings {
-    type Response = ClusterSettings;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::AdminRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/v1/cluster/settings",
-            "The settings of the cluster that can change while it runs.",
-            |_| Ok(Self),
-        )]
+#[endpoint(AdminRead, Read, GET "/api/v1/cluster/settings" {
+    summary: "The settings of the cluster that can change while it runs.",
+})]
+async fn get_cluster_settings(cx: RequestContext) -> ApiResult<ClusterSettings> {
+    let rules = cx.backend.with_node(|node, _| node.autoclean_rules()).await?;
+    let late_max = clock::Duration::from_secs(cx.state.late_max_s().into());
+    let mut settings = ClusterSettings {
+        autoclean: Some(user_text::duration_text(rules.after)),
+        min_members: u32::try_from(rules.min_members).ok(),
+        shared_strategy: Some(cx.state.share_strategy().name().to_owned()),
+        late_max: Some(user_text::duration_text(late_max)),
+        ..ClusterSettings::default()
+    };
+    for (limit, _, value) in settings.limits() {
+        *value = Some(cx.state.mqtt_limit(limit));
     }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let rules = cx.backend.with_node(|node, _| node.autoclean_rules()).await?;
-        let late_max = clock::Duration::from_secs(cx.state.late_max_s().into());
-        let mut settings = ClusterSettings {
-            autoclean: Some(user_text::duration_text(rules.after)),
-            min_members: u32::try_from(rules.min_members).ok(),
-            shared_strategy: Some(cx.state.share_strategy().name().to_owned()),
-            late_max: Some(user_text::duration_text(late_max)),
-            ..ClusterSettings::default()
-        };
-        for (limit, _, value) in settings.limits() {
-            *value = Some(cx.state.mqtt_limit(limit));
-        }
-        Ok(settings)
-    }
+    Ok(settings)
 }
 
 /// Change settings of the cluster.
-#[derive(Clone, Debug)]
-pub struct SetClusterSettings(pub Box<ClusterSettings>);
-
-impl Endpoint for SetClusterSettings {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/api/v1/cluster/settings",
-                "Change settings of the whole cluster at once; fields that are absent stay.",
-                schema::<ClusterSettings>,
-                |p| Ok(Self(p.whole()?)),
-            )
-            .example(r#"{"autoclean": "10m", "minMembers": 2}"#),
-        ]
+#[endpoint(Admin, Write, PUT "/api/v1/cluster/settings" {
+    summary: "Change settings of the whole cluster at once; fields that are absent stay.",
+    body: schema::<ClusterSettings>,
+    example: r#"{"autoclean": "10m", "minMembers": 2}"#,
+    parse: |params| Ok(Self(params.whole()?)),
+})]
+async fn set_cluster_settings(
+    cx: RequestContext,
+    settings: Box<ClusterSettings>,
+) -> ApiResult<Empty> {
+    let mut settings = *settings;
+    let mut now = cx.state.cluster_settings();
+    if let Some(text) = &settings.autoclean {
+        let after = cluster::autoclean::read_autoclean(text);
+        let after = after.map_err(|why| ApiError::invalid("autoclean", why))?;
+        now.autoclean_ms = Some(u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
     }
-
-    async fn handle(cx: RequestContext, Self(settings): Self) -> Handled<Self> {
-        let mut settings = *settings;
-        let mut now = cx.state.cluster_settings();
-        if let Some(text) = &settings.autoclean {
-            let after = cluster::autoclean::read_autoclean(text);
-            let after = after.map_err(|why| ApiError::invalid("autoclean", why))?;
-            now.autoclean_ms = Some(u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
+    if let Some(least) = settings.min_members {
+        let max = u32::try_from(MEMBERS_MAX).unwrap_or(u32::MAX);
+        if !(1..=max).contains(&least) {
+            let why = format!("a number from 1 to {max} is needed");
+            return Err(ApiError::invalid("minMembers", why));
         }
-        if let Some(least) = settings.min_members {
-            let max = u32::try_from(MEMBERS_MAX).unwrap_or(u32::MAX);
-            if !(1..=max).contains(&least) {
-                let why = format!("a number from 1 to {max} is needed");
-                return Err(ApiError::invalid("minMembers", why));
-            }
-            now.min_members = Some(least);
-        }
-        if let Some(text) = &settings.shared_strategy {
-            cx.need_broker_level()?;
-            let name = text.trim().to_lowercase().replace('-', "_");
-            let known = ShareStrategy::ALL.map(ShareStrategy::name).join(", ");
-            let unknown = ApiError::invalid("sharedStrategy", format!("one of {known} is needed"));
-            let found = ShareStrategy::ALL.into_iter().find(|one| one.name() == name);
-            now.share_strategy = Some(found.ok_or(unknown)?);
-        }
-        if let Some(text) = &settings.late_max {
-            let seconds = read_late_max(text).map_err(|why| ApiError::invalid("lateMax", why))?;
-            // A client may write back what it has read, also during an upgrade.
-            if seconds != cx.state.late_max_s() {
-                now.late_max_s = Some(seconds);
-            }
-        }
-        for (limit, field, value) in settings.limits() {
-            let Some(value) = *value else { continue };
-            if !limit.range().contains(&value) {
-                let (least, most) = limit.range().into_inner();
-                let why = format!("a number from {least} to {most} is needed");
-                return Err(ApiError::invalid(field, why));
-            }
-            now.mqtt_limits.get_or_insert_default().insert(limit, value);
-        }
-        // An older version of Tern exits when it encounters a Raft log entry that it cannot decode.
-        let needed = match (now.late_max_s, &now.mqtt_limits) {
-            (Some(_), _) => Feature::GatewayBacklogs,
-            (None, Some(_)) => Feature::MqttLimits,
-            (None, None) => Feature::ClusterSettings,
-        };
-        if !cx.state.supports(needed) {
-            return Err(unfinished_upgrade());
-        }
-        cx.commit([Command::SetClusterSettings(now)]).await
+        now.min_members = Some(least);
     }
+    if let Some(text) = &settings.shared_strategy {
+        cx.need_broker_level()?;
+        let name = text.trim().to_lowercase().replace('-', "_");
+        let known = ShareStrategy::ALL.map(ShareStrategy::name).join(", ");
+        let unknown = ApiError::invalid("sharedStrategy", format!("one of {known} is needed"));
+        let found = ShareStrategy::ALL.into_iter().find(|one| one.name() == name);
+        now.share_strategy = Some(found.ok_or(unknown)?);
+    }
+    if let Some(text) = &settings.late_max {
+        let seconds = read_late_max(text).map_err(|why| ApiError::invalid("lateMax", why))?;
+        // A client may write back what it has read, also during an upgrade.
+        if seconds != cx.state.late_max_s() {
+            now.late_max_s = Some(seconds);
+        }
+    }
+    for (limit, field, value) in settings.limits() {
+        let Some(value) = *value else { continue };
+        if !limit.range().contains(&value) {
+            let (least, most) = limit.range().into_inner();
+            let why = format!("a number from {least} to {most} is needed");
+            return Err(ApiError::invalid(field, why));
+        }
+        now.mqtt_limits.get_or_insert_default().insert(limit, value);
+    }
+    // An older version of Tern exits when it encounters a Raft log entry that it cannot decode.
+    let needed = match (now.late_max_s, &now.mqtt_limits) {
+        (Some(_), _) => Feature::GatewayBacklogs,
+        (None, Some(_)) => Feature::MqttLimits,
+        (None, None) => Feature::ClusterSettings,
+    };
+    if !cx.state.supports(needed) {
+        return Err(unfinished_upgrade());
+    }
+    cx.commit([Command::SetClusterSettings(now)]).await
 }
 
 fn read_late_max(text: &str) -> Result<u32, String> {

@@ -8,93 +8,52 @@ use store::Feature;
 
 use crate::ApiError;
 use crate::context::{RequestContext, unfinished_upgrade};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get, post, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::wire::{self, Empty};
 
 /// Show the progress of a cluster upgrade.
-#[derive(Clone, Debug)]
-pub struct GetUpgrade;
-
-impl Endpoint for GetUpgrade {
-    type Response = wire::UpgradeInfo;
-    const KIND: Kind = Kind::Local;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/v1/cluster/upgrade",
-            "The feature level of the cluster and of each member.",
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.upgrade(false).await
-    }
+#[endpoint(ClusterRead, Local, GET "/api/v1/cluster/upgrade" {
+    summary: "The feature level of the cluster and of each member.",
+})]
+async fn get_upgrade(cx: RequestContext) -> ApiResult<wire::UpgradeInfo> {
+    cx.membership()?.upgrade(false).await
 }
 
 /// Raise the cluster's feature level to the highest level that all members support.
-#[derive(Clone, Debug)]
-pub struct FinishUpgrade;
-
-impl Endpoint for FinishUpgrade {
-    type Response = wire::UpgradeInfo;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![post(
-            "/api/v1/cluster/upgrade/finish",
-            "Switch on what the new version adds; the older version can then no longer run.",
-            schema::<Empty>,
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        cx.membership()?.upgrade(true).await
-    }
+#[endpoint(Admin, Write, POST "/api/v1/cluster/upgrade/finish" {
+    summary: "Switch on what the new version adds; the older version can then no longer run.",
+    body: schema::<Empty>,
+})]
+async fn finish_upgrade(cx: RequestContext) -> ApiResult<wire::UpgradeInfo> {
+    cx.membership()?.upgrade(true).await
 }
 
 /// Change the cluster cookie (the shared secret) on all members.
-#[derive(Clone, Debug)]
-pub struct RotateCookie(pub RotationRequest);
-
-impl Endpoint for RotateCookie {
-    type Response = wire::CookieRotation;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/cluster/cookie/rotate",
-                "Change the cookie of all members while they run, or finish such a change.",
-                schema::<RotateCookieBody>,
-                |p| {
-                    let RotateCookieBody { cookie, until, force } = p.whole()?;
-                    let cookie =
-                        cookie.map(|text| Cookie::new(zeroize::Zeroizing::new(text).trim()));
-                    if let Some(Err(why)) = cookie.as_ref().map(|one| check_cookie(one.expose())) {
-                        return Err(ApiError::invalid("cookie", why.to_string()));
-                    }
-                    Ok(Self(RotationRequest { cookie, until: until.map(Into::into), force }))
-                },
-            )
-            .example(r#"{"until": "accept", "force": false}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(order): Self) -> Handled<Self> {
-        cx.membership()?.rotate_cookie(order).await
-    }
+#[endpoint(Admin, Write, POST "/api/v1/cluster/cookie/rotate" {
+    summary: "Change the cookie of all members while they run, or finish such a change.",
+    body: schema::<RotateCookieBody>,
+    example: r#"{"until": "accept", "force": false}"#,
+    parse: |params| {
+        let RotateCookieBody { cookie, until, force } = params.whole()?;
+        let cookie = cookie.map(|text| Cookie::new(zeroize::Zeroizing::new(text).trim()));
+        if let Some(Err(why)) = cookie.as_ref().map(|one| check_cookie(one.expose())) {
+            return Err(ApiError::invalid("cookie", why.to_string()));
+        }
+        Ok(Self(RotationRequest { cookie, until: until.map(Into::into), force }))
+    },
+})]
+async fn rotate_cookie(
+    cx: RequestContext,
+    order: RotationRequest,
+) -> ApiResult<wire::CookieRotation> {
+    cx.membership()?.rotate_cookie(order).await
 }
 
 impl RequestContext {
     /// Rejects a change that cluster members running an older version of Tern would be unable to
     /// decode.
-    pub(crate) fn need_broker_level(&self) -> Result<(), ApiError> {
+    pub(crate) fn need_broker_level(&self) -> ApiResult<()> {
         if self.state.supports(Feature::ClusteredBroker) {
             return Ok(());
         }

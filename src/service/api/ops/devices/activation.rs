@@ -11,182 +11,116 @@ use super::keys::parse_key;
 use crate::ApiError;
 use crate::context::{RequestContext, missing};
 use crate::dev_addr::dev_addr_from;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, schema, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{schema, wrapped};
 use crate::wire::{self, Empty};
 
 /// Maximum number of attempts to generate a random DevAddr that is not in use.
 const ADDRESS_TRIES: usize = 64;
 
 /// Activate a device by personalisation (ABP).
-#[derive(Clone, Debug)]
-pub struct ActivateDevice(pub wire::DeviceActivation);
-
-impl Endpoint for ActivateDevice {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/devices/{devEui}/activate",
-                "Activate by personalisation.",
-                wrapped::<wire::DeviceActivation>,
-                |p| {
-                    let set = |one: &mut wire::DeviceActivation, id| one.dev_eui = id;
-                    Ok(Self(p.with_path("deviceActivation", "devEui", set)?))
-                },
-            )
-            .example(
-                r#"{"deviceActivation": {"devAddr": "01020304",
+#[endpoint(PerObject, Write, POST "/api/devices/{devEui}/activate" {
+    summary: "Activate by personalisation.",
+    body: wrapped::<wire::DeviceActivation>,
+    example: r#"{"deviceActivation": {"devAddr": "01020304",
                 "nwkSEncKey": "00112233445566778899aabbccddeeff",
                 "appSKey": "ffeeddccbbaa99887766554433221100", "fCntUp": 0, "nFCntDown": 0}}"#,
-            ),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(given): Self) -> Handled<Self> {
-        let device = cx.device_to_change(&given.dev_eui)?;
-        let profile = cx.profile_of(device)?;
-        let keys = session_keys(
-            &given.f_nwk_s_int_key,
-            &given.s_nwk_s_int_key,
-            &given.nwk_s_enc_key,
-            &given.app_s_key,
-        )?;
-        let mac = &profile.mac;
-        let abp = !mac.supports_otaa;
-        let texts = [&given.f_nwk_s_int_key, &given.s_nwk_s_int_key, &given.nwk_s_enc_key];
-        let mac_version = session_version(mac, &keys, texts);
-        cx.check_session_version(mac_version, &keys, texts)?;
-        let activation = AbpActivation {
-            dev_addr: parse_dev_addr(&given.dev_addr)?,
-            mac_version,
-            keys: cx.seal_session(device, &keys),
-            f_cnt_up: given.f_cnt_up,
-            n_f_cnt_down: given.n_f_cnt_down,
-            a_f_cnt_down: given.a_f_cnt_down,
-            rx1_delay_s: abp.then_some(mac.abp_rx1_delay_s.unwrap_or(mac.rx1_delay_s)),
-            rx1_dr_offset: abp.then_some(mac.rx1_dr_offset),
-            rx2_dr: mac.rx2_dr.filter(|_| abp),
-            rx2_frequency_hz: mac.rx2_frequency_hz.filter(|_| abp),
-            channels: None,
-        };
-        let session = activated(activation, mac)?;
-        cx.commit([Command::Activate { dev_eui: device.dev_eui, session: Box::new(session) }]).await
-    }
+    parse: |params| {
+        let set = |activation: &mut wire::DeviceActivation, id| activation.dev_eui = id;
+        Ok(Self(params.with_path("deviceActivation", "devEui", set)?))
+    },
+})]
+async fn activate_device(cx: RequestContext, given: wire::DeviceActivation) -> ApiResult<Empty> {
+    let device = cx.device_to_change(&given.dev_eui)?;
+    let profile = cx.profile_of(device)?;
+    let keys = session_keys(
+        &given.f_nwk_s_int_key,
+        &given.s_nwk_s_int_key,
+        &given.nwk_s_enc_key,
+        &given.app_s_key,
+    )?;
+    let mac = &profile.mac;
+    let abp = !mac.supports_otaa;
+    let texts = [&given.f_nwk_s_int_key, &given.s_nwk_s_int_key, &given.nwk_s_enc_key];
+    let mac_version = session_version(mac, &keys, texts);
+    cx.check_session_version(mac_version, &keys, texts)?;
+    let activation = AbpActivation {
+        dev_addr: parse_dev_addr(&given.dev_addr)?,
+        mac_version,
+        keys: cx.seal_session(device, &keys),
+        f_cnt_up: given.f_cnt_up,
+        n_f_cnt_down: given.n_f_cnt_down,
+        a_f_cnt_down: given.a_f_cnt_down,
+        rx1_delay_s: abp.then_some(mac.abp_rx1_delay_s.unwrap_or(mac.rx1_delay_s)),
+        rx1_dr_offset: abp.then_some(mac.rx1_dr_offset),
+        rx2_dr: mac.rx2_dr.filter(|_| abp),
+        rx2_frequency_hz: mac.rx2_frequency_hz.filter(|_| abp),
+        channels: None,
+    };
+    let session = activated(activation, mac)?;
+    cx.commit([Command::Activate { dev_eui: device.dev_eui, session: Box::new(session) }]).await
 }
 
 /// Show the activation of a device.
-#[derive(Clone, Debug)]
-pub struct GetActivation(pub String);
-
-impl Endpoint for GetActivation {
-    type Response = wire::ActivationDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/devices/{devEui}/activation", "The activation in use.", |p| {
-            Ok(Self(p.path("devEui")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let (device, rights) = cx.device(&id)?;
-        let device_activation = newest_session(device)
-            .map(|session| cx.activation_to_wire(device.dev_eui, session, rights.devices));
-        Ok(wire::ActivationDetails { device_activation })
-    }
+#[endpoint(PerObject, Read, GET "/api/devices/{devEui}/activation" {
+    summary: "The activation in use.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn get_activation(cx: RequestContext, id: String) -> ApiResult<wire::ActivationDetails> {
+    let (device, rights) = cx.device(&id)?;
+    let device_activation = newest_session(device)
+        .map(|session| cx.activation_to_wire(device.dev_eui, session, rights.devices));
+    Ok(wire::ActivationDetails { device_activation })
 }
 
 /// Deactivate a device, ending its LoRaWAN session.
-#[derive(Clone, Debug)]
-pub struct DeactivateDevice(pub String);
-
-impl Endpoint for DeactivateDevice {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/devices/{devEui}/activation", "End the activation.", |p| {
-            Ok(Self(p.path("devEui")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.commit([Command::Deactivate(cx.device_to_change(&id)?.dev_eui)]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/devices/{devEui}/activation" {
+    summary: "End the activation.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn deactivate_device(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    cx.commit([Command::Deactivate(cx.device_to_change(&id)?.dev_eui)]).await
 }
 
 /// Generate a random DevAddr that is not in use.
-#[derive(Clone, Debug)]
-pub struct GetRandomDevAddr(pub String);
-
-impl Endpoint for GetRandomDevAddr {
-    type Response = wire::RandomDevAddr;
-    const KIND: Kind = Kind::FreshRead;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![post(
-            "/api/devices/{devEui}/get-random-dev-addr",
-            "Draw a DevAddr that no device has.",
-            schema::<Empty>,
-            |p| Ok(Self(p.path("devEui"))),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.device_to_change(&id)?;
-        for _ in 0..ADDRESS_TRIES {
-            let dev_addr = dev_addr_from(cx.settings.net_id, cx.random_bytes());
-            if cx.state.sessions_by_addr(dev_addr).next().is_none() {
-                let dev_addr = dev_addr.to_string();
-                return Ok(wire::RandomDevAddr { dev_addr });
-            }
+#[endpoint(PerObject, FreshRead, POST "/api/devices/{devEui}/get-random-dev-addr" {
+    summary: "Draw a DevAddr that no device has.",
+    body: schema::<Empty>,
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn get_random_dev_addr(cx: RequestContext, id: String) -> ApiResult<wire::RandomDevAddr> {
+    cx.device_to_change(&id)?;
+    for _ in 0..ADDRESS_TRIES {
+        let dev_addr = dev_addr_from(cx.settings.net_id, cx.random_bytes());
+        if cx.state.sessions_by_addr(dev_addr).next().is_none() {
+            let dev_addr = dev_addr.to_string();
+            return Ok(wire::RandomDevAddr { dev_addr });
         }
-        Err(ApiError::ResourceExhausted("no free address was found: try again".to_owned()))
     }
+    Err(ApiError::ResourceExhausted("no free address was found: try again".to_owned()))
 }
 
 /// Show a device's next downlink frame counter. An application needs the frame counter if it does
 /// its own payload encryption.
-#[derive(Clone, Debug)]
-pub struct GetNextFCntDown(pub String);
-
-impl Endpoint for GetNextFCntDown {
-    type Response = wire::NextFCntDown;
-    const KIND: Kind = Kind::FreshRead;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![post(
-            "/api/devices/{devEui}/get-next-f-cnt-down",
-            "The next downlink counter, for applications that encrypt payloads.",
-            schema::<Empty>,
-            |p| Ok(Self(p.path("devEui"))),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let (device, _) = cx.device(&id)?;
-        let session = newest_session(device).ok_or_else(|| {
-            ApiError::NotFound(format!("device {} is not activated", device.dev_eui))
-        })?;
-        let own =
-            if session.mac_version.is_1_1() { session.a_f_cnt_down } else { session.n_f_cnt_down };
-        let queued = device.queue.iter().filter_map(|item| item.encrypted_f_cnt);
-        let f_cnt_down = queued.map(|counter| counter.saturating_add(1)).fold(own.next, u32::max);
-        Ok(wire::NextFCntDown { f_cnt_down })
-    }
+#[endpoint(PerObject, FreshRead, POST "/api/devices/{devEui}/get-next-f-cnt-down" {
+    summary: "The next downlink counter, for applications that encrypt payloads.",
+    body: schema::<Empty>,
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn get_next_f_cnt_down(cx: RequestContext, id: String) -> ApiResult<wire::NextFCntDown> {
+    let (device, _) = cx.device(&id)?;
+    let session = newest_session(device)
+        .ok_or_else(|| ApiError::NotFound(format!("device {} is not activated", device.dev_eui)))?;
+    let own =
+        if session.mac_version.is_1_1() { session.a_f_cnt_down } else { session.n_f_cnt_down };
+    let queued = device.queue.iter().filter_map(|item| item.encrypted_f_cnt);
+    let f_cnt_down = queued.map(|counter| counter.saturating_add(1)).fold(own.next, u32::max);
+    Ok(wire::NextFCntDown { f_cnt_down })
 }
 
 impl RequestContext {
     /// Returns the profile of a device.
-    pub(crate) fn profile_of(&self, device: &Device) -> Result<&DeviceProfile, ApiError> {
+    pub(crate) fn profile_of(&self, device: &Device) -> ApiResult<&DeviceProfile> {
         let profile = self.state.device_profile(device.device_profile_id);
         profile.ok_or_else(|| missing("device profile", &device.device_profile_id.to_string()))
     }
@@ -197,7 +131,7 @@ impl RequestContext {
         version: MacVersion,
         keys: &SessionKeys,
         texts: [&String; 3],
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         if !version.is_1_1() {
             return Ok(());
         }
@@ -288,13 +222,13 @@ pub(crate) fn session_version(
 pub(crate) fn activated(
     activation: AbpActivation,
     profile: &MacProfile,
-) -> Result<DeviceSession, ApiError> {
+) -> ApiResult<DeviceSession> {
     mac::transition::activate_abp(activation, profile)
         .map_err(|error| ApiError::invalid("deviceProfileId", error.to_string()))
 }
 
 /// Parses a device address (DevAddr).
-pub(crate) fn parse_dev_addr(text: &str) -> Result<DevAddr, ApiError> {
+pub(crate) fn parse_dev_addr(text: &str) -> ApiResult<DevAddr> {
     text.parse().map_err(|error: ParseIdError| ApiError::invalid("devAddr", error.to_string()))
 }
 
@@ -306,7 +240,7 @@ pub(crate) fn session_keys(
     s_nwk_s_int: &str,
     nwk_s_enc: &str,
     app_s: &str,
-) -> Result<SessionKeys, ApiError> {
+) -> ApiResult<SessionKeys> {
     let given = [f_nwk_s_int, s_nwk_s_int, nwk_s_enc];
     let Some(first) = given.iter().find(|text| !text.is_empty()) else {
         let why = "32 hexadecimal digits are needed (the NwkSKey up to LoRaWAN 1.0.4)";

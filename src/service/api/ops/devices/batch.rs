@@ -8,94 +8,64 @@ use store::{Command, Feature, Id, State};
 
 use crate::ApiError;
 use crate::context::{RequestContext, counted, denied, unfinished_upgrade};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, post, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::wire::{self, BatchReport};
 
 /// Give many devices another application, another device profile, or both.
-#[derive(Clone, Debug)]
-pub struct MoveDevices(pub wire::DevicesMove);
-
-impl Endpoint for MoveDevices {
-    type Response = BatchReport;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/devices/move-many",
-                "Give up to 256 devices another application or profile.",
-                schema::<wire::DevicesMove>,
-                |p| Ok(Self(p.whole()?)),
-            )
-            .example(
-                r#"{"devEuis": ["70b3d57ed0001234"], "applicationId": "office", "dryRun": true}"#,
-            ),
-        ]
+#[endpoint(PerObject, Write, POST "/api/v1/devices/move-many" {
+    summary: "Give up to 256 devices another application or profile.",
+    body: schema::<wire::DevicesMove>,
+    example: r#"{"devEuis": ["70b3d57ed0001234"], "applicationId": "office", "dryRun": true}"#,
+    parse: |params| Ok(Self(params.whole()?)),
+})]
+async fn move_devices(cx: RequestContext, request: wire::DevicesMove) -> ApiResult<BatchReport> {
+    cx.check_batch(&request.dev_euis)?;
+    let state = &cx.state;
+    let application = match request.application_id.as_str() {
+        "" => None,
+        text => Some(cx.application(text)?),
+    };
+    let tenant = application.map(|one| one.tenant_id);
+    let profile = match request.device_profile_id.as_str() {
+        "" => None,
+        text => Some(cx.profile(text, tenant)?),
+    };
+    if application.is_none() && profile.is_none() {
+        let why = "say where the devices go: an application, a device profile, or both";
+        return Err(ApiError::invalid("applicationId", why));
     }
-
-    async fn handle(cx: RequestContext, Self(request): Self) -> Handled<Self> {
-        cx.check_batch(&request.dev_euis)?;
-        let state = &cx.state;
-        let application = match request.application_id.as_str() {
-            "" => None,
-            text => Some(cx.application(text)?),
-        };
-        let tenant = application.map(|one| one.tenant_id);
-        let profile = match request.device_profile_id.as_str() {
-            "" => None,
-            text => Some(cx.profile(text, tenant)?),
-        };
-        if application.is_none() && profile.is_none() {
-            let why = "say where the devices go: an application, a device profile, or both";
-            return Err(ApiError::invalid("applicationId", why));
-        }
-        let source = cx.source_of(&request.from_application_id)?;
-        let changes = |one: &Device| {
-            if moves(state, one, application, profile)? { is_in(one, source) } else { Ok(false) }
-        };
-        let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
-        let (application_id, device_profile_id) =
-            (application.map(|one| one.id), profile.map(|one| one.id));
-        finish(&cx, Command::MoveDevices { devices, application_id, device_profile_id }, report)
-            .await
-    }
+    let source = cx.source_of(&request.from_application_id)?;
+    let changes = |one: &Device| {
+        if moves(state, one, application, profile)? { is_in(one, source) } else { Ok(false) }
+    };
+    let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
+    let (application_id, device_profile_id) =
+        (application.map(|one| one.id), profile.map(|one| one.id));
+    finish(&cx, Command::MoveDevices { devices, application_id, device_profile_id }, report).await
 }
 
 /// Delete many devices.
-#[derive(Clone, Debug)]
-pub struct DeleteDevices(pub wire::DevicesDelete);
-
-impl Endpoint for DeleteDevices {
-    type Response = BatchReport;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/devices/delete-many",
-                "Delete up to 256 devices.",
-                schema::<wire::DevicesDelete>,
-                |p| Ok(Self(p.whole()?)),
-            )
-            .example(r#"{"devEuis": ["70b3d57ed0001234"], "dryRun": true}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(request): Self) -> Handled<Self> {
-        cx.check_batch(&request.dev_euis)?;
-        let source = cx.source_of(&request.from_application_id)?;
-        let changes = |one: &Device| is_in(one, source);
-        let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
-        finish(&cx, Command::DeleteDeviceBatch(devices), report).await
-    }
+#[endpoint(PerObject, Write, POST "/api/v1/devices/delete-many" {
+    summary: "Delete up to 256 devices.",
+    body: schema::<wire::DevicesDelete>,
+    example: r#"{"devEuis": ["70b3d57ed0001234"], "dryRun": true}"#,
+    parse: |params| Ok(Self(params.whole()?)),
+})]
+async fn delete_devices(
+    cx: RequestContext,
+    request: wire::DevicesDelete,
+) -> ApiResult<BatchReport> {
+    cx.check_batch(&request.dev_euis)?;
+    let source = cx.source_of(&request.from_application_id)?;
+    let changes = |one: &Device| is_in(one, source);
+    let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
+    finish(&cx, Command::DeleteDeviceBatch(devices), report).await
 }
 
 impl RequestContext {
     /// Checks what concerns the batch as a whole. A dry run fails here, too, if the batch would.
-    fn check_batch(&self, names: &[String]) -> Result<(), ApiError> {
+    fn check_batch(&self, names: &[String]) -> ApiResult<()> {
         let state = &self.state;
         if !state.tenants().any(|one| self.rights(one.id).devices) {
             return Err(denied("a device administrator"));
@@ -108,7 +78,7 @@ impl RequestContext {
     }
 
     /// Returns the application to which a batch is limited, if it names one.
-    fn source_of(&self, text: &str) -> Result<Option<Id>, ApiError> {
+    fn source_of(&self, text: &str) -> ApiResult<Option<Id>> {
         if text.is_empty() { Ok(None) } else { Ok(Some(self.application(text)?.id)) }
     }
 
@@ -146,7 +116,7 @@ async fn finish(
     cx: &RequestContext,
     command: Command,
     report: BatchReport,
-) -> Result<BatchReport, ApiError> {
+) -> ApiResult<BatchReport> {
     if !report.dry_run && report.changed > 0 {
         cx.commit([command]).await?;
     }

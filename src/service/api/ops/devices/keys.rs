@@ -9,143 +9,86 @@ use store::{Command, Feature, RootKeys, Update};
 
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, Params, delete, get, post, put, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{Params, wrapped};
 use crate::wire::{self, Empty};
 
 /// Set the root keys of a device that does not have any yet.
-#[derive(Clone, Debug)]
-pub struct CreateDeviceKeys(pub wire::DeviceKeys);
-
-impl Endpoint for CreateDeviceKeys {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/devices/{devEui}/keys",
-                "Set root keys.",
-                wrapped::<wire::DeviceKeys>,
-                |p| Ok(Self(device_keys(p)?)),
-            )
-            .example(r#"{"deviceKeys": {"nwkKey": "00112233445566778899aabbccddeeff"}}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(keys): Self) -> Handled<Self> {
-        let (dev_eui, keys) = cx.root_keys_of_wire(&keys)?;
-        cx.commit([keys.into_command(dev_eui, Some(false))]).await
-    }
+#[endpoint(PerObject, Write, POST "/api/devices/{devEui}/keys" {
+    summary: "Set root keys.",
+    body: wrapped::<wire::DeviceKeys>,
+    example: r#"{"deviceKeys": {"nwkKey": "00112233445566778899aabbccddeeff"}}"#,
+    parse: |params| Ok(Self(device_keys(params)?)),
+})]
+async fn create_device_keys(cx: RequestContext, keys: wire::DeviceKeys) -> ApiResult<Empty> {
+    let (dev_eui, keys) = cx.root_keys_of_wire(&keys)?;
+    cx.commit([keys.into_command(dev_eui, Some(false))]).await
 }
 
 /// Show the root keys of a device.
-#[derive(Clone, Debug)]
-pub struct GetDeviceKeys(pub String);
-
-impl Endpoint for GetDeviceKeys {
-    type Response = wire::DeviceKeysDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/devices/{devEui}/keys", "The root keys.", |p| Ok(Self(p.path("devEui"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let device = cx.device_to_change(&id)?;
-        let dev_eui = device.dev_eui;
-        let keys = device
-            .keys
-            .as_ref()
-            .ok_or_else(|| ApiError::NotFound(format!("device {dev_eui} has no root keys")))?;
-        let open = |sealed: &Sealed| {
-            let opened = cx.vault.open(&aad_root(dev_eui), sealed);
-            opened.map_or_else(String::new, |bytes| hex::encode(&bytes))
-        };
-        Ok(wire::DeviceKeysDetails {
-            device_keys: wire::DeviceKeys {
-                dev_eui: dev_eui.to_string(),
-                nwk_key: open(&keys.nwk_key),
-                app_key: keys.app_key.as_ref().map_or_else(String::new, open),
-                gen_app_key: keys.gen_app_key.as_ref().map_or_else(String::new, open),
-            },
-            created_at: Some(device.created_at),
-            updated_at: device.keys_updated_at(),
-        })
-    }
+#[endpoint(PerObject, Read, GET "/api/devices/{devEui}/keys" {
+    summary: "The root keys.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn get_device_keys(cx: RequestContext, id: String) -> ApiResult<wire::DeviceKeysDetails> {
+    let device = cx.device_to_change(&id)?;
+    let dev_eui = device.dev_eui;
+    let keys = device
+        .keys
+        .as_ref()
+        .ok_or_else(|| ApiError::NotFound(format!("device {dev_eui} has no root keys")))?;
+    let open = |sealed: &Sealed| {
+        let opened = cx.vault.open(&aad_root(dev_eui), sealed);
+        opened.map_or_else(String::new, |bytes| hex::encode(&bytes))
+    };
+    Ok(wire::DeviceKeysDetails {
+        device_keys: wire::DeviceKeys {
+            dev_eui: dev_eui.to_string(),
+            nwk_key: open(&keys.nwk_key),
+            app_key: keys.app_key.as_ref().map_or_else(String::new, open),
+            gen_app_key: keys.gen_app_key.as_ref().map_or_else(String::new, open),
+        },
+        created_at: Some(device.created_at),
+        updated_at: device.keys_updated_at(),
+    })
 }
 
 /// Change the root keys of a device.
-#[derive(Clone, Debug)]
-pub struct UpdateDeviceKeys(pub wire::DeviceKeys, pub Option<WallTime>);
-
-impl Endpoint for UpdateDeviceKeys {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/api/devices/{devEui}/keys",
-                "Change root keys.",
-                wrapped::<wire::DeviceKeys>,
-                |p| Ok(Self(device_keys(p)?, p.if_updated_at()?)),
-            )
-            .query(&["ifUpdatedAt"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(keys, version): Self) -> Handled<Self> {
-        let (dev_eui, keys) = cx.root_keys_of_wire(&keys)?;
-        cx.commit([cx.update_command(Update::DeviceKeys(dev_eui, keys), version)?]).await
-    }
+#[endpoint(PerObject, Write, PUT "/api/devices/{devEui}/keys" {
+    summary: "Change root keys.",
+    body: wrapped::<wire::DeviceKeys>,
+    query: &["ifUpdatedAt"],
+    parse: |params| Ok(Self(device_keys(params)?, params.if_updated_at()?)),
+})]
+async fn update_device_keys(
+    cx: RequestContext,
+    keys: wire::DeviceKeys,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let (dev_eui, keys) = cx.root_keys_of_wire(&keys)?;
+    cx.commit([cx.update_command(Update::DeviceKeys(dev_eui, keys), version)?]).await
 }
 
 /// Remove the root keys of a device.
-#[derive(Clone, Debug)]
-pub struct DeleteDeviceKeys(pub String);
-
-impl Endpoint for DeleteDeviceKeys {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/devices/{devEui}/keys", "Remove root keys.", |p| {
-            Ok(Self(p.path("devEui")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.commit([Command::DeleteDeviceKeys(cx.device_to_change(&id)?.dev_eui)]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/devices/{devEui}/keys" {
+    summary: "Remove root keys.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn delete_device_keys(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    cx.commit([Command::DeleteDeviceKeys(cx.device_to_change(&id)?.dev_eui)]).await
 }
 
 /// Clear the record of DevNonces that a device has used.
-#[derive(Clone, Debug)]
-pub struct FlushDevNonces(pub String);
-
-impl Endpoint for FlushDevNonces {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/devices/{devEui}/dev-nonces", "Forget the DevNonces used.", |p| {
-            Ok(Self(p.path("devEui")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.commit([Command::FlushDevNonces(cx.device_to_change(&id)?.dev_eui)]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/devices/{devEui}/dev-nonces" {
+    summary: "Forget the DevNonces used.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn flush_dev_nonces(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    cx.commit([Command::FlushDevNonces(cx.device_to_change(&id)?.dev_eui)]).await
 }
 
 impl RequestContext {
-    fn root_keys_of_wire(&self, keys: &wire::DeviceKeys) -> Result<(DevEui, RootKeys), ApiError> {
+    fn root_keys_of_wire(&self, keys: &wire::DeviceKeys) -> ApiResult<(DevEui, RootKeys)> {
         let device = self.device_to_change(&keys.dev_eui)?;
         let (dev_eui, version) = (device.dev_eui, self.version_of(device));
         Ok((dev_eui, self.seal_root_keys(dev_eui, version, keys)?))
@@ -164,7 +107,7 @@ impl RequestContext {
         dev_eui: DevEui,
         version: MacVersion,
         keys: &wire::DeviceKeys,
-    ) -> Result<RootKeys, ApiError> {
+    ) -> ApiResult<RootKeys> {
         let nwk = match (keys.nwk_key.as_str(), keys.app_key.as_str()) {
             ("", "") => {
                 let why = "32 hexadecimal digits are needed (the AppKey up to LoRaWAN 1.0.4)";
@@ -189,7 +132,7 @@ impl RequestContext {
     }
 
     /// Clients that do not know the GenAppKey leave it out, which must not delete it.
-    fn gen_app_key(&self, dev_eui: DevEui, text: &str) -> Result<Option<Sealed>, ApiError> {
+    fn gen_app_key(&self, dev_eui: DevEui, text: &str) -> ApiResult<Option<Sealed>> {
         // Released versions ignore the field, and their clients must work during an upgrade.
         if text.is_empty() || !self.state.supports(Feature::Fuota) {
             let stored = self.state.device(dev_eui).and_then(|one| one.keys.as_ref());
@@ -209,10 +152,10 @@ impl RequestContext {
     }
 }
 
-pub(crate) fn parse_key(field: &str, text: &str) -> Result<Key, ApiError> {
+pub(crate) fn parse_key(field: &str, text: &str) -> ApiResult<Key> {
     text.parse().map_err(|error: ParseIdError| ApiError::invalid(field, error.to_string()))
 }
 
-fn device_keys(params: &Params) -> Result<wire::DeviceKeys, ApiError> {
+fn device_keys(params: &Params) -> ApiResult<wire::DeviceKeys> {
     params.with_path("deviceKeys", "devEui", |one: &mut wire::DeviceKeys, id| one.dev_eui = id)
 }

@@ -10,65 +10,55 @@ use store::model::Device;
 use store::{Id, State};
 
 use super::registration::status_to_wire;
-use crate::ApiError;
 use crate::context::{LIST_MAX, RequestContext, page};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::search::{Search, has_tags};
 use crate::wire::{self, List, ListQuery, Tags};
 
 /// List the devices of an application or a profile, or all devices that the caller can see.
-#[derive(Clone, Debug)]
-pub struct ListDevices(pub ListQuery);
-
-impl Endpoint for ListDevices {
-    type Response = List<wire::DeviceListItem>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/devices", "List devices.", |p| Ok(Self(p.list()?))).query(&[
-            "limit",
-            "offset",
-            "search",
-            "applicationId",
-            "deviceProfileId",
-            "tenantId",
-            "multicastGroupId",
-            "orderBy",
-            "orderByDesc",
-            "tags[name]",
-        ])]
-    }
-
-    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
-        let state = &cx.state;
-        let wanted = cx.wanted_devices(&query)?;
-        let (total_count, items) = wanted.sorted(state, &query);
-        let item = |one: &Device| wire::DeviceListItem {
-            dev_eui: one.dev_eui.to_string(),
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-            last_seen_at: one.last_seen_at,
-            name: one.name.clone(),
-            description: one.description.clone(),
-            device_profile_id: one.device_profile_id.to_string(),
-            device_profile_name: profile_name(state, one).to_owned(),
-            device_status: one.status.map(status_to_wire),
-            tags: one.tags.clone(),
-            application_id: one.application_id.to_string(),
-        };
-        let items = items.into_iter().filter_map(|dev_eui| state.device(dev_eui));
-        let result = items.map(item).collect();
-        Ok(List { total_count, result })
-    }
+#[endpoint(PerObject, List, GET "/api/devices" {
+    summary: "List devices.",
+    query: &[
+        "limit",
+        "offset",
+        "search",
+        "applicationId",
+        "deviceProfileId",
+        "tenantId",
+        "multicastGroupId",
+        "orderBy",
+        "orderByDesc",
+        "tags[name]",
+    ],
+    parse: |params| Ok(Self(params.list()?)),
+})]
+async fn list_devices(
+    cx: RequestContext,
+    query: ListQuery,
+) -> ApiResult<List<wire::DeviceListItem>> {
+    let state = &cx.state;
+    let wanted = cx.wanted_devices(&query)?;
+    let (total_count, items) = wanted.sorted(state, &query);
+    let item = |one: &Device| wire::DeviceListItem {
+        dev_eui: one.dev_eui.to_string(),
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+        last_seen_at: one.last_seen_at,
+        name: one.name.clone(),
+        description: one.description.clone(),
+        device_profile_id: one.device_profile_id.to_string(),
+        device_profile_name: profile_name(state, one).to_owned(),
+        device_status: one.status.map(status_to_wire),
+        tags: one.tags.clone(),
+        application_id: one.application_id.to_string(),
+    };
+    let items = items.into_iter().filter_map(|dev_eui| state.device(dev_eui));
+    let result = items.map(item).collect();
+    Ok(List { total_count, result })
 }
 
 impl RequestContext {
-    pub(super) fn wanted_devices<'q>(
-        &self,
-        query: &'q ListQuery,
-    ) -> Result<DeviceFilter<'q>, ApiError> {
+    pub(super) fn wanted_devices<'q>(&self, query: &'q ListQuery) -> ApiResult<DeviceFilter<'q>> {
         let state = &self.state;
         let application = match query.application_id.as_str() {
             "" => None,

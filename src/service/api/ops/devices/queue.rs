@@ -11,8 +11,8 @@ use store::{Command, Id};
 
 use crate::ApiError;
 use crate::context::{RequestContext, created, missing};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::ops::profiles::codecs::object_of_wire;
 use crate::wire::{self, Created, Empty, QueueItems};
 
@@ -29,37 +29,29 @@ pub struct Enqueue {
     pub flush: bool,
 }
 
-impl Endpoint for Enqueue {
-    type Response = Created;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post("/api/devices/{devEui}/queue", "Queue a downlink.", downlink_body, |p| {
-                let set = |one: &mut wire::QueueItem, id| one.dev_eui = id;
-                let item = p.with_path("queueItem", "devEui", set)?;
-                Ok(Self { item, flush: p.part("flushQueue")? })
-            })
-            .example(
-                r#"{"queueItem": {"fPort": 10, "data": "AQI=", "confirmed": true},
+#[endpoint(PerObject, Write, POST "/api/devices/{devEui}/queue" {
+    summary: "Queue a downlink.",
+    body: downlink_body,
+    example: r#"{"queueItem": {"fPort": 10, "data": "AQI=", "confirmed": true},
                 "flushQueue": false}"#,
-            ),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self { mut item, flush }: Self) -> Handled<Self> {
-        let device = cx.device_to_change(&item.dev_eui)?;
-        let item = match object_of_wire(item.object.take())? {
-            Some(object) => cx.encoded_item(device, item, object).await?,
-            None => cx.item_of_wire(item)?,
-        };
-        let (dev_eui, id) = (device.dev_eui, item.id);
-        let mut commands = Vec::from_iter(flush.then_some(Command::FlushQueue(dev_eui)));
-        commands.push(Command::Enqueue { dev_eui, item });
-        cx.commit(commands).await?;
-        Ok(created(id))
-    }
+    parse: |params| {
+        let set = |one: &mut wire::QueueItem, id| one.dev_eui = id;
+        let item = params.with_path("queueItem", "devEui", set)?;
+        Ok(Self { item, flush: params.part("flushQueue")? })
+    },
+})]
+async fn enqueue(cx: RequestContext, call: Enqueue) -> ApiResult<Created> {
+    let Enqueue { mut item, flush } = call;
+    let device = cx.device_to_change(&item.dev_eui)?;
+    let item = match object_of_wire(item.object.take())? {
+        Some(object) => cx.encoded_item(device, item, object).await?,
+        None => cx.item_of_wire(item)?,
+    };
+    let (dev_eui, id) = (device.dev_eui, item.id);
+    let mut commands = Vec::from_iter(flush.then_some(Command::FlushQueue(dev_eui)));
+    commands.push(Command::Enqueue { dev_eui, item });
+    cx.commit(commands).await?;
+    Ok(created(id))
 }
 
 /// Show the downlink queue of a device.
@@ -71,62 +63,44 @@ pub struct GetQueue {
     pub count_only: bool,
 }
 
-impl Endpoint for GetQueue {
-    type Response = QueueItems;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/devices/{devEui}/queue", "The queue.", |p| {
-                let count_only = p.flag("countOnly")?;
-                Ok(Self { device: p.path("devEui"), count_only })
-            })
-            .query(&["countOnly"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self { device, count_only }: Self) -> Handled<Self> {
-        let (device, _) = cx.device(&device)?;
-        let total_count = u32::try_from(device.queue.len()).unwrap_or(u32::MAX);
-        let item = |item: &QueueItem| wire::QueueItem {
-            id: item.id.to_string(),
-            dev_eui: device.dev_eui.to_string(),
-            confirmed: item.confirmed,
-            f_port: item.f_port.into(),
-            data: STANDARD.encode(&item.data),
-            object: None,
-            is_pending: item.state != ItemState::Queued,
-            f_cnt_down: match item.state {
-                ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down,
-                ItemState::Queued | ItemState::Assigned => item.encrypted_f_cnt.unwrap_or(0),
-            },
-            is_encrypted: item.encrypted_f_cnt.is_some(),
-            expires_at: item.expires_at,
-        };
-        let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
-        Ok(QueueItems { total_count, result })
-    }
+#[endpoint(PerObject, Read, GET "/api/devices/{devEui}/queue" {
+    summary: "The queue.",
+    query: &["countOnly"],
+    parse: |params| {
+        let count_only = params.flag("countOnly")?;
+        Ok(Self { device: params.path("devEui"), count_only })
+    },
+})]
+async fn get_queue(cx: RequestContext, call: GetQueue) -> ApiResult<QueueItems> {
+    let GetQueue { device, count_only } = call;
+    let (device, _) = cx.device(&device)?;
+    let total_count = u32::try_from(device.queue.len()).unwrap_or(u32::MAX);
+    let item = |item: &QueueItem| wire::QueueItem {
+        id: item.id.to_string(),
+        dev_eui: device.dev_eui.to_string(),
+        confirmed: item.confirmed,
+        f_port: item.f_port.into(),
+        data: STANDARD.encode(&item.data),
+        object: None,
+        is_pending: item.state != ItemState::Queued,
+        f_cnt_down: match item.state {
+            ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down,
+            ItemState::Queued | ItemState::Assigned => item.encrypted_f_cnt.unwrap_or(0),
+        },
+        is_encrypted: item.encrypted_f_cnt.is_some(),
+        expires_at: item.expires_at,
+    };
+    let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
+    Ok(QueueItems { total_count, result })
 }
 
 /// Flush a device's downlink queue. Downlinks that are already in flight stay in the queue.
-#[derive(Clone, Debug)]
-pub struct FlushQueue(pub String);
-
-impl Endpoint for FlushQueue {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/devices/{devEui}/queue", "Drop what waits.", |p| {
-            Ok(Self(p.path("devEui")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.commit([Command::FlushQueue(cx.device_to_change(&id)?.dev_eui)]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/devices/{devEui}/queue" {
+    summary: "Drop what waits.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn flush_queue(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    cx.commit([Command::FlushQueue(cx.device_to_change(&id)?.dev_eui)]).await
 }
 
 /// Delete one downlink from the queue of a device. If the downlink is already in flight, the call
@@ -139,24 +113,15 @@ pub struct CancelItem {
     pub item: String,
 }
 
-impl Endpoint for CancelItem {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete(
-            "/api/v1/devices/{devEui}/queue/{id}",
-            "Remove a downlink from the queue; 409 if it is already being sent.",
-            |p| Ok(Self { device: p.path("devEui"), item: p.path("id") }),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, Self { device, item }: Self) -> Handled<Self> {
-        let dev_eui = cx.device_to_change(&device)?.dev_eui;
-        let item_id: Id = item.parse().map_err(|_| missing("queue item", &item))?;
-        cx.commit([Command::CancelItem { dev_eui, item_id }]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/v1/devices/{devEui}/queue/{id}" {
+    summary: "Remove a downlink from the queue; 409 if it is already being sent.",
+    parse: |params| Ok(Self { device: params.path("devEui"), item: params.path("id") }),
+})]
+async fn cancel_item(cx: RequestContext, call: CancelItem) -> ApiResult<Empty> {
+    let CancelItem { device, item } = call;
+    let dev_eui = cx.device_to_change(&device)?.dev_eui;
+    let item_id: Id = item.parse().map_err(|_| missing("queue item", &item))?;
+    cx.commit([Command::CancelItem { dev_eui, item_id }]).await
 }
 
 impl RequestContext {
@@ -166,7 +131,7 @@ impl RequestContext {
         device: &store::model::Device,
         item: wire::QueueItem,
         object: codec::Object,
-    ) -> Result<QueueItem, ApiError> {
+    ) -> ApiResult<QueueItem> {
         if item.is_encrypted {
             return Err(ApiError::invalid("isEncrypted", "a codec makes plaintext: give data"));
         }
@@ -183,7 +148,7 @@ impl RequestContext {
     }
 
     /// Validates a downlink from an API request, and converts it into a `QueueItem`.
-    pub(crate) fn item_of_wire(&self, item: wire::QueueItem) -> Result<QueueItem, ApiError> {
+    pub(crate) fn item_of_wire(&self, item: wire::QueueItem) -> ApiResult<QueueItem> {
         let f_port = u8::try_from(item.f_port).ok().filter(|port| (1..=223).contains(port));
         let f_port = f_port
             .ok_or_else(|| ApiError::invalid("fPort", format!("1 to 223, not {}", item.f_port)))?;

@@ -8,142 +8,100 @@ use store::{Command, Put, Update};
 use super::class::class_name;
 use crate::ApiError;
 use crate::context::{RequestContext, check_text, checked_name, denied, parse_eui};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, put, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::wrapped;
 use crate::wire::{self, Empty};
 
 /// Register a device.
-#[derive(Clone, Debug)]
-pub struct CreateDevice(pub wire::Device);
-
-impl Endpoint for CreateDevice {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post("/api/devices", "Register a device.", wrapped::<wire::Device>, |p| {
-                Ok(Self(p.needed("device")?))
-            })
-            .example(
-                r#"{"device": {"devEui": "70b3d57ed0001234", "name": "room-5",
+#[endpoint(PerObject, Write, POST "/api/devices" {
+    summary: "Register a device.",
+    body: wrapped::<wire::Device>,
+    example: r#"{"device": {"devEui": "70b3d57ed0001234", "name": "room-5",
                 "applicationId": "office", "deviceProfileId": "room-sensor",
                 "tags": {"floor": "2"}}}"#,
-            ),
-        ]
+    parse: |params| Ok(Self(params.needed("device")?)),
+})]
+async fn create_device(cx: RequestContext, device: wire::Device) -> ApiResult<Empty> {
+    let dev_eui: DevEui = parse_eui("devEui", &device.dev_eui)?;
+    if cx.state.device(dev_eui).is_some() {
+        let text = format!("device {dev_eui} is registered already");
+        return Err(ApiError::AlreadyExists(text));
     }
-
-    async fn handle(cx: RequestContext, Self(device): Self) -> Handled<Self> {
-        let dev_eui: DevEui = parse_eui("devEui", &device.dev_eui)?;
-        if cx.state.device(dev_eui).is_some() {
-            let text = format!("device {dev_eui} is registered already");
-            return Err(ApiError::AlreadyExists(text));
-        }
-        let value = cx.device_of_wire(dev_eui, device)?;
-        cx.commit([Command::PutDevice(Box::new(Put { must_exist: Some(false), value }))]).await
-    }
+    let value = cx.device_of_wire(dev_eui, device)?;
+    cx.commit([Command::PutDevice(Box::new(Put { must_exist: Some(false), value }))]).await
 }
 
 /// Show one device, by DevEUI or name.
-#[derive(Clone, Debug)]
-pub struct GetDevice(pub String);
-
-impl Endpoint for GetDevice {
-    type Response = wire::DeviceDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/devices/{devEui}", "One device.", |p| Ok(Self(p.path("devEui"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let (one, _) = cx.device(&id)?;
-        let profile = &cx.profile_of(one)?.mac;
-        Ok(wire::DeviceDetails {
-            device: wire::Device {
-                dev_eui: one.dev_eui.to_string(),
-                name: one.name.clone(),
-                description: one.description.clone(),
-                application_id: one.application_id.to_string(),
-                device_profile_id: one.device_profile_id.to_string(),
-                skip_fcnt_check: one.skip_f_cnt_check,
-                is_disabled: one.is_disabled,
-                variables: one.variables.clone(),
-                tags: one.tags.clone(),
-                join_eui: shown_join_eui(one).to_string(),
-            },
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-            last_seen_at: one.last_seen_at,
-            device_status: one.status.map(status_to_wire),
-            class_enabled: class_name(one.session.as_ref(), profile),
-        })
-    }
+#[endpoint(PerObject, Read, GET "/api/devices/{devEui}" {
+    summary: "One device.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn get_device(cx: RequestContext, id: String) -> ApiResult<wire::DeviceDetails> {
+    let (one, _) = cx.device(&id)?;
+    let profile = &cx.profile_of(one)?.mac;
+    Ok(wire::DeviceDetails {
+        device: wire::Device {
+            dev_eui: one.dev_eui.to_string(),
+            name: one.name.clone(),
+            description: one.description.clone(),
+            application_id: one.application_id.to_string(),
+            device_profile_id: one.device_profile_id.to_string(),
+            skip_fcnt_check: one.skip_f_cnt_check,
+            is_disabled: one.is_disabled,
+            variables: one.variables.clone(),
+            tags: one.tags.clone(),
+            join_eui: shown_join_eui(one).to_string(),
+        },
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+        last_seen_at: one.last_seen_at,
+        device_status: one.status.map(status_to_wire),
+        class_enabled: class_name(one.session.as_ref(), profile),
+    })
 }
 
 /// Change the registration of a device.
-/// The second field is `ifUpdatedAt`.
-#[derive(Clone, Debug)]
-pub struct UpdateDevice(pub wire::Device, pub Option<WallTime>);
-
-impl Endpoint for UpdateDevice {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put("/api/devices/{devEui}", "Change a device.", wrapped::<wire::Device>, |p| {
-                let set = |one: &mut wire::Device, id| one.dev_eui = id;
-                Ok(Self(p.with_path("device", "devEui", set)?, p.if_updated_at()?))
-            })
-            .query(&["ifUpdatedAt"]),
-        ]
+/// `version` is `ifUpdatedAt`.
+#[endpoint(PerObject, Write, PUT "/api/devices/{devEui}" {
+    summary: "Change a device.",
+    body: wrapped::<wire::Device>,
+    query: &["ifUpdatedAt"],
+    parse: |params| {
+        let set = |device: &mut wire::Device, id| device.dev_eui = id;
+        Ok(Self(params.with_path("device", "devEui", set)?, params.if_updated_at()?))
+    },
+})]
+async fn update_device(
+    cx: RequestContext,
+    device: wire::Device,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let old = cx.device_to_change(&device.dev_eui)?;
+    let mut value = cx.device_of_wire(old.dev_eui, device)?;
+    // If a device is registered without a JoinEUI, the API reports the JoinEUI that the device
+    // last sent. API clients often read a device, edit one field and write all fields back,
+    // including the JoinEUI. If a client only echoes the reported JoinEUI, do not save that
+    // value as the device's registered JoinEUI.
+    if old.join_eui.is_none() && value.join_eui == old.last_join_eui {
+        value.join_eui = None;
     }
-
-    async fn handle(cx: RequestContext, Self(device, version): Self) -> Handled<Self> {
-        let old = cx.device_to_change(&device.dev_eui)?;
-        let mut value = cx.device_of_wire(old.dev_eui, device)?;
-        // If a device is registered without a JoinEUI, the API reports the JoinEUI that the device
-        // last sent. API clients often read a device, edit one field and write all fields back,
-        // including the JoinEUI. If a client only echoes the reported JoinEUI, do not save that
-        // value as the device's registered JoinEUI.
-        if old.join_eui.is_none() && value.join_eui == old.last_join_eui {
-            value.join_eui = None;
-        }
-        let update = Update::Device(Box::new(Put { must_exist: Some(true), value }));
-        cx.commit([cx.update_command(update, version)?]).await
-    }
+    let update = Update::Device(Box::new(Put { must_exist: Some(true), value }));
+    cx.commit([cx.update_command(update, version)?]).await
 }
 
 /// Delete a device.
-#[derive(Clone, Debug)]
-pub struct DeleteDevice(pub String);
-
-impl Endpoint for DeleteDevice {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/devices/{devEui}", "Delete a device.", |p| Ok(Self(p.path("devEui"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.commit([Command::DeleteDevice(cx.device_to_change(&id)?.dev_eui)]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/devices/{devEui}" {
+    summary: "Delete a device.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn delete_device(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    cx.commit([Command::DeleteDevice(cx.device_to_change(&id)?.dev_eui)]).await
 }
 
 impl RequestContext {
     /// Builds a device record from the fields of an API request. Resolves application and device
     /// profile names to IDs, and checks the caller's permissions.
-    pub(crate) fn device_of_wire(
-        &self,
-        dev_eui: DevEui,
-        one: wire::Device,
-    ) -> Result<Device, ApiError> {
+    pub(crate) fn device_of_wire(&self, dev_eui: DevEui, one: wire::Device) -> ApiResult<Device> {
         check_text(&one.description, &[("tags", &one.tags), ("variables", &one.variables)])?;
         let application = self.application(&one.application_id)?;
         if !self.rights(application.tenant_id).devices {

@@ -11,8 +11,7 @@ use super::link_state::{adr_decisions, adr_status, rejoin_status, tx_params};
 use super::registration::status_to_wire;
 use crate::ApiError;
 use crate::context::{RequestContext, counted};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::wire::{self, BatteryState, DeviceState, List, ListQuery};
 
 const ORDERS: [&str; 5] = ["NAME", "DEV_EUI", "LAST_SEEN_AT", "DEVICE_PROFILE_NAME", "BATTERY"];
@@ -30,109 +29,88 @@ pub struct FindDevices {
     pub silent_for_s: Option<u64>,
 }
 
-impl Endpoint for FindDevices {
-    type Response = List<wire::DeviceSummary>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/v1/devices", "List devices with their state.", |p| {
-                Ok(Self {
-                    query: p.list()?,
-                    state: p.choice("state")?,
-                    battery: p.choice("battery")?,
-                    silent_for_s: p.number("silentFor")?,
-                })
-            })
-            .query(&[
-                "limit",
-                "offset",
-                "search",
-                "state",
-                "battery",
-                "silentFor",
-                "applicationId",
-                "deviceProfileId",
-                "tenantId",
-                "multicastGroupId",
-                "orderBy",
-                "orderByDesc",
-                "tags[name]",
-            ]),
-        ]
+#[endpoint(PerObject, List, GET "/api/v1/devices" {
+    summary: "List devices with their state.",
+    query: &[
+        "limit",
+        "offset",
+        "search",
+        "state",
+        "battery",
+        "silentFor",
+        "applicationId",
+        "deviceProfileId",
+        "tenantId",
+        "multicastGroupId",
+        "orderBy",
+        "orderByDesc",
+        "tags[name]",
+    ],
+    parse: |params| {
+        Ok(Self {
+            query: params.list()?,
+            state: params.choice("state")?,
+            battery: params.choice("battery")?,
+            silent_for_s: params.number("silentFor")?,
+        })
+    },
+})]
+async fn find_devices(
+    cx: RequestContext,
+    find: FindDevices,
+) -> ApiResult<List<wire::DeviceSummary>> {
+    let FindDevices { query, state: wanted, battery, silent_for_s } = find;
+    let order = query.order_by.as_str();
+    if !order.is_empty() && !ORDERS.contains(&order) {
+        return Err(ApiError::invalid("orderBy", format!("one of {}", ORDERS.join(", "))));
     }
-
-    async fn handle(cx: RequestContext, find: Self) -> Handled<Self> {
-        let Self { query, state: wanted, battery, silent_for_s } = find;
-        let order = query.order_by.as_str();
-        if !order.is_empty() && !ORDERS.contains(&order) {
-            return Err(ApiError::invalid("orderBy", format!("one of {}", ORDERS.join(", "))));
-        }
-        let state = &cx.state;
-        let activity = Activity::new(state, cx.now.wall);
-        let fits = |one: &Device| {
-            let is_as_old = |seconds| activity.silence(one).is_some_and(|s| s.as_secs() >= seconds);
-            wanted.is_none_or(|wanted| wanted == activity.state(one))
-                && battery.is_none_or(|battery| battery == battery_of(one))
-                && silent_for_s.is_none_or(is_as_old)
-        };
-        let mut filter = cx.wanted_devices(&query)?;
-        filter.find_dev_addr(state, &query.search);
-        if wanted.is_some() || battery.is_some() || silent_for_s.is_some() {
-            filter.condition = Some(&fits);
-        }
-        let (total_count, found) = match order {
-            "BATTERY" => filter.ranked(state, &query, battery_rank),
-            _ => filter.sorted(state, &query),
-        };
-        let found = found.into_iter().filter_map(|dev_eui| state.device(dev_eui));
-        let result = found.map(|one| summary_of(state, one, activity.state(one))).collect();
-        Ok(List { total_count, result })
+    let state = &cx.state;
+    let activity = Activity::new(state, cx.now.wall);
+    let fits = |one: &Device| {
+        let is_as_old = |seconds| activity.silence(one).is_some_and(|s| s.as_secs() >= seconds);
+        wanted.is_none_or(|wanted| wanted == activity.state(one))
+            && battery.is_none_or(|battery| battery == battery_of(one))
+            && silent_for_s.is_none_or(is_as_old)
+    };
+    let mut filter = cx.wanted_devices(&query)?;
+    filter.find_dev_addr(state, &query.search);
+    if wanted.is_some() || battery.is_some() || silent_for_s.is_some() {
+        filter.condition = Some(&fits);
     }
+    let (total_count, found) = match order {
+        "BATTERY" => filter.ranked(state, &query, battery_rank),
+        _ => filter.sorted(state, &query),
+    };
+    let found = found.into_iter().filter_map(|dev_eui| state.device(dev_eui));
+    let result = found.map(|one| summary_of(state, one, activity.state(one))).collect();
+    Ok(List { total_count, result })
 }
 
 /// Show the state of one device, with its MAC state and counters.
-#[derive(Clone, Debug)]
-pub struct GetDeviceState(pub String);
-
-impl Endpoint for GetDeviceState {
-    type Response = wire::DeviceStateDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/v1/devices/{devEui}/state",
-            "State, MAC state and counters of a device, without keys.",
-            |p| Ok(Self(p.path("devEui"))),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let (one, rights) = cx.device(&id)?;
-        let state = &cx.state;
-        let profile = state.device_profile(one.device_profile_id);
-        let silent_after = profile.map_or(SILENT_DEFAULT_S, silent_after_s);
-        let mac = profile.map(|profile| &profile.mac);
-        let nonces = one.keys.iter().flat_map(|keys| &keys.dev_nonces);
-        Ok(wire::DeviceStateDetails {
-            device: summary_of(state, one, state_of(one, cx.now.wall, silent_after)),
-            region: profile.map_or_else(String::new, |profile| profile.mac.region.clone()),
-            supports_otaa: profile.is_some_and(|profile| profile.mac.supports_otaa),
-            silent_after,
-            status_at: one.status.map(|status| status.at),
-            has_root_keys: one.keys.is_some(),
-            dev_nonces: counted(nonces.map(|used| used.nonces.len()).sum()),
-            session: one.session.as_ref().map(|session| mac_state(state, session, mac)),
-            pending_session: one
-                .pending_session
-                .as_ref()
-                .map(|session| mac_state(state, session, mac)),
-            queue_status: mac.map(|profile| queue_status(one, profile)).unwrap_or_default(),
-            can_change: rights.devices,
-        })
-    }
+#[endpoint(PerObject, Read, GET "/api/v1/devices/{devEui}/state" {
+    summary: "State, MAC state and counters of a device, without keys.",
+    parse: |params| Ok(Self(params.path("devEui"))),
+})]
+async fn get_device_state(cx: RequestContext, id: String) -> ApiResult<wire::DeviceStateDetails> {
+    let (one, rights) = cx.device(&id)?;
+    let state = &cx.state;
+    let profile = state.device_profile(one.device_profile_id);
+    let silent_after = profile.map_or(SILENT_DEFAULT_S, silent_after_s);
+    let mac = profile.map(|profile| &profile.mac);
+    let nonces = one.keys.iter().flat_map(|keys| &keys.dev_nonces);
+    Ok(wire::DeviceStateDetails {
+        device: summary_of(state, one, state_of(one, cx.now.wall, silent_after)),
+        region: profile.map_or_else(String::new, |profile| profile.mac.region.clone()),
+        supports_otaa: profile.is_some_and(|profile| profile.mac.supports_otaa),
+        silent_after,
+        status_at: one.status.map(|status| status.at),
+        has_root_keys: one.keys.is_some(),
+        dev_nonces: counted(nonces.map(|used| used.nonces.len()).sum()),
+        session: one.session.as_ref().map(|session| mac_state(state, session, mac)),
+        pending_session: one.pending_session.as_ref().map(|session| mac_state(state, session, mac)),
+        queue_status: mac.map(|profile| queue_status(one, profile)).unwrap_or_default(),
+        can_change: rights.devices,
+    })
 }
 
 /// Sorts the emptiest battery first, then external power, then the unknown.

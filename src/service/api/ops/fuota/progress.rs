@@ -7,78 +7,52 @@ use store::model::DeviceKeys;
 
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::wire;
 
 /// Show how long a deployment takes. From its start on, the estimate stays as it was then.
-#[derive(Clone, Debug)]
-pub struct GetFuotaEstimate(pub String);
-
-impl Endpoint for GetFuotaEstimate {
-    type Response = wire::FuotaEstimate;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/fuota-deployments/{id}/estimate",
-            "How long it takes without a repair round.",
-            |p| Ok(Self(p.path("id"))),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let (state, deployment) = (&cx.state, cx.deployment(&id)?);
-        let one = state
-            .fuota_estimate(deployment.id)
-            .map_err(|refusal| ApiError::refused(&refusal, 0))?;
-        Ok(wire::FuotaEstimate {
-            fragment_size: one.fragment_size.into(),
-            fragments: one.fragments.into(),
-            parity_fragments: one.parity_fragments.into(),
-            gateway_count: one.gateways,
-            frequency: one.frequency_hz,
-            duty_cycle_permille: one.duty_cycle_permille,
-            is_paced: one.is_paced,
-            airtime_seconds: one.airtime.as_secs(),
-            setup_seconds: one.setup.as_secs(),
-            transfer_seconds: one.transfer.as_secs(),
-            total_seconds: one.total().as_secs(),
-            warnings: warnings(state, deployment),
-        })
-    }
+#[endpoint(PerObject, List, GET "/api/fuota-deployments/{id}/estimate" {
+    summary: "How long it takes without a repair round.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_fuota_estimate(cx: RequestContext, id: String) -> ApiResult<wire::FuotaEstimate> {
+    let (state, deployment) = (&cx.state, cx.deployment(&id)?);
+    let one =
+        state.fuota_estimate(deployment.id).map_err(|refusal| ApiError::refused(&refusal, 0))?;
+    Ok(wire::FuotaEstimate {
+        fragment_size: one.fragment_size.into(),
+        fragments: one.fragments.into(),
+        parity_fragments: one.parity_fragments.into(),
+        gateway_count: one.gateways,
+        frequency: one.frequency_hz,
+        duty_cycle_permille: one.duty_cycle_permille,
+        is_paced: one.is_paced,
+        airtime_seconds: one.airtime.as_secs(),
+        setup_seconds: one.setup.as_secs(),
+        transfer_seconds: one.transfer.as_secs(),
+        total_seconds: one.total().as_secs(),
+        warnings: warnings(state, deployment),
+    })
 }
 
 /// List the jobs of a deployment.
-#[derive(Clone, Debug)]
-pub struct ListFuotaJobs(pub String);
-
-impl Endpoint for ListFuotaJobs {
-    type Response = wire::FuotaJobs;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/fuota-deployments/{id}/jobs", "The jobs so far.", |p| {
-            Ok(Self(p.path("id")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let job = |one: &Job| wire::FuotaJob {
-            job: one.kind.name().to_owned(),
-            created_at: Some(one.created_at),
-            completed_at: one.completed_at,
-            max_retry_count: one.max_retry_count.into(),
-            attempt_count: one.attempt_count.into(),
-            scheduler_run_after: Some(one.scheduler_run_after),
-            warning_msg: one.warning.clone(),
-            error_msg: one.error.clone(),
-        };
-        let jobs = cx.deployment(&id)?.jobs.iter().map(job).collect();
-        Ok(wire::FuotaJobs { jobs })
-    }
+#[endpoint(PerObject, Read, GET "/api/fuota-deployments/{id}/jobs" {
+    summary: "The jobs so far.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn list_fuota_jobs(cx: RequestContext, id: String) -> ApiResult<wire::FuotaJobs> {
+    let job = |one: &Job| wire::FuotaJob {
+        job: one.kind.name().to_owned(),
+        created_at: Some(one.created_at),
+        completed_at: one.completed_at,
+        max_retry_count: one.max_retry_count.into(),
+        attempt_count: one.attempt_count.into(),
+        scheduler_run_after: Some(one.scheduler_run_after),
+        warning_msg: one.warning.clone(),
+        error_msg: one.error.clone(),
+    };
+    let jobs = cx.deployment(&id)?.jobs.iter().map(job).collect();
+    Ok(wire::FuotaJobs { jobs })
 }
 
 fn warnings(state: &State, deployment: &Deployment) -> Vec<String> {

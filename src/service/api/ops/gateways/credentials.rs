@@ -7,134 +7,104 @@ use store::{Command, Feature};
 
 use crate::ApiError;
 use crate::context::{RequestContext, text_of_secret, unfinished_upgrade};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::gateway_setup::{Secret, Setups};
-use crate::http::{Binding, delete, get, post, schema};
+use crate::http::schema;
 use crate::wire::{self, Empty, GatewayCredential};
 use node::{radio_plan, station_trust};
 
-const CREDENTIALS: &str = "/api/v1/gateways/{gatewayId}/credentials";
 const UDP_PORT: u16 = 1_700;
 
-/// Show what a gateway must be given. The second field is the server's name for it.
-#[derive(Clone, Debug)]
-pub struct GetGatewayConfig(pub String, pub String);
-
-impl Endpoint for GetGatewayConfig {
-    type Response = wire::GatewayConfig;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "The files and form values with which a gateway connects.";
-        vec![
-            get("/api/v1/gateways/{gatewayId}/config", summary, |p| {
-                Ok(Self(p.path("gatewayId"), p.text("host")))
-            })
-            .query(&["host"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(id, host): Self) -> Handled<Self> {
-        cx.gateway_config(cx.gateway(&id)?, &host, None).await
-    }
+/// Show what a gateway must be given. `host` is the server's name for it.
+#[endpoint(PerObject, Read, GET "/api/v1/gateways/{gatewayId}/config" {
+    summary: "The files and form values with which a gateway connects.",
+    query: &["host"],
+    parse: |params| Ok(Self(params.path("gatewayId"), params.text("host"))),
+})]
+async fn get_gateway_config(
+    cx: RequestContext,
+    id: String,
+    host: String,
+) -> ApiResult<wire::GatewayConfig> {
+    cx.gateway_config(cx.gateway(&id)?, &host, None).await
 }
 
 /// Make a token or a client certificate for a gateway.
-#[derive(Clone, Debug)]
-pub struct CreateGatewayCredentials(pub String, pub wire::CredentialRequest);
-
-impl Endpoint for CreateGatewayCredentials {
-    type Response = wire::GatewayConfig;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "Make a gateway's token or certificate, which is shown once.";
-        vec![
-            post(CREDENTIALS, summary, schema::<wire::CredentialRequest>, |p| {
-                Ok(Self(p.path("gatewayId"), p.whole()?))
-            })
-            .example(r#"{"host": "lora.example.org"}"#),
-        ]
+#[endpoint(PerObject, Write, POST "/api/v1/gateways/{gatewayId}/credentials" {
+    summary: "Make a gateway's token or certificate, which is shown once.",
+    body: schema::<wire::CredentialRequest>,
+    example: r#"{"host": "lora.example.org"}"#,
+    parse: |params| Ok(Self(params.path("gatewayId"), params.whole()?)),
+})]
+async fn create_gateway_credentials(
+    cx: RequestContext,
+    id: String,
+    request: wire::CredentialRequest,
+) -> ApiResult<wire::GatewayConfig> {
+    let mut gateway = cx.gateway_with_credentials(&id)?;
+    if request.by_cups && request.replace {
+        return Err(ApiError::invalid("replace", "with byCups the old credentials must go on"));
     }
-
-    async fn handle(cx: RequestContext, Self(id, request): Self) -> Handled<Self> {
-        let mut gateway = cx.gateway_with_credentials(&id)?;
-        if request.by_cups && request.replace {
-            return Err(ApiError::invalid("replace", "with byCups the old credentials must go on"));
+    let (id, seed) = (gateway.gateway_id, cx.random_bytes());
+    let (kind, shown, identity, secret) = if request.certificate {
+        let issued =
+            Authority::new(cx.vault.authority_secret()).issue_client(&id.to_string(), &seed);
+        let identity = gateway::station::identity(Some(&issued.certificate), &issued.sec1_key);
+        let (certificate, key) =
+            (pem("CERTIFICATE", &issued.certificate), pem("PRIVATE KEY", &issued.key));
+        (
+            CredentialKind::Certificate,
+            issued.certificate,
+            identity,
+            Secret::Certificate { certificate, key },
+        )
+    } else {
+        let token = text_of_secret("", seed);
+        let identity = gateway::station::identity(None, token.as_bytes());
+        (CredentialKind::Token, token.clone().into(), identity, Secret::Token(token))
+    };
+    let new = Credential { kind, digest: Sha256::digest(shown).into(), created_at: cx.now.wall };
+    let credentials = gateway.credentials.get_or_insert_default();
+    let (change, secret) = if request.by_cups {
+        if station_trust(&cx.settings, &cx.vault).is_none() {
+            return Err(ApiError::invalid(
+                "byCups",
+                "CUPS needs listen.station_tls or station.trust",
+            ));
         }
-        let (id, seed) = (gateway.gateway_id, cx.random_bytes());
-        let (kind, shown, identity, secret) = if request.certificate {
-            let issued =
-                Authority::new(cx.vault.authority_secret()).issue_client(&id.to_string(), &seed);
-            let identity = gateway::station::identity(Some(&issued.certificate), &issued.sec1_key);
-            let (certificate, key) =
-                (pem("CERTIFICATE", &issued.certificate), pem("PRIVATE KEY", &issued.key));
-            (
-                CredentialKind::Certificate,
-                issued.certificate,
-                identity,
-                Secret::Certificate { certificate, key },
-            )
-        } else {
-            let token = text_of_secret("", seed);
-            let identity = gateway::station::identity(None, token.as_bytes());
-            (CredentialKind::Token, token.clone().into(), identity, Secret::Token(token))
-        };
-        let new =
-            Credential { kind, digest: Sha256::digest(shown).into(), created_at: cx.now.wall };
-        let credentials = gateway.credentials.get_or_insert_default();
-        let (change, secret) = if request.by_cups {
-            if station_trust(&cx.settings, &cx.vault).is_none() {
-                return Err(ApiError::invalid(
-                    "byCups",
-                    "CUPS needs listen.station_tls or station.trust",
-                ));
-            }
-            let sealed = cx.vault.seal(&secrets::aad_gateway(id), cx.random_bytes(), &identity);
-            credentials.next = Some((new, sealed.clone()));
-            (CredentialChange::Offer(new, sealed), None)
-        } else {
-            **credentials = GatewayCredentials { current: Some(new), next: None };
-            let change =
-                if request.replace { CredentialChange::Replace } else { CredentialChange::Create };
-            (change(new), Some(secret))
-        };
-        let config = cx.gateway_config(&gateway, &request.host, secret).await?;
-        // Its key is in these files alone, so it would be lost with them.
-        let station =
-            config.setups.iter().find(|one| one.protocol == wire::GatewayProtocol::Station);
-        if let Some(setup) = station.filter(|one| request.certificate && !one.obstacle.is_empty()) {
-            return Err(ApiError::invalid("certificate", setup.obstacle.clone()));
-        }
-        cx.commit([Command::SetGatewayCredentials(id, Box::new(change))]).await?;
-        Ok(config)
+        let sealed = cx.vault.seal(&secrets::aad_gateway(id), cx.random_bytes(), &identity);
+        credentials.next = Some((new, sealed.clone()));
+        (CredentialChange::Offer(new, sealed), None)
+    } else {
+        **credentials = GatewayCredentials { current: Some(new), next: None };
+        let change =
+            if request.replace { CredentialChange::Replace } else { CredentialChange::Create };
+        (change(new), Some(secret))
+    };
+    let config = cx.gateway_config(&gateway, &request.host, secret).await?;
+    // Its key is in these files alone, so it would be lost with them.
+    let station = config.setups.iter().find(|one| one.protocol == wire::GatewayProtocol::Station);
+    if let Some(setup) = station.filter(|one| request.certificate && !one.obstacle.is_empty()) {
+        return Err(ApiError::invalid("certificate", setup.obstacle.clone()));
     }
+    cx.commit([Command::SetGatewayCredentials(id, Box::new(change))]).await?;
+    Ok(config)
 }
 
-/// End the credentials of a gateway. The second field says whether it then needs none.
-#[derive(Clone, Debug)]
-pub struct RevokeGatewayCredentials(pub String, pub bool);
-
-impl Endpoint for RevokeGatewayCredentials {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "Revoke a gateway's credentials. With `open`, it then needs none.";
-        vec![
-            delete(CREDENTIALS, summary, |p| Ok(Self(p.path("gatewayId"), p.flag("open")?)))
-                .query(&["open"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(id, is_open): Self) -> Handled<Self> {
-        let id = cx.gateway_with_credentials(&id)?.gateway_id;
-        let change = if is_open { CredentialChange::Remove } else { CredentialChange::Revoke };
-        cx.commit([Command::SetGatewayCredentials(id, Box::new(change))]).await
-    }
+/// End the credentials of a gateway. `is_open` says whether it then needs none.
+#[endpoint(PerObject, Write, DELETE "/api/v1/gateways/{gatewayId}/credentials" {
+    summary: "Revoke a gateway's credentials. With `open`, it then needs none.",
+    query: &["open"],
+    parse: |params| Ok(Self(params.path("gatewayId"), params.flag("open")?)),
+})]
+async fn revoke_gateway_credentials(
+    cx: RequestContext,
+    id: String,
+    is_open: bool,
+) -> ApiResult<Empty> {
+    let id = cx.gateway_with_credentials(&id)?.gateway_id;
+    let change = if is_open { CredentialChange::Remove } else { CredentialChange::Revoke };
+    cx.commit([Command::SetGatewayCredentials(id, Box::new(change))]).await
 }
 
 pub(super) fn credential_of(gateway: &Gateway) -> GatewayCredential {
@@ -147,7 +117,7 @@ pub(super) fn credential_of(gateway: &Gateway) -> GatewayCredential {
 }
 
 impl RequestContext {
-    fn gateway_with_credentials(&self, id: &str) -> Result<Gateway, ApiError> {
+    fn gateway_with_credentials(&self, id: &str) -> ApiResult<Gateway> {
         let gateway = self.gateway_to_change(id)?.clone();
         self.state
             .supports(Feature::GatewayCredentials)
@@ -160,7 +130,7 @@ impl RequestContext {
         gateway: &Gateway,
         host: &str,
         secret: Option<Secret>,
-    ) -> Result<wire::GatewayConfig, ApiError> {
+    ) -> ApiResult<wire::GatewayConfig> {
         let (settings, state) = (&self.settings, &self.state);
         let public = settings
             .stations

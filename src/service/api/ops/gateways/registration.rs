@@ -9,8 +9,8 @@ use crate::ApiError;
 use crate::context::{
     RequestContext, check_text, checked_name, denied, page, parse_eui, unfinished_upgrade,
 };
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, put, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::wrapped;
 use crate::search::{Search, has_tags};
 use crate::wire::{self, Empty, GatewayState, List, ListQuery};
 
@@ -18,43 +18,29 @@ use crate::wire::{self, Empty, GatewayState, List, ListQuery};
 const STATS_INTERVAL_S: u32 = 30;
 
 /// Register a gateway.
-#[derive(Clone, Debug)]
-pub struct CreateGateway(pub wire::Gateway);
-
-impl Endpoint for CreateGateway {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post("/api/gateways", "Register a gateway.", wrapped::<wire::Gateway>, |p| {
-                Ok(Self(p.needed("gateway")?))
-            })
-            .example(
-                r#"{"gateway": {"gatewayId": "0016c001ff10a235", "name": "roof",
+#[endpoint(PerObject, Write, POST "/api/gateways" {
+    summary: "Register a gateway.",
+    body: wrapped::<wire::Gateway>,
+    example: r#"{"gateway": {"gatewayId": "0016c001ff10a235", "name": "roof",
                 "tenantId": "acme", "location": {"latitude": 52.5, "longitude": 13.4,
                 "altitude": 40}}}"#,
-            ),
-        ]
+    parse: |params| Ok(Self(params.needed("gateway")?)),
+})]
+async fn create_gateway(cx: RequestContext, gateway: wire::Gateway) -> ApiResult<Empty> {
+    let tenant = cx.tenant(&gateway.tenant_id)?;
+    if !cx.rights(tenant.id).gateways {
+        return Err(denied("a gateway administrator"));
     }
-
-    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
-        let tenant = cx.tenant(&one.tenant_id)?;
-        if !cx.rights(tenant.id).gateways {
-            return Err(denied("a gateway administrator"));
-        }
-        let old = new_gateway(&one.gateway_id, tenant.id)?;
-        if let Some(other) = cx.state.gateway(old.gateway_id) {
-            let text = format!("gateway {} is registered already", other.gateway_id);
-            return Err(ApiError::AlreadyExists(text));
-        }
-        let value = cx.gateway_with_plan(one, old)?;
-        cx.commit([Command::PutGateway(Box::new(Put { must_exist: Some(false), value }))]).await
+    let old = new_gateway(&gateway.gateway_id, tenant.id)?;
+    if let Some(other) = cx.state.gateway(old.gateway_id) {
+        let text = format!("gateway {} is registered already", other.gateway_id);
+        return Err(ApiError::AlreadyExists(text));
     }
+    let value = cx.gateway_with_plan(gateway, old)?;
+    cx.commit([Command::PutGateway(Box::new(Put { must_exist: Some(false), value }))]).await
 }
 
-pub(crate) fn new_gateway(gateway_id: &str, tenant_id: store::Id) -> Result<Gateway, ApiError> {
+pub(crate) fn new_gateway(gateway_id: &str, tenant_id: store::Id) -> ApiResult<Gateway> {
     Ok(Gateway {
         gateway_id: parse_eui::<GatewayEui>("gatewayId", gateway_id)?,
         tenant_id,
@@ -77,202 +63,155 @@ pub(crate) fn new_gateway(gateway_id: &str, tenant_id: store::Id) -> Result<Gate
 }
 
 /// List the gateways of a tenant, or all gateways that the caller can see.
-#[derive(Clone, Debug)]
-pub struct ListGateways(pub ListQuery);
-
-impl Endpoint for ListGateways {
-    type Response = List<wire::GatewayListItem>;
-    const KIND: Kind = Kind::ListWithPaths;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/gateways", "List gateways.", |p| Ok(Self(p.list()?))).query(&[
-            "limit",
-            "offset",
-            "search",
-            "tenantId",
-            "multicastGroupId",
-            "orderBy",
-            "orderByDesc",
-            "tags[name]",
-        ])]
+#[endpoint(PerObject, ListWithPaths, GET "/api/gateways" {
+    summary: "List gateways.",
+    query: &[
+        "limit",
+        "offset",
+        "search",
+        "tenantId",
+        "multicastGroupId",
+        "orderBy",
+        "orderByDesc",
+        "tags[name]",
+    ],
+    parse: |params| Ok(Self(params.list()?)),
+})]
+async fn list_gateways(
+    cx: RequestContext,
+    query: ListQuery,
+) -> ApiResult<List<wire::GatewayListItem>> {
+    let of = match query.tenant_id.as_str() {
+        "" => None,
+        tenant => Some(cx.tenant(tenant)?.id),
+    };
+    let group = cx.wanted_group(&query)?;
+    let search = Search::new(&query.search);
+    let visible = |one: &&Gateway| {
+        of.is_none_or(|of| of == one.tenant_id)
+            && cx.rights(one.tenant_id).read
+            && group.is_none_or(|group| group.gateways.contains(&one.gateway_id))
+            && search.finds(&one.name, one.gateway_id.to_be_bytes())
+            && has_tags(&one.tags, &query.tags)
+    };
+    let mut all: Vec<_> = cx.state.gateways().filter(visible).collect();
+    match query.order_by.as_str() {
+        "GATEWAY_ID" | "DEV_EUI" => {}
+        "LAST_SEEN_AT" => all.sort_by_cached_key(|one| cx.connectivity_of(one).0),
+        _ => all.sort_by(|a, b| a.name.cmp(&b.name)),
     }
-
-    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
-        let of = match query.tenant_id.as_str() {
-            "" => None,
-            tenant => Some(cx.tenant(tenant)?.id),
-        };
-        let group = cx.wanted_group(&query)?;
-        let search = Search::new(&query.search);
-        let visible = |one: &&Gateway| {
-            of.is_none_or(|of| of == one.tenant_id)
-                && cx.rights(one.tenant_id).read
-                && group.is_none_or(|group| group.gateways.contains(&one.gateway_id))
-                && search.finds(&one.name, one.gateway_id.to_be_bytes())
-                && has_tags(&one.tags, &query.tags)
-        };
-        let mut all: Vec<_> = cx.state.gateways().filter(visible).collect();
-        match query.order_by.as_str() {
-            "GATEWAY_ID" | "DEV_EUI" => {}
-            "LAST_SEEN_AT" => all.sort_by_cached_key(|one| cx.connectivity_of(one).0),
-            _ => all.sort_by(|a, b| a.name.cmp(&b.name)),
-        }
-        if query.order_by_desc {
-            all.reverse();
-        }
-        let (total_count, items) = page(query.limit, query.offset, all.into_iter());
-        let item = |one: &Gateway| {
-            let (last_seen_at, state, _) = cx.connectivity_of(one);
-            wire::GatewayListItem {
-                tenant_id: one.tenant_id.to_string(),
-                gateway_id: one.gateway_id.to_string(),
-                name: one.name.clone(),
-                description: one.description.clone(),
-                location: location_to_wire(one.location),
-                properties: one.metadata.clone(),
-                created_at: Some(one.created_at),
-                updated_at: Some(one.updated_at),
-                last_seen_at,
-                state,
-            }
-        };
-        let result = items.into_iter().map(item).collect();
-        Ok(List { total_count, result })
+    if query.order_by_desc {
+        all.reverse();
     }
-}
-
-/// Show one gateway, by id or name.
-#[derive(Clone, Debug)]
-pub struct GetGateway(pub String);
-
-impl Endpoint for GetGateway {
-    type Response = wire::GatewayDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/gateways/{gatewayId}", "One gateway.", |p| Ok(Self(p.path("gatewayId"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let one = cx.gateway(&id)?;
-        let id = one.gateway_id;
-        let live = cx
-            .backend
-            .with_node(move |node, now| (node.gateway_path(now, id), node.airtime_used(now, id)));
-        let (path, airtime) = live.await?;
-        let (last_seen_at, state, pull_age) = connectivity(one, path);
-        Ok(wire::GatewayDetails {
-            gateway: wire::Gateway {
-                gateway_id: one.gateway_id.to_string(),
-                name: one.name.clone(),
-                description: one.description.clone(),
-                location: location_to_wire(one.location),
-                tenant_id: one.tenant_id.to_string(),
-                tags: one.tags.clone(),
-                metadata: one.metadata.clone(),
-                stats_interval: one.stats_interval_s,
-                antenna_gain: f64::from(one.antenna_gain_ddbi) / 10.0,
-                max_eirp: one.max_eirp_dbm,
-                downlink_rf_chain: one.downlink_rf_chain,
-                channel_plan: Some(
-                    one.channel_plan.as_ref().map_or_else(String::new, |of| of.plan.name.clone()),
-                ),
-                enforce_duty_cycle: Some(one.enforce_duty_cycle.unwrap_or(true)),
-                is_location_locked: Some(one.is_location_locked.is_some()),
-            },
+    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+    let item = |one: &Gateway| {
+        let (last_seen_at, state, _) = cx.connectivity_of(one);
+        wire::GatewayListItem {
+            tenant_id: one.tenant_id.to_string(),
+            gateway_id: one.gateway_id.to_string(),
+            name: one.name.clone(),
+            description: one.description.clone(),
+            location: location_to_wire(one.location),
+            properties: one.metadata.clone(),
             created_at: Some(one.created_at),
             updated_at: Some(one.updated_at),
             last_seen_at,
             state,
-            pull_age,
-            credential: super::credentials::credential_of(one),
-            sub_bands: airtime.into_iter().map(Into::into).collect(),
-        })
-    }
+        }
+    };
+    let result = items.into_iter().map(item).collect();
+    Ok(List { total_count, result })
+}
+
+/// Show one gateway, by id or name.
+#[endpoint(PerObject, Read, GET "/api/gateways/{gatewayId}" {
+    summary: "One gateway.",
+    parse: |params| Ok(Self(params.path("gatewayId"))),
+})]
+async fn get_gateway(cx: RequestContext, id: String) -> ApiResult<wire::GatewayDetails> {
+    let one = cx.gateway(&id)?;
+    let id = one.gateway_id;
+    let live = cx
+        .backend
+        .with_node(move |node, now| (node.gateway_path(now, id), node.airtime_used(now, id)));
+    let (path, airtime) = live.await?;
+    let (last_seen_at, state, pull_age) = connectivity(one, path);
+    Ok(wire::GatewayDetails {
+        gateway: wire::Gateway {
+            gateway_id: one.gateway_id.to_string(),
+            name: one.name.clone(),
+            description: one.description.clone(),
+            location: location_to_wire(one.location),
+            tenant_id: one.tenant_id.to_string(),
+            tags: one.tags.clone(),
+            metadata: one.metadata.clone(),
+            stats_interval: one.stats_interval_s,
+            antenna_gain: f64::from(one.antenna_gain_ddbi) / 10.0,
+            max_eirp: one.max_eirp_dbm,
+            downlink_rf_chain: one.downlink_rf_chain,
+            channel_plan: Some(
+                one.channel_plan.as_ref().map_or_else(String::new, |of| of.plan.name.clone()),
+            ),
+            enforce_duty_cycle: Some(one.enforce_duty_cycle.unwrap_or(true)),
+            is_location_locked: Some(one.is_location_locked.is_some()),
+        },
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+        last_seen_at,
+        state,
+        pull_age,
+        credential: super::credentials::credential_of(one),
+        sub_bands: airtime.into_iter().map(Into::into).collect(),
+    })
 }
 
 /// Change the registration of a gateway.
-/// The second field is `ifUpdatedAt`.
-#[derive(Clone, Debug)]
-pub struct UpdateGateway(pub wire::Gateway, pub Option<WallTime>);
-
-impl Endpoint for UpdateGateway {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put("/api/gateways/{gatewayId}", "Change a gateway.", wrapped::<wire::Gateway>, |p| {
-                let set = |one: &mut wire::Gateway, id| one.gateway_id = id;
-                Ok(Self(p.with_path("gateway", "gatewayId", set)?, p.if_updated_at()?))
-            })
-            .query(&["ifUpdatedAt"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
-        let old = cx.gateway_to_change(&one.gateway_id)?.clone();
-        let value = cx.gateway_with_plan(one, old)?;
-        let update = Update::Gateway(Box::new(Put { must_exist: Some(true), value }));
-        cx.commit([cx.update_command(update, version)?]).await
-    }
+/// `version` is `ifUpdatedAt`.
+#[endpoint(PerObject, Write, PUT "/api/gateways/{gatewayId}" {
+    summary: "Change a gateway.",
+    body: wrapped::<wire::Gateway>,
+    query: &["ifUpdatedAt"],
+    parse: |params| {
+        let set = |gateway: &mut wire::Gateway, id| gateway.gateway_id = id;
+        Ok(Self(params.with_path("gateway", "gatewayId", set)?, params.if_updated_at()?))
+    },
+})]
+async fn update_gateway(
+    cx: RequestContext,
+    gateway: wire::Gateway,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let old = cx.gateway_to_change(&gateway.gateway_id)?.clone();
+    let value = cx.gateway_with_plan(gateway, old)?;
+    let update = Update::Gateway(Box::new(Put { must_exist: Some(true), value }));
+    cx.commit([cx.update_command(update, version)?]).await
 }
 
 /// Delete a gateway.
-#[derive(Clone, Debug)]
-pub struct DeleteGateway(pub String);
-
-impl Endpoint for DeleteGateway {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/gateways/{gatewayId}", "Delete a gateway.", |p| {
-            Ok(Self(p.path("gatewayId")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.commit([Command::DeleteGateway(cx.gateway_to_change(&id)?.gateway_id)]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/gateways/{gatewayId}" {
+    summary: "Delete a gateway.",
+    parse: |params| Ok(Self(params.path("gatewayId"))),
+})]
+async fn delete_gateway(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    cx.commit([Command::DeleteGateway(cx.gateway_to_change(&id)?.gateway_id)]).await
 }
 
 /// List the gateways that send messages to this node but are not registered.
-#[derive(Clone, Debug)]
-pub struct ListUnknownGateways;
-
-impl Endpoint for ListUnknownGateways {
-    type Response = List<wire::UnknownGateway>;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        // Over HTTP, `ListUnknownGatewaysOfCluster` gives this list for all nodes.
-        Vec::new()
+// Over HTTP, `ListUnknownGatewaysOfCluster` gives this list for all nodes.
+#[endpoint(PerObject, Read)]
+async fn list_unknown_gateways(cx: RequestContext) -> ApiResult<List<wire::UnknownGateway>> {
+    let state = &cx.state;
+    let may = cx.caller.is_admin || state.tenants().any(|one| cx.rights(one.id).gateways);
+    if !may {
+        return Err(denied("a gateway administrator"));
     }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let state = &cx.state;
-        let may = cx.caller.is_admin || state.tenants().any(|one| cx.rights(one.id).gateways);
-        if !may {
-            return Err(denied("a gateway administrator"));
-        }
-        let result = cx.backend.with_node(|node, now| node.unknown_gateways(now)).await?;
-        let total_count = u32::try_from(result.len()).unwrap_or(u32::MAX);
-        Ok(List { total_count, result })
-    }
+    let result = cx.backend.with_node(|node, now| node.unknown_gateways(now)).await?;
+    let total_count = u32::try_from(result.len()).unwrap_or(u32::MAX);
+    Ok(List { total_count, result })
 }
 
 impl RequestContext {
-    pub(crate) fn gateway_with_plan(
-        &self,
-        one: wire::Gateway,
-        old: Gateway,
-    ) -> Result<Gateway, ApiError> {
+    pub(crate) fn gateway_with_plan(&self, one: wire::Gateway, old: Gateway) -> ApiResult<Gateway> {
         let channel_plan = match one.channel_plan.as_deref().map(str::trim) {
             None => old.channel_plan.clone(),
             Some("") => None,
@@ -298,7 +237,7 @@ impl RequestContext {
         )
     }
 
-    pub(super) fn gateway_to_change(&self, id: &str) -> Result<&Gateway, ApiError> {
+    pub(super) fn gateway_to_change(&self, id: &str) -> ApiResult<&Gateway> {
         let one = self.gateway(id)?;
         let may = self.rights(one.tenant_id).gateways;
         if may { Ok(one) } else { Err(denied("a gateway administrator")) }
@@ -339,7 +278,7 @@ fn location_to_wire(location: Location) -> wire::Location {
 /// record.
 ///
 /// * Errors: a field of the request is out of range.
-fn gateway_of_wire(one: wire::Gateway, old: Gateway) -> Result<Gateway, ApiError> {
+fn gateway_of_wire(one: wire::Gateway, old: Gateway) -> ApiResult<Gateway> {
     check_text(&one.description, &[("tags", &one.tags), ("metadata", &one.metadata)])?;
     let wire::Location { latitude, longitude, altitude } = one.location;
     if !(-90.0..=90.0).contains(&latitude) {

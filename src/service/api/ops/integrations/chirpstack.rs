@@ -15,16 +15,13 @@ use store::integrations::OF_APPLICATION_MAX;
 
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, Params, delete, get, post, put, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{Params, schema};
 use crate::wire::{
     self, Empty, HttpIntegrationDetails, InfluxDbIntegrationDetails, IntegrationKind, List,
     ThingsBoardIntegrationDetails,
 };
 
-const HTTP: &str = "/api/applications/{id}/integrations/http";
-const INFLUXDB: &str = "/api/applications/{id}/integrations/influxdb";
-const THINGSBOARD: &str = "/api/applications/{id}/integrations/thingsboard";
 /// Each kind with the name of its integration, and its name in ChirpStack's list.
 const KINDS: [(IntegrationKind, &str, &str); 3] = [
     (IntegrationKind::Http, "http", "HTTP"),
@@ -39,27 +36,19 @@ fn names_of(kind: IntegrationKind) -> Vec<String> {
 }
 
 /// List the kinds of integration that an application has.
-#[derive(Clone, Debug)]
-pub struct ListIntegrationKinds(pub String);
-
-impl Endpoint for ListIntegrationKinds {
-    type Response = List<wire::IntegrationListItem>;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "The kinds of integration, as in ChirpStack.";
-        vec![get("/api/applications/{id}/integrations", summary, |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.application(&id)?;
-        let kinds = KINDS.iter().filter(|one| cx.integrations_of_kind(&id, one.0).is_ok());
-        let kinds = kinds.map(|one| one.2).chain(["MQTT_GLOBAL"]);
-        let result: Vec<_> =
-            kinds.map(|it| wire::IntegrationListItem { kind: it.into() }).collect();
-        Ok(List { total_count: result.len().try_into().unwrap_or(0), result })
-    }
+#[endpoint(PerObject, Read, GET "/api/applications/{id}/integrations" {
+    summary: "The kinds of integration, as in ChirpStack.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn list_integration_kinds(
+    cx: RequestContext,
+    id: String,
+) -> ApiResult<List<wire::IntegrationListItem>> {
+    cx.application(&id)?;
+    let kinds = KINDS.iter().filter(|one| cx.integrations_of_kind(&id, one.0).is_ok());
+    let kinds = kinds.map(|one| one.2).chain(["MQTT_GLOBAL"]);
+    let result: Vec<_> = kinds.map(|it| wire::IntegrationListItem { kind: it.into() }).collect();
+    Ok(List { total_count: result.len().try_into().unwrap_or(0), result })
 }
 
 /// Add or change the integration of one kind.
@@ -77,7 +66,7 @@ impl SetIntegrationOfKind {
         Self { integration, is_new }
     }
 
-    fn http(params: &Params, is_new: bool) -> Result<Self, ApiError> {
+    fn http(params: &Params, is_new: bool) -> ApiResult<Self> {
         let wire::HttpIntegration { headers, encoding, event_endpoint_url: url, .. } =
             params.needed("integration")?;
         Ok(Self::new(
@@ -87,13 +76,13 @@ impl SetIntegrationOfKind {
         ))
     }
 
-    fn thingsboard(params: &Params, is_new: bool) -> Result<Self, ApiError> {
+    fn thingsboard(params: &Params, is_new: bool) -> ApiResult<Self> {
         let wire::ThingsBoardIntegration { server: url, .. } = params.needed("integration")?;
         let kind = IntegrationKind::ThingsBoard;
         Ok(Self::new(params, is_new, wire::Integration { kind, url, ..Default::default() }))
     }
 
-    fn influxdb(params: &Params, is_new: bool) -> Result<Self, ApiError> {
+    fn influxdb(params: &Params, is_new: bool) -> ApiResult<Self> {
         let one: wire::InfluxDbIntegration = params.needed("integration")?;
         let login =
             (!one.username.is_empty()).then(|| format!("{}:{}", one.username, one.password));
@@ -125,65 +114,69 @@ impl SetIntegrationOfKind {
     }
 }
 
-impl Endpoint for SetIntegrationOfKind {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let (http, influxdb) =
-            (schema::<HttpIntegrationDetails>, schema::<InfluxDbIntegrationDetails>);
-        let board = schema::<ThingsBoardIntegrationDetails>;
-        vec![
-            post(HTTP, "Add the integration `http`.", http, |p| Self::http(p, true))
-                .example(r#"{"integration": {"eventEndpointUrl": "https://example.org/events"}}"#),
-            put(HTTP, "Change the integration `http`.", http, |p| Self::http(p, false)),
-            post(INFLUXDB, "Add the integration `influxdb`.", influxdb, |p| {
-                Self::influxdb(p, true)
-            })
-            .example(r#"{"integration": {"endpoint": "https://example.org/write", "db": "a"}}"#),
-            put(INFLUXDB, "Change it.", influxdb, |p| Self::influxdb(p, false)),
-            post(THINGSBOARD, "Add the integration `thingsboard`.", board, |p| {
-                Self::thingsboard(p, true)
-            })
-            .example(r#"{"integration": {"server": "https://example.org"}}"#),
-            put(THINGSBOARD, "Change it.", board, |p| Self::thingsboard(p, false)),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self { integration, is_new }: Self) -> Handled<Self> {
-        let (given, mut names) = (&*integration, names_of(integration.kind));
-        cx.application_to_change(&given.application_id)?;
-        let mut olds = match (cx.integrations_of_kind(&given.application_id, given.kind), is_new) {
-            (Ok(_), true) => {
-                return Err(ApiError::AlreadyExists(format!(
-                    "there is an integration `{}` already",
-                    names[0]
-                )));
-            }
-            (Err(ApiError::NotFound(_)), true) => Vec::new(),
-            (found, _) => found?,
-        };
-        let mut urls: Vec<_> = given.url.splitn(names.len(), ',').map(str::trim).collect();
-        names.retain(|name| olds.iter().all(|old| old.name != *name));
-        // A URL that stays keeps its position.
-        urls.sort_by_key(|url| olds.iter().all(|old| old.url != *url));
-        let mut commands = Vec::new();
-        for url in urls {
-            let at = olds.iter().position(|old| old.url == url).or((!olds.is_empty()).then_some(0));
-            let new =
-                || wire::Integration { name: names.remove(0), is_strict: true, ..given.clone() };
-            let (headers, encoding) = (given.headers.clone(), given.encoding.clone());
-            let old = at.map_or_else(new, |at| olds.remove(at));
-            let one = wire::Integration { url: url.to_owned(), headers, encoding, ..old };
-            commands.push(match at {
-                Some(_) => cx.integration_update(one, None)?,
-                None => cx.integration_creation(cx.new_id(), one)?,
-            });
+#[endpoint(PerObject, Write, POST "/api/applications/{id}/integrations/http" {
+    summary: "Add the integration `http`.",
+    body: schema::<HttpIntegrationDetails>,
+    example: r#"{"integration": {"eventEndpointUrl": "https://example.org/events"}}"#,
+    parse: |params| Self::http(params, true),
+}, PUT "/api/applications/{id}/integrations/http" {
+    summary: "Change the integration `http`.",
+    body: schema::<HttpIntegrationDetails>,
+    parse: |params| Self::http(params, false),
+}, POST "/api/applications/{id}/integrations/influxdb" {
+    summary: "Add the integration `influxdb`.",
+    body: schema::<InfluxDbIntegrationDetails>,
+    example: r#"{"integration": {"endpoint": "https://example.org/write", "db": "a"}}"#,
+    parse: |params| Self::influxdb(params, true),
+}, PUT "/api/applications/{id}/integrations/influxdb" {
+    summary: "Change it.",
+    body: schema::<InfluxDbIntegrationDetails>,
+    parse: |params| Self::influxdb(params, false),
+}, POST "/api/applications/{id}/integrations/thingsboard" {
+    summary: "Add the integration `thingsboard`.",
+    body: schema::<ThingsBoardIntegrationDetails>,
+    example: r#"{"integration": {"server": "https://example.org"}}"#,
+    parse: |params| Self::thingsboard(params, true),
+}, PUT "/api/applications/{id}/integrations/thingsboard" {
+    summary: "Change it.",
+    body: schema::<ThingsBoardIntegrationDetails>,
+    parse: |params| Self::thingsboard(params, false),
+})]
+async fn set_integration_of_kind(
+    cx: RequestContext,
+    call: SetIntegrationOfKind,
+) -> ApiResult<Empty> {
+    let SetIntegrationOfKind { integration, is_new } = call;
+    let (given, mut names) = (&*integration, names_of(integration.kind));
+    cx.application_to_change(&given.application_id)?;
+    let mut olds = match (cx.integrations_of_kind(&given.application_id, given.kind), is_new) {
+        (Ok(_), true) => {
+            return Err(ApiError::AlreadyExists(format!(
+                "there is an integration `{}` already",
+                names[0]
+            )));
         }
-        commands.extend(deletions(&olds));
-        cx.commit(commands).await
+        (Err(ApiError::NotFound(_)), true) => Vec::new(),
+        (found, _) => found?,
+    };
+    let mut urls: Vec<_> = given.url.splitn(names.len(), ',').map(str::trim).collect();
+    names.retain(|name| olds.iter().all(|old| old.name != *name));
+    // A URL that stays keeps its position.
+    urls.sort_by_key(|url| olds.iter().all(|old| old.url != *url));
+    let mut commands = Vec::new();
+    for url in urls {
+        let at = olds.iter().position(|old| old.url == url).or((!olds.is_empty()).then_some(0));
+        let new = || wire::Integration { name: names.remove(0), is_strict: true, ..given.clone() };
+        let (headers, encoding) = (given.headers.clone(), given.encoding.clone());
+        let old = at.map_or_else(new, |at| olds.remove(at));
+        let one = wire::Integration { url: url.to_owned(), headers, encoding, ..old };
+        commands.push(match at {
+            Some(_) => cx.integration_update(one, None)?,
+            None => cx.integration_creation(cx.new_id(), one)?,
+        });
     }
+    commands.extend(deletions(&olds));
+    cx.commit(commands).await
 }
 
 fn deletions(all: &[wire::Integration]) -> Vec<Command> {
@@ -191,116 +184,89 @@ fn deletions(all: &[wire::Integration]) -> Vec<Command> {
 }
 
 /// Show the HTTP integration.
-#[derive(Clone, Debug)]
-pub struct GetHttpIntegration(pub String);
-
-impl Endpoint for GetHttpIntegration {
-    type Response = HttpIntegrationDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(HTTP, "The integration `http`.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let mut all = cx.integrations_of_kind(&id, IntegrationKind::Http)?;
-        let event_endpoint_url =
-            all.iter().map(|one| one.url.as_str()).collect::<Vec<_>>().join(",");
-        let wire::Integration { application_id, headers, encoding, .. } = all.swap_remove(0);
-        let integration =
-            wire::HttpIntegration { application_id, headers, encoding, event_endpoint_url };
-        Ok(HttpIntegrationDetails { integration })
-    }
+#[endpoint(PerObject, Read, GET "/api/applications/{id}/integrations/http" {
+    summary: "The integration `http`.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_http_integration(cx: RequestContext, id: String) -> ApiResult<HttpIntegrationDetails> {
+    let mut all = cx.integrations_of_kind(&id, IntegrationKind::Http)?;
+    let event_endpoint_url = all.iter().map(|one| one.url.as_str()).collect::<Vec<_>>().join(",");
+    let wire::Integration { application_id, headers, encoding, .. } = all.swap_remove(0);
+    let integration =
+        wire::HttpIntegration { application_id, headers, encoding, event_endpoint_url };
+    Ok(HttpIntegrationDetails { integration })
 }
 
 /// Show the InfluxDB integration.
-#[derive(Clone, Debug)]
-pub struct GetInfluxDbIntegration(pub String);
-
-impl Endpoint for GetInfluxDbIntegration {
-    type Response = InfluxDbIntegrationDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(INFLUXDB, "The integration `influxdb`.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let one = cx.integrations_of_kind(&id, IntegrationKind::InfluxDb)?.swap_remove(0);
-        let url = Url::parse(target::Kind::InfluxDb, &one.url).map_err(ApiError::Conflict)?;
-        let parameter = |name: &str| url.query.get(name).cloned().unwrap_or_default();
-        let header =
-            one.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("authorization"));
-        let (scheme, secret) = header.and_then(|(_, it)| it.split_once(' ')).unwrap_or_default();
-        let login = user_text::base64(secret).filter(|_| scheme == "Basic").unwrap_or_default();
-        let login = String::from_utf8_lossy(&login);
-        let (username, password) = login.split_once(':').unwrap_or_default();
-        let version = match (url.query.contains_key("bucket"), parameter("precision").as_str()) {
-            (true, _) => "INFLUXDB_2",
-            (false, "nanosecond") => "INFLUXDB_3",
-            (false, _) => "INFLUXDB_1",
-        };
-        let integration = wire::InfluxDbIntegration {
-            application_id: one.application_id.clone(),
-            endpoint: one.url.split('?').next().unwrap_or_default().to_owned(),
-            version: version.to_owned(),
-            db: parameter("db"),
-            username: username.to_owned(),
-            password: password.to_owned(),
-            retention_policy_name: parameter("rp"),
-            token: if scheme == "Basic" { "" } else { secret }.to_owned(),
-            organization: parameter("org"),
-            bucket: parameter("bucket"),
-        };
-        Ok(InfluxDbIntegrationDetails { integration })
-    }
+#[endpoint(PerObject, Read, GET "/api/applications/{id}/integrations/influxdb" {
+    summary: "The integration `influxdb`.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_influx_db_integration(
+    cx: RequestContext,
+    id: String,
+) -> ApiResult<InfluxDbIntegrationDetails> {
+    let one = cx.integrations_of_kind(&id, IntegrationKind::InfluxDb)?.swap_remove(0);
+    let url = Url::parse(target::Kind::InfluxDb, &one.url).map_err(ApiError::Conflict)?;
+    let parameter = |name: &str| url.query.get(name).cloned().unwrap_or_default();
+    let header = one.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("authorization"));
+    let (scheme, secret) = header.and_then(|(_, it)| it.split_once(' ')).unwrap_or_default();
+    let login = user_text::base64(secret).filter(|_| scheme == "Basic").unwrap_or_default();
+    let login = String::from_utf8_lossy(&login);
+    let (username, password) = login.split_once(':').unwrap_or_default();
+    let version = match (url.query.contains_key("bucket"), parameter("precision").as_str()) {
+        (true, _) => "INFLUXDB_2",
+        (false, "nanosecond") => "INFLUXDB_3",
+        (false, _) => "INFLUXDB_1",
+    };
+    let integration = wire::InfluxDbIntegration {
+        application_id: one.application_id.clone(),
+        endpoint: one.url.split('?').next().unwrap_or_default().to_owned(),
+        version: version.to_owned(),
+        db: parameter("db"),
+        username: username.to_owned(),
+        password: password.to_owned(),
+        retention_policy_name: parameter("rp"),
+        token: if scheme == "Basic" { "" } else { secret }.to_owned(),
+        organization: parameter("org"),
+        bucket: parameter("bucket"),
+    };
+    Ok(InfluxDbIntegrationDetails { integration })
 }
 
 /// Show the ThingsBoard integration.
-#[derive(Clone, Debug)]
-pub struct GetThingsBoardIntegration(pub String);
-
-impl Endpoint for GetThingsBoardIntegration {
-    type Response = ThingsBoardIntegrationDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(THINGSBOARD, "The integration `thingsboard`.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let wire::Integration { application_id, url: server, .. } =
-            cx.integrations_of_kind(&id, IntegrationKind::ThingsBoard)?.swap_remove(0);
-        let integration = wire::ThingsBoardIntegration { application_id, server };
-        Ok(ThingsBoardIntegrationDetails { integration })
-    }
+#[endpoint(PerObject, Read, GET "/api/applications/{id}/integrations/thingsboard" {
+    summary: "The integration `thingsboard`.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_things_board_integration(
+    cx: RequestContext,
+    id: String,
+) -> ApiResult<ThingsBoardIntegrationDetails> {
+    let wire::Integration { application_id, url: server, .. } =
+        cx.integrations_of_kind(&id, IntegrationKind::ThingsBoard)?.swap_remove(0);
+    let integration = wire::ThingsBoardIntegration { application_id, server };
+    Ok(ThingsBoardIntegrationDetails { integration })
 }
 
 /// Delete an application's integration of one kind.
-#[derive(Clone, Debug)]
-pub struct DeleteIntegrationOfKind(pub String, pub IntegrationKind);
-
-impl Endpoint for DeleteIntegrationOfKind {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        use IntegrationKind::{Http, InfluxDb, ThingsBoard};
-        vec![
-            delete(HTTP, "Delete the integration `http`.", |p| Ok(Self(p.path("id"), Http))),
-            delete(INFLUXDB, "Delete `influxdb`.", |p| Ok(Self(p.path("id"), InfluxDb))),
-            delete(THINGSBOARD, "Delete `thingsboard`.", |p| Ok(Self(p.path("id"), ThingsBoard))),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(id, kind): Self) -> Handled<Self> {
-        cx.application_to_change(&id)?;
-        cx.commit(deletions(&cx.integrations_of_kind(&id, kind)?)).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/applications/{id}/integrations/http" {
+    summary: "Delete the integration `http`.",
+    parse: |params| Ok(Self(params.path("id"), IntegrationKind::Http)),
+}, DELETE "/api/applications/{id}/integrations/influxdb" {
+    summary: "Delete `influxdb`.",
+    parse: |params| Ok(Self(params.path("id"), IntegrationKind::InfluxDb)),
+}, DELETE "/api/applications/{id}/integrations/thingsboard" {
+    summary: "Delete `thingsboard`.",
+    parse: |params| Ok(Self(params.path("id"), IntegrationKind::ThingsBoard)),
+})]
+async fn delete_integration_of_kind(
+    cx: RequestContext,
+    id: String,
+    kind: IntegrationKind,
+) -> ApiResult<Empty> {
+    cx.application_to_change(&id)?;
+    cx.commit(deletions(&cx.integrations_of_kind(&id, kind)?)).await
 }
 
 impl RequestContext {
@@ -309,14 +275,14 @@ impl RequestContext {
         &self,
         application: &str,
         kind: IntegrationKind,
-    ) -> Result<Vec<wire::Integration>, ApiError> {
+    ) -> ApiResult<Vec<wire::Integration>> {
         let (id, names) = (self.application(application)?.id, names_of(kind));
         let own = self
             .state
             .integrations()
             .filter(|one| one.application_id == id && names.contains(&one.name));
         let all = own.map(|one| Ok(self.integration_to_wire(one)?.integration));
-        let mut all: Vec<_> = all.collect::<Result<_, ApiError>>()?;
+        let mut all: Vec<_> = all.collect::<ApiResult<_>>()?;
         all.retain(|one| one.kind == kind);
         all.sort_by(|one, other| one.name.cmp(&other.name));
         let none =

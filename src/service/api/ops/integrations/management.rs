@@ -11,221 +11,142 @@ use crate::ApiError;
 use crate::context::{
     RequestContext, checked_name, contains, created, denied, missing, page, unfinished_upgrade,
 };
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, put, schema, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{schema, wrapped};
 use crate::wire::{self, Created, Empty, IntegrationKind, List, ListQuery};
 
 /// Create an integration. It begins with the next event.
-#[derive(Clone, Debug)]
-pub struct CreateIntegration(pub Box<wire::Integration>);
-
-impl Endpoint for CreateIntegration {
-    type Response = Created;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/integrations",
-                "Add an integration.",
-                wrapped::<wire::Integration>,
-                |p| Ok(Self(Box::new(p.needed("integration")?))),
-            )
-            .example(
-                r#"{"integration": {"applicationId": "office", "name": "dashboard",
+#[endpoint(PerObject, Write, POST "/api/v1/integrations" {
+    summary: "Add an integration.",
+    body: wrapped::<wire::Integration>,
+    example: r#"{"integration": {"applicationId": "office", "name": "dashboard",
                     "url": "https://example.org/events", "events": ["up"]}}"#,
-            ),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
-        let id = cx.new_id();
-        cx.commit([cx.integration_creation(id, *one)?]).await?;
-        Ok(created(id))
-    }
+    parse: |params| Ok(Self(Box::new(params.needed("integration")?))),
+})]
+async fn create_integration(
+    cx: RequestContext,
+    integration: Box<wire::Integration>,
+) -> ApiResult<Created> {
+    let id = cx.new_id();
+    cx.commit([cx.integration_creation(id, *integration)?]).await?;
+    Ok(created(id))
 }
 
 /// List the integrations of one application, or all that the caller can see.
 #[derive(Clone, Debug, Default)]
 pub struct ListIntegrations(pub ListQuery, pub String);
 
-impl Endpoint for ListIntegrations {
-    type Response = List<wire::IntegrationDetails>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/v1/integrations", "List integrations.", |p| {
-                Ok(Self(p.list()?, p.text("applicationId")))
-            })
-            .query(&["limit", "offset", "search", "applicationId"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(query, application): Self) -> Handled<Self> {
-        let only = Some(application).filter(|text| !text.is_empty());
-        let only = only.map(|text| cx.application(&text).map(|one| one.id)).transpose()?;
-        let mut all: Vec<_> = cx.integrations().collect();
-        all.retain(|one| {
-            only.is_none_or(|id| id == one.application_id) && contains(&query.search, &[&one.name])
-        });
-        all.sort_by_key(|one| &one.name);
-        let (total_count, items) = page(query.limit, query.offset, all.into_iter());
-        let result = items.into_iter().map(|one| cx.integration_to_wire(one));
-        Ok(List { total_count, result: result.collect::<Result<_, _>>()? })
-    }
+#[endpoint(PerObject, List, GET "/api/v1/integrations" {
+    summary: "List integrations.",
+    query: &["limit", "offset", "search", "applicationId"],
+    parse: |params| Ok(Self(params.list()?, params.text("applicationId"))),
+})]
+async fn list_integrations(
+    cx: RequestContext,
+    call: ListIntegrations,
+) -> ApiResult<List<wire::IntegrationDetails>> {
+    let ListIntegrations(query, application) = call;
+    let only = Some(application).filter(|text| !text.is_empty());
+    let only = only.map(|text| cx.application(&text).map(|one| one.id)).transpose()?;
+    let mut all: Vec<_> = cx.integrations().collect();
+    all.retain(|one| {
+        only.is_none_or(|id| id == one.application_id) && contains(&query.search, &[&one.name])
+    });
+    all.sort_by_key(|one| &one.name);
+    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+    let result = items.into_iter().map(|one| cx.integration_to_wire(one));
+    Ok(List { total_count, result: result.collect::<Result<_, _>>()? })
 }
 
 /// Show an integration, by its id or name.
-#[derive(Clone, Debug)]
-pub struct GetIntegration(pub String);
-
-impl Endpoint for GetIntegration {
-    type Response = wire::IntegrationDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/v1/integrations/{id}", "One integration.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.integration_to_wire(cx.integration(&id)?)
-    }
+#[endpoint(PerObject, Read, GET "/api/v1/integrations/{id}" {
+    summary: "One integration.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_integration(cx: RequestContext, id: String) -> ApiResult<wire::IntegrationDetails> {
+    cx.integration_to_wire(cx.integration(&id)?)
 }
 
 /// Change an integration. It keeps its position.
-#[derive(Clone, Debug)]
-pub struct UpdateIntegration(pub Box<wire::Integration>, pub Option<WallTime>);
-
-impl Endpoint for UpdateIntegration {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "Change, pause or resume an integration.";
-        vec![
-            put("/api/v1/integrations/{id}", summary, wrapped::<wire::Integration>, |p| {
-                let set = |one: &mut wire::Integration, id| one.id = id;
-                Ok(Self(Box::new(p.with_path("integration", "id", set)?), p.if_updated_at()?))
-            })
-            .query(&["ifUpdatedAt"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
-        cx.commit([cx.integration_update(*one, version)?]).await
-    }
+#[endpoint(PerObject, Write, PUT "/api/v1/integrations/{id}" {
+    summary: "Change, pause or resume an integration.",
+    body: wrapped::<wire::Integration>,
+    query: &["ifUpdatedAt"],
+    parse: |params| {
+        let set = |integration: &mut wire::Integration, id| integration.id = id;
+        Ok(Self(Box::new(params.with_path("integration", "id", set)?), params.if_updated_at()?))
+    },
+})]
+async fn update_integration(
+    cx: RequestContext,
+    integration: Box<wire::Integration>,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    cx.commit([cx.integration_update(*integration, version)?]).await
 }
 
 /// Delete an integration. What it has not delivered stays in the event log.
-#[derive(Clone, Debug)]
-pub struct DeleteIntegration(pub String);
-
-impl Endpoint for DeleteIntegration {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/v1/integrations/{id}", "Delete an integration.", |p| {
-            Ok(Self(p.path("id")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.commit([Command::DeleteIntegration(cx.integration_to_change(&id)?.id)]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/v1/integrations/{id}" {
+    summary: "Delete an integration.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn delete_integration(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    cx.commit([Command::DeleteIntegration(cx.integration_to_change(&id)?.id)]).await
 }
 
 /// Deliver the events since a time again.
-#[derive(Clone, Debug)]
-pub struct ReplayIntegration(pub String, pub wire::Replay);
-
-impl Endpoint for ReplayIntegration {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "Deliver the events since a time again.";
-        vec![
-            post("/api/v1/integrations/{id}/replay", summary, schema::<wire::Replay>, |p| {
-                Ok(Self(p.path("id"), p.whole()?))
-            })
-            .example(r#"{"since": "2026-11-20T12:00:00Z"}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(id, replay): Self) -> Handled<Self> {
-        let (id, since) = (cx.integration_to_change(&id)?.id, cx.past_time(replay.since)?);
-        let step = match &replay.redecode {
-            None => DeliveryStep::Replay(since),
-            Some(_) if !cx.state.supports(Feature::Redecode) => {
-                return Err(unfinished_upgrade());
-            }
-            Some(subject) => DeliveryStep::Redecode(cx.codec_subject(subject)?, since),
-        };
-        cx.commit([Command::StepDelivery(id, step)]).await
-    }
+#[endpoint(PerObject, Write, POST "/api/v1/integrations/{id}/replay" {
+    summary: "Deliver the events since a time again.",
+    body: schema::<wire::Replay>,
+    example: r#"{"since": "2026-11-20T12:00:00Z"}"#,
+    parse: |params| Ok(Self(params.path("id"), params.whole()?)),
+})]
+async fn replay_integration(
+    cx: RequestContext,
+    id: String,
+    replay: wire::Replay,
+) -> ApiResult<Empty> {
+    let (id, since) = (cx.integration_to_change(&id)?.id, cx.past_time(replay.since)?);
+    let step = match &replay.redecode {
+        None => DeliveryStep::Replay(since),
+        Some(_) if !cx.state.supports(Feature::Redecode) => {
+            return Err(unfinished_upgrade());
+        }
+        Some(subject) => DeliveryStep::Redecode(cx.codec_subject(subject)?, since),
+    };
+    cx.commit([Command::StepDelivery(id, step)]).await
 }
 
 /// Give up on the event at which an integration fails.
-#[derive(Clone, Debug)]
-pub struct SkipEvent(pub String, pub wire::Skip);
-
-impl Endpoint for SkipEvent {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "Give up on the event at which an integration fails.";
-        vec![
-            post("/api/v1/integrations/{id}/skip", summary, schema::<wire::Skip>, |p| {
-                Ok(Self(p.path("id"), p.whole()?))
-            })
-            .example(r#"{"position": 15230}"#),
-        ]
+#[endpoint(PerObject, Write, POST "/api/v1/integrations/{id}/skip" {
+    summary: "Give up on the event at which an integration fails.",
+    body: schema::<wire::Skip>,
+    example: r#"{"position": 15230}"#,
+    parse: |params| Ok(Self(params.path("id"), params.whole()?)),
+})]
+async fn skip_event(cx: RequestContext, id: String, skip: wire::Skip) -> ApiResult<Empty> {
+    let one = cx.integration_to_change(&id)?;
+    if one.progress.error.is_empty() || one.progress.waiting_since.is_none() {
+        return Err(ApiError::Conflict("this integration is not stuck at an event".into()));
     }
-
-    async fn handle(cx: RequestContext, Self(id, skip): Self) -> Handled<Self> {
-        let one = cx.integration_to_change(&id)?;
-        if one.progress.error.is_empty() || one.progress.waiting_since.is_none() {
-            return Err(ApiError::Conflict("this integration is not stuck at an event".into()));
-        }
-        cx.commit([Command::StepDelivery(one.id, DeliveryStep::Skip(skip.position))]).await
-    }
+    cx.commit([Command::StepDelivery(one.id, DeliveryStep::Skip(skip.position))]).await
 }
 
 /// Send a `log` event to an integration's target, and tell whether it was taken.
-#[derive(Clone, Debug)]
-pub struct TestIntegration(pub String);
-
-impl Endpoint for TestIntegration {
-    type Response = wire::IntegrationTestResult;
-    const KIND: Kind = Kind::FreshRead;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "Send a `log` event to the target, from the node that delivers.";
-        vec![
-            post("/api/v1/integrations/{id}/test", summary, schema::<Empty>, |p| {
-                Ok(Self(p.path("id")))
-            })
-            .example("{}"),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let one = cx.integration_to_change(&id)?;
-        let target = cx.target(one)?;
-        let test = IntegrationTest::new(&cx.state, one, target, cx.new_id(), cx.now.wall);
-        cx.backend.outbound()?.test_integration(test).await
-    }
+#[endpoint(PerObject, FreshRead, POST "/api/v1/integrations/{id}/test" {
+    summary: "Send a `log` event to the target, from the node that delivers.",
+    body: schema::<Empty>,
+    example: "{}",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn test_integration(
+    cx: RequestContext,
+    id: String,
+) -> ApiResult<wire::IntegrationTestResult> {
+    let one = cx.integration_to_change(&id)?;
+    let target = cx.target(one)?;
+    let test = IntegrationTest::new(&cx.state, one, target, cx.new_id(), cx.now.wall);
+    cx.backend.outbound()?.test_integration(test).await
 }
 
 const KINDS: [(IntegrationKind, target::Kind); 7] = [
@@ -238,7 +159,7 @@ const KINDS: [(IntegrationKind, target::Kind); 7] = [
     (IntegrationKind::Kafka, target::Kind::Kafka),
 ];
 
-fn target_of_wire(one: &wire::Integration) -> Result<Target, ApiError> {
+fn target_of_wire(one: &wire::Integration) -> ApiResult<Target> {
     if !["", "JSON", "PROTOBUF"].contains(&one.encoding.as_str()) {
         return Err(ApiError::invalid("encoding", "JSON or PROTOBUF"));
     }
@@ -266,7 +187,7 @@ impl RequestContext {
         &self,
         id: Id,
         given: wire::Integration,
-    ) -> Result<Command, ApiError> {
+    ) -> ApiResult<Command> {
         let application = self.application_to_change(&given.application_id)?.id;
         self.need_feature(Feature::Integrations)?;
         let value = self.integration_of_wire(id, application, given)?;
@@ -277,7 +198,7 @@ impl RequestContext {
         &self,
         given: wire::Integration,
         if_updated_at: Option<WallTime>,
-    ) -> Result<Command, ApiError> {
+    ) -> ApiResult<Command> {
         let old = self.integration_to_change(&given.id)?;
         let is_same_place = self.target(old)?.has_place_of(&target_of_wire(&given)?);
         let mut value = self.integration_of_wire(old.id, old.application_id, given)?;
@@ -294,7 +215,7 @@ impl RequestContext {
         all.filter(|one| self.application(&one.application_id.to_string()).is_ok())
     }
 
-    pub(super) fn integration(&self, text: &str) -> Result<&Integration, ApiError> {
+    pub(super) fn integration(&self, text: &str) -> ApiResult<&Integration> {
         let is_named = |one: &&Integration| one.name == text || one.id.to_string() == text;
         match self.integrations().filter(is_named).collect::<Vec<_>>()[..] {
             [] => Err(missing("integration", text)),
@@ -307,12 +228,12 @@ impl RequestContext {
         self.state.tenant_of(one.application_id).is_some_and(|id| self.rights(id).devices)
     }
 
-    pub(super) fn integration_to_change(&self, text: &str) -> Result<&Integration, ApiError> {
+    pub(super) fn integration_to_change(&self, text: &str) -> ApiResult<&Integration> {
         let one = Some(self.integration(text)?).filter(|one| self.may_change_integration(one));
         one.ok_or_else(|| denied("a device administrator"))
     }
 
-    fn target(&self, one: &Integration) -> Result<Target, ApiError> {
+    fn target(&self, one: &Integration) -> ApiResult<Target> {
         let why = || ApiError::Conflict(format!("the data key does not open `{}`", one.name));
         Target::open(&self.vault, one).ok_or_else(why)
     }
@@ -322,7 +243,7 @@ impl RequestContext {
         id: Id,
         application_id: Id,
         one: wire::Integration,
-    ) -> Result<Integration, ApiError> {
+    ) -> ApiResult<Integration> {
         let target = target_of_wire(&one)?;
         let nonce = self.random_bytes();
         Ok(Integration {
@@ -342,7 +263,7 @@ impl RequestContext {
     pub(super) fn integration_to_wire(
         &self,
         one: &Integration,
-    ) -> Result<wire::IntegrationDetails, ApiError> {
+    ) -> ApiResult<wire::IntegrationDetails> {
         let mut target = self.target(one)?;
         if !self.may_change_integration(one) {
             target.url = target.url().map(|url| url.origin()).unwrap_or_default();

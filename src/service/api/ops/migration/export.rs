@@ -8,10 +8,9 @@ use mac::{DeviceSession, MacProfile, Sealed};
 use secrets::aad_root;
 use store::model::Device;
 
-use crate::ApiError;
 use crate::context::{PAGE_MAX, RequestContext, denied, parse_eui};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, Params, ResponseFormat, get};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{Params, ResponseFormat};
 use crate::ops::devices::activation::newest_session;
 use crate::wire::{
     DeviceKeys, DeviceToImport, DevicesExport, ExportQuery, GivenDevice, ImportedSession,
@@ -22,7 +21,7 @@ use crate::wire::{
 pub struct ExportDevices(pub ExportQuery);
 
 impl ExportDevices {
-    fn of(params: &Params, from: String) -> Result<Self, ApiError> {
+    fn of(params: &Params, from: String) -> ApiResult<Self> {
         Ok(Self(ExportQuery {
             tenant_id: params.text("tenantId"),
             application_id: params.text("applicationId"),
@@ -33,58 +32,48 @@ impl ExportDevices {
     }
 }
 
-impl Endpoint for ExportDevices {
-    type Response = DevicesExport;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
+const FILE_QUERY: &[&str] = &["tenantId", "applicationId", "keys", "sessions"];
 
-    fn routes() -> Vec<Binding<Self>> {
-        const FILE: &[&str] = &["tenantId", "applicationId", "keys", "sessions"];
-        vec![
-            get(
-                "/api/v1/devices/export",
-                "Up to 1,000 devices in the form that an import takes.",
-                |p| Self::of(p, p.text("from")),
-            )
-            .query(&["tenantId", "applicationId", "from", "keys", "sessions"]),
-            get("/api/v1/devices/export.csv", "All devices as a CSV file.", |p| {
-                Self::of(p, String::new())
-            })
-            .query(FILE)
-            .form(ResponseFormat::DevicesCsv),
-            get("/api/v1/devices/export.jsonl", "All devices, one JSON object a line.", |p| {
-                Self::of(p, String::new())
-            })
-            .query(FILE)
-            .form(ResponseFormat::DevicesJsonLines),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
-        let state = &cx.state;
-        let scope = cx.filter_scope(&query.tenant_id)?;
-        let application = match query.application_id.as_str() {
-            "" => None,
-            text => Some(cx.application(text)?.id),
-        };
-        let first = match query.from.as_str() {
-            "" => DevEui::from_be_bytes([0; 8]),
-            text => parse_eui("from", text)?,
-        };
-        let mut all = state.devices_from(first).filter(|one| {
-            let is_wanted = |tenant| scope.covers(Some(tenant)) && cx.rights(tenant).read;
-            application.is_none_or(|id| id == one.application_id)
-                && state.tenant_of(one.application_id).is_some_and(is_wanted)
-        });
-        let page = all.by_ref().take(usize::try_from(PAGE_MAX).unwrap_or(usize::MAX));
-        let devices = page.map(|one| cx.exported(one, &query)).collect::<Result<_, _>>()?;
-        let next_from = all.next().map_or_else(String::new, |one| one.dev_eui.to_string());
-        Ok(DevicesExport { devices, next_from })
-    }
+#[endpoint(PerObject, List, GET "/api/v1/devices/export" {
+    summary: "Up to 1,000 devices in the form that an import takes.",
+    query: &["tenantId", "applicationId", "from", "keys", "sessions"],
+    parse: |params| Self::of(params, params.text("from")),
+}, GET "/api/v1/devices/export.csv" {
+    summary: "All devices as a CSV file.",
+    query: FILE_QUERY,
+    form: ResponseFormat::DevicesCsv,
+    parse: |params| Self::of(params, String::new()),
+}, GET "/api/v1/devices/export.jsonl" {
+    summary: "All devices, one JSON object a line.",
+    query: FILE_QUERY,
+    form: ResponseFormat::DevicesJsonLines,
+    parse: |params| Self::of(params, String::new()),
+})]
+async fn export_devices(cx: RequestContext, call: ExportDevices) -> ApiResult<DevicesExport> {
+    let ExportDevices(query) = call;
+    let state = &cx.state;
+    let scope = cx.filter_scope(&query.tenant_id)?;
+    let application = match query.application_id.as_str() {
+        "" => None,
+        text => Some(cx.application(text)?.id),
+    };
+    let first = match query.from.as_str() {
+        "" => DevEui::from_be_bytes([0; 8]),
+        text => parse_eui("from", text)?,
+    };
+    let mut all = state.devices_from(first).filter(|one| {
+        let is_wanted = |tenant| scope.covers(Some(tenant)) && cx.rights(tenant).read;
+        application.is_none_or(|id| id == one.application_id)
+            && state.tenant_of(one.application_id).is_some_and(is_wanted)
+    });
+    let page = all.by_ref().take(usize::try_from(PAGE_MAX).unwrap_or(usize::MAX));
+    let devices = page.map(|one| cx.exported(one, &query)).collect::<Result<_, _>>()?;
+    let next_from = all.next().map_or_else(String::new, |one| one.dev_eui.to_string());
+    Ok(DevicesExport { devices, next_from })
 }
 
 impl RequestContext {
-    fn exported(&self, one: &Device, query: &ExportQuery) -> Result<DeviceToImport, ApiError> {
+    fn exported(&self, one: &Device, query: &ExportQuery) -> ApiResult<DeviceToImport> {
         let application = self.application(&one.application_id.to_string())?;
         let tenant = application.tenant_id;
         if (query.keys || query.sessions) && !self.rights(tenant).devices {

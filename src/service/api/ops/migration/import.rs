@@ -19,9 +19,9 @@ use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put
 
 use crate::ApiError;
 use crate::context::{RequestContext, denied, parse_eui, unfinished_upgrade};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::frequency_plan;
-use crate::http::{Binding, post, schema};
+use crate::http::schema;
 use crate::ops::devices::activation::{activated, parse_dev_addr, session_keys, session_version};
 use crate::ops::devices::batch::{check_region, is_activated};
 use crate::ops::profiles::device_profiles::parse_channels;
@@ -39,130 +39,94 @@ const WAS_DELETED: &str = "it was deleted here with this address: uplinks that a
                            imported counter can be accepted a second time";
 
 /// Import a device from another server (see [`wire::DeviceImport`]).
-#[derive(Clone, Debug)]
-pub struct ImportDevice(pub Box<wire::DeviceImport>);
-
-impl Endpoint for ImportDevice {
-    type Response = DeviceVerdict;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/devices/import",
-                "Import a device from another server, with its activation.",
-                schema::<wire::DeviceImport>,
-                |p| Ok(Self(Box::new(p.whole::<wire::DeviceImport>()?))),
-            )
-            .example(
-                r#"{"device": {"devEui": "70b3d57ed0001234", "name": "room-5",
+#[endpoint(Admin, Write, POST "/api/v1/devices/import" {
+    summary: "Import a device from another server, with its activation.",
+    body: schema::<wire::DeviceImport>,
+    example: r#"{"device": {"devEui": "70b3d57ed0001234", "name": "room-5",
                 "applicationId": "office", "deviceProfileId": "room-sensor"},
                 "deviceKeys": {"nwkKey": "00112233445566778899aabbccddeeff"},
                 "session": {"devAddr": "01020304",
                 "nwkSEncKey": "00112233445566778899aabbccddeeff",
                 "appSKey": "ffeeddccbbaa99887766554433221100", "fCntUp": 8, "nFCntDown": 5},
                 "queue": [{"fPort": 10, "data": "AQI="}]}"#,
-            ),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(import): Self) -> Handled<Self> {
-        let import = *import;
-        let wire::DeviceImport { device, device_keys, session, queue, .. } = import;
-        let options = DevicesImport {
-            replace_session: import.replace_session,
-            replace_keys: import.replace_keys,
-            ..DevicesImport::default()
-        };
-        let given = wire::DeviceToImport { device, device_keys, session, queue, region: None };
-        let mut verdict = DeviceVerdict::default();
-        match cx.import_of(given, &options, &mut verdict)? {
-            Some(one) => cx.commit(cx.import_commands(vec![one])).await.map(|_| verdict),
-            None => Ok(verdict),
-        }
+    parse: |params| Ok(Self(Box::new(params.whole::<wire::DeviceImport>()?))),
+})]
+async fn import_device(
+    cx: RequestContext,
+    import: Box<wire::DeviceImport>,
+) -> ApiResult<DeviceVerdict> {
+    let import = *import;
+    let wire::DeviceImport { device, device_keys, session, queue, .. } = import;
+    let options = DevicesImport {
+        replace_session: import.replace_session,
+        replace_keys: import.replace_keys,
+        ..DevicesImport::default()
+    };
+    let given = wire::DeviceToImport { device, device_keys, session, queue, region: None };
+    let mut verdict = DeviceVerdict::default();
+    match cx.import_of(given, &options, &mut verdict)? {
+        Some(one) => cx.commit(cx.import_commands(vec![one])).await.map(|_| verdict),
+        None => Ok(verdict),
     }
 }
 
 /// Import many devices, or only report what the import would change.
-#[derive(Clone, Debug)]
-pub struct ImportDevices(pub DevicesImport);
-
-impl Endpoint for ImportDevices {
-    type Response = ImportReport;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/devices/import-many",
-                "Import up to 256 devices, all or none; with `dryRun` only show what would be \
-                 done.",
-                schema::<DevicesImport>,
-                |p| Ok(Self(p.whole()?)),
-            )
-            .example(
-                r#"{"applicationId": "office", "deviceProfileId": "room-sensor", "dryRun": true,
+#[endpoint(PerObject, Write, POST "/api/v1/devices/import-many" {
+    summary: "Import up to 256 devices, all or none; with `dryRun` only show what would be done.",
+    body: schema::<DevicesImport>,
+    example: r#"{"applicationId": "office", "deviceProfileId": "room-sensor", "dryRun": true,
                 "devices": [{"device": {"devEui": "70b3d57ed0001234", "name": "room-5"},
                 "deviceKeys": {"nwkKey": "00112233445566778899aabbccddeeff"}}]}"#,
-            ),
-        ]
+    parse: |params| Ok(Self(params.whole()?)),
+})]
+async fn import_devices(cx: RequestContext, mut import: DevicesImport) -> ApiResult<ImportReport> {
+    let count = import.devices.len();
+    if count > IMPORT_DEVICES_MAX {
+        let why = format!("{count} devices, at most {IMPORT_DEVICES_MAX} in one request");
+        return Err(ApiError::invalid("devices", why));
     }
-
-    async fn handle(cx: RequestContext, Self(mut import): Self) -> Handled<Self> {
-        let count = import.devices.len();
-        if count > IMPORT_DEVICES_MAX {
-            let why = format!("{count} devices, at most {IMPORT_DEVICES_MAX} in one request");
-            return Err(ApiError::invalid("devices", why));
+    if let Some(nonce) = import.join_nonce {
+        // That of a deleted device becomes the lowest for all new ones.
+        cx.need_admin()?;
+        if !cx.state.supports(Feature::ImportedJoinNonce) {
+            return Err(unfinished_upgrade());
+        } else if nonce > JOIN_NONCE_MAX {
+            return Err(ApiError::invalid("joinNonce", format!("at most {JOIN_NONCE_MAX}")));
         }
-        if let Some(nonce) = import.join_nonce {
-            // That of a deleted device becomes the lowest for all new ones.
-            cx.need_admin()?;
-            if !cx.state.supports(Feature::ImportedJoinNonce) {
-                return Err(unfinished_upgrade());
-            } else if nonce > JOIN_NONCE_MAX {
-                return Err(ApiError::invalid("joinNonce", format!("at most {JOIN_NONCE_MAX}")));
+    }
+    let (devices, dry_run) = (core::mem::take(&mut import.devices), import.dry_run);
+    let mut report = ImportReport { dry_run, ..ImportReport::default() };
+    let (mut wanted, mut names) = (Vec::new(), BTreeSet::new());
+    for (at, given) in devices.into_iter().enumerate() {
+        let mut verdict = DeviceVerdict::default();
+        let one = cx.import_of(given, &import, &mut verdict).and_then(|one| match &one {
+            Some(again) if !names.insert(again.put.value.dev_eui) => {
+                Err(ApiError::invalid("devEui", "another device of this import has it"))
+            }
+            Some(_) | None => Ok(one),
+        });
+        match one {
+            Ok(one) => wanted.extend(one),
+            Err(error) if dry_run => {
+                (verdict.action, verdict.error) = (ImportAction::Refused, error.to_string());
+            }
+            Err(error) => {
+                let why = format!("{error} (nothing was written; dryRun shows every reason)");
+                return Err(ApiError::invalid(&format!("devices[{at}]"), why));
             }
         }
-        let (devices, dry_run) = (core::mem::take(&mut import.devices), import.dry_run);
-        let mut report = ImportReport { dry_run, ..ImportReport::default() };
-        let (mut wanted, mut names) = (Vec::new(), BTreeSet::new());
-        for (at, given) in devices.into_iter().enumerate() {
-            let mut verdict = DeviceVerdict::default();
-            let one = cx.import_of(given, &import, &mut verdict).and_then(|one| match &one {
-                Some(again) if !names.insert(again.put.value.dev_eui) => {
-                    Err(ApiError::invalid("devEui", "another device of this import has it"))
-                }
-                Some(_) | None => Ok(one),
-            });
-            match one {
-                Ok(one) => wanted.extend(one),
-                Err(error) if dry_run => {
-                    (verdict.action, verdict.error) = (ImportAction::Refused, error.to_string());
-                }
-                Err(error) => {
-                    let why = format!("{error} (nothing was written; dryRun shows every reason)");
-                    return Err(ApiError::invalid(&format!("devices[{at}]"), why));
-                }
-            }
-            report.count(verdict);
-        }
-        if dry_run || wanted.is_empty() {
-            return Ok(report);
-        }
-        cx.commit(cx.import_commands(wanted)).await?;
-        Ok(report)
+        report.count(verdict);
     }
+    if dry_run || wanted.is_empty() {
+        return Ok(report);
+    }
+    cx.commit(cx.import_commands(wanted)).await?;
+    Ok(report)
 }
 
 impl RequestContext {
     /// Converts an imported device from its API representation to its Raft command representation.
-    fn imported(
-        &self,
-        new: Device,
-        import: wire::DeviceToImport,
-    ) -> Result<ImportedDevice, ApiError> {
+    fn imported(&self, new: Device, import: wire::DeviceToImport) -> ApiResult<ImportedDevice> {
         if import.queue.len() > IMPORTED_ITEMS_MAX {
             let why = format!("at most {IMPORTED_ITEMS_MAX} downlinks");
             return Err(ApiError::invalid("queue", why));
@@ -213,7 +177,7 @@ impl RequestContext {
         dev_eui: DevEui,
         profile: &MacProfile,
         keys: &wire::DeviceKeys,
-    ) -> Result<ImportedKeys, ApiError> {
+    ) -> ApiResult<ImportedKeys> {
         let RootKeys { nwk_key, app_key, gen_app_key } =
             self.seal_root_keys(dev_eui, profile.mac_version, keys)?;
         Ok(ImportedKeys { nwk_key, app_key, join_nonce: None, gen_app_key })
@@ -225,7 +189,7 @@ impl RequestContext {
         profile: &MacProfile,
         given: &ImportedSession,
         joins: bool,
-    ) -> Result<DeviceSession, ApiError> {
+    ) -> ApiResult<DeviceSession> {
         let keys = session_keys(
             &given.f_nwk_s_int_key,
             &given.s_nwk_s_int_key,
@@ -280,7 +244,7 @@ impl RequestContext {
         Ok(session)
     }
 
-    fn imported_item(&self, given: ImportedItem) -> Result<QueueItem, ApiError> {
+    fn imported_item(&self, given: ImportedItem) -> ApiResult<QueueItem> {
         let (is_pending, f_cnt_down) = (given.item.is_pending, given.item.f_cnt_down);
         let since: WallTime = given.sent_at.unwrap_or(self.now.wall);
         let mut item = self.item_of_wire(given.item)?;
@@ -299,7 +263,7 @@ impl RequestContext {
         mut given: wire::DeviceToImport,
         options: &DevicesImport,
         verdict: &mut DeviceVerdict,
-    ) -> Result<Option<ImportedDevice>, ApiError> {
+    ) -> ApiResult<Option<ImportedDevice>> {
         verdict.dev_eui.clone_from(&given.device.dev_eui);
         let dev_eui: DevEui = parse_eui("devEui", &given.device.dev_eui)?;
         verdict.dev_eui = dev_eui.to_string();

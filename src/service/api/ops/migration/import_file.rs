@@ -7,8 +7,8 @@ use schemars::json_schema;
 
 use crate::ApiError;
 use crate::context::{RequestContext, denied};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, Params, ResponseFormat, post};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{Params, ResponseFormat};
 use crate::wire::{Empty, FileImportOptions};
 
 const OPTIONS: &[&str] = &[
@@ -29,7 +29,7 @@ const OPTIONS: &[&str] = &[
 pub struct ImportFile(pub Box<FileImportOptions>);
 
 impl ImportFile {
-    fn of(params: &Params, is_preview: bool) -> Result<Self, ApiError> {
+    fn of(params: &Params, is_preview: bool) -> ApiResult<Self> {
         // A misspelt `newOnly`, or a `dryRun`, must not be ignored by a request that writes.
         let is_known = |name: &str| {
             OPTIONS.contains(&name) || (name.starts_with("columns[") && name.ends_with(']'))
@@ -60,44 +60,34 @@ impl ImportFile {
     }
 }
 
-impl Endpoint for ImportFile {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let routes: [Binding<Self>; 2] = [
-            post(
-                "/api/v1/devices/preview-file",
-                "Show what the import of a CSV, xlsx or JSON file would do. The body is the file.",
-                |_| json_schema!({"type": "string", "format": "binary"}),
-                |p| Self::of(p, true),
-            ),
-            post(
-                "/api/v1/devices/import-file",
-                "Import the devices of a CSV, xlsx or JSON file. The body is the file.",
-                |_| json_schema!({"type": "string", "format": "binary"}),
-                |p| Self::of(p, false),
-            ),
-        ];
-        routes.map(|route| route.query(OPTIONS).form(ResponseFormat::ImportProgress)).into()
+#[endpoint(PerObject, Write, POST "/api/v1/devices/preview-file" {
+    summary: "Show what the import of a CSV, xlsx or JSON file would do. The body is the file.",
+    body: |_| json_schema!({"type": "string", "format": "binary"}),
+    query: OPTIONS,
+    form: ResponseFormat::ImportProgress,
+    parse: |params| Self::of(params, true),
+}, POST "/api/v1/devices/import-file" {
+    summary: "Import the devices of a CSV, xlsx or JSON file. The body is the file.",
+    body: |_| json_schema!({"type": "string", "format": "binary"}),
+    query: OPTIONS,
+    form: ResponseFormat::ImportProgress,
+    parse: |params| Self::of(params, false),
+})]
+async fn import_file(cx: RequestContext, call: ImportFile) -> ApiResult<Empty> {
+    let ImportFile(options) = call;
+    let tenant = match options.default_application_id.as_str() {
+        "" => None,
+        text => Some(cx.application(text)?.tenant_id),
+    };
+    let is_allowed = match tenant {
+        Some(tenant) => cx.rights(tenant).devices,
+        None => cx.state.tenants().any(|tenant| cx.rights(tenant.id).devices),
+    };
+    if !is_allowed {
+        return Err(denied("a device administrator"));
     }
-
-    async fn handle(cx: RequestContext, Self(options): Self) -> Handled<Self> {
-        let tenant = match options.default_application_id.as_str() {
-            "" => None,
-            text => Some(cx.application(text)?.tenant_id),
-        };
-        let is_allowed = match tenant {
-            Some(tenant) => cx.rights(tenant).devices,
-            None => cx.state.tenants().any(|tenant| cx.rights(tenant.id).devices),
-        };
-        if !is_allowed {
-            return Err(denied("a device administrator"));
-        }
-        if !options.default_device_profile_id.is_empty() {
-            cx.profile(&options.default_device_profile_id, tenant)?;
-        }
-        Ok(Empty {})
+    if !options.default_device_profile_id.is_empty() {
+        cx.profile(&options.default_device_profile_id, tenant)?;
     }
+    Ok(Empty {})
 }

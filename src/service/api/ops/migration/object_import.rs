@@ -8,8 +8,8 @@ use store::{Feature, Id, Put, Update};
 
 use crate::ApiError;
 use crate::context::{RequestContext, check_text, checked_name, unfinished_upgrade};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, post, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::ops::accounts::tenants::tenant_of_wire;
 use crate::ops::gateways::registration::new_gateway;
 use crate::ops::multicast::groups::put_group;
@@ -21,64 +21,51 @@ use crate::wire::{self, ImportAction, ObjectImport, ObjectVerdict};
 pub struct ImportObject(pub Box<ObjectImport>);
 
 /// The change, and for an object that exists: when it was changed, and whether it is the same.
-type Compared = Result<(Update, Option<(WallTime, bool)>), ApiError>;
+type Compared = ApiResult<(Update, Option<(WallTime, bool)>)>;
 
-impl Endpoint for ImportObject {
-    type Response = ObjectVerdict;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary =
-            "Take over a tenant, application, profile, gateway or multicast group with its ID.";
-        vec![
-            post("/api/v1/objects/import", summary, schema::<ObjectImport>, |p| {
-                Ok(Self(Box::new(p.whole()?)))
-            })
-            .example(
-                r#"{"tenant": {"id": "52f14cd4-c6f1-4fbd-8f87-4025e1d49242", "name": "old"},
+#[endpoint(Admin, Write, POST "/api/v1/objects/import" {
+    summary: "Take over a tenant, application, profile, gateway or multicast group with its ID.",
+    body: schema::<ObjectImport>,
+    example: r#"{"tenant": {"id": "52f14cd4-c6f1-4fbd-8f87-4025e1d49242", "name": "old"},
                 "dryRun": true}"#,
-            ),
-        ]
+    parse: |params| Ok(Self(Box::new(params.whole()?))),
+})]
+async fn import_object(cx: RequestContext, call: ImportObject) -> ApiResult<ObjectVerdict> {
+    let ImportObject(import) = call;
+    if !cx.state.supports(Feature::EqualNames) {
+        return Err(unfinished_upgrade());
     }
-
-    async fn handle(cx: RequestContext, Self(import): Self) -> Handled<Self> {
-        if !cx.state.supports(Feature::EqualNames) {
-            return Err(unfinished_upgrade());
+    let ObjectImport {
+        tenant,
+        application,
+        device_profile,
+        gateway,
+        multicast_group,
+        updated_at,
+        dry_run,
+    } = *import;
+    let (update, old) = match (tenant, application, device_profile, gateway, multicast_group) {
+        (Some(one), None, None, None, None) => cx.compare_tenant(one),
+        (None, Some(one), None, None, None) => cx.compare_application(one),
+        (None, None, Some(one), None, None) => cx.compare_profile(one),
+        (None, None, None, Some(one), None) => cx.compare_gateway(one),
+        (None, None, None, None, Some(one)) => {
+            return cx.import_group(&one, updated_at, dry_run).await;
         }
-        let ObjectImport {
-            tenant,
-            application,
-            device_profile,
-            gateway,
-            multicast_group,
-            updated_at,
-            dry_run,
-        } = *import;
-        let (update, old) = match (tenant, application, device_profile, gateway, multicast_group) {
-            (Some(one), None, None, None, None) => cx.compare_tenant(one),
-            (None, Some(one), None, None, None) => cx.compare_application(one),
-            (None, None, Some(one), None, None) => cx.compare_profile(one),
-            (None, None, None, Some(one), None) => cx.compare_gateway(one),
-            (None, None, None, None, Some(one)) => {
-                return cx.import_group(&one, updated_at, dry_run).await;
-            }
-            _ => Err(ApiError::invalid(
-                "body",
-                "one tenant, application, deviceProfile, gateway or multicastGroup",
-            )),
-        }?;
-        let action = action_of(old, updated_at);
-        let is_taken = !matches!(action, ImportAction::Unchanged | ImportAction::Kept);
-        let codec =
-            if let Update::DeviceProfile(put) = &update { put.value.codec.clone() } else { None };
-        let command =
-            (is_taken && !dry_run).then(|| update.into_command(None).allowing_equal_name());
-        // The profile's devices must move, even if its script is broken there.
-        let warning = cx.compile_error(codec.as_ref().filter(|_| is_taken)).await?;
-        cx.commit(Vec::from_iter(command)).await?;
-        Ok(ObjectVerdict { action, warning: warning.unwrap_or_default() })
-    }
+        _ => Err(ApiError::invalid(
+            "body",
+            "one tenant, application, deviceProfile, gateway or multicastGroup",
+        )),
+    }?;
+    let action = action_of(old, updated_at);
+    let is_taken = !matches!(action, ImportAction::Unchanged | ImportAction::Kept);
+    let codec =
+        if let Update::DeviceProfile(put) = &update { put.value.codec.clone() } else { None };
+    let command = (is_taken && !dry_run).then(|| update.into_command(None).allowing_equal_name());
+    // The profile's devices must move, even if its script is broken there.
+    let warning = cx.compile_error(codec.as_ref().filter(|_| is_taken)).await?;
+    cx.commit(Vec::from_iter(command)).await?;
+    Ok(ObjectVerdict { action, warning: warning.unwrap_or_default() })
 }
 
 fn action_of(old: Option<(WallTime, bool)>, updated_at: Option<WallTime>) -> ImportAction {
@@ -90,7 +77,7 @@ fn action_of(old: Option<(WallTime, bool)>, updated_at: Option<WallTime>) -> Imp
     }
 }
 
-fn id_of(field: &str, text: &str) -> Result<Id, ApiError> {
+fn id_of(field: &str, text: &str) -> ApiResult<Id> {
     text.parse().map_err(|_| ApiError::invalid(field, "a UUID is needed"))
 }
 
@@ -112,7 +99,7 @@ impl RequestContext {
         one: &wire::MulticastGroup,
         updated_at: Option<WallTime>,
         dry_run: bool,
-    ) -> Handled<ImportObject> {
+    ) -> ApiResult<ObjectVerdict> {
         let (id, application) =
             (id_of("id", &one.id)?, id_of("applicationId", &one.application_id)?);
         let (old, new) =

@@ -10,15 +10,15 @@ use store::alerts::AlertKind;
 use super::alert_lists::{self, AlertScope, view_of};
 use crate::ApiError;
 use crate::context::{RequestContext, denied};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, put, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::wire::{self, Empty, ListQuery};
 
 /// Maximum length of the comment of an acknowledgement.
 const COMMENT_BYTES_MAX: usize = 1_000;
 
 /// Returns the caller's rights in one tenant or, if the text is empty, in all that it can see.
-fn scope(cx: &RequestContext, tenant: &str) -> Result<AlertScope, ApiError> {
+fn scope(cx: &RequestContext, tenant: &str) -> ApiResult<AlertScope> {
     let in_tenant = |id: Id| {
         let rights = cx.rights(id);
         rights.read.then_some((Some(id), (rights.devices, rights.gateways)))
@@ -33,7 +33,7 @@ fn scope(cx: &RequestContext, tenant: &str) -> Result<AlertScope, ApiError> {
 }
 
 /// Parses a list like `disk,codec_failing`.
-fn parse_kinds(text: &str) -> Result<Vec<AlertKind>, ApiError> {
+fn parse_kinds(text: &str) -> ApiResult<Vec<AlertKind>> {
     let parse = |word: &str| {
         let word = word.to_ascii_lowercase().replace('-', "_");
         let known = KINDS.iter().find(|(_, name, _)| *name == word);
@@ -56,31 +56,23 @@ pub struct ListAlerts {
     pub kinds: String,
 }
 
-impl Endpoint for ListAlerts {
-    type Response = wire::AlertList;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/v1/alerts", "List the open alerts, or those that have ended.", |p| {
-                let kinds = p.text("kinds");
-                Ok(Self { query: p.list()?, ended: p.flag("ended")?, kinds })
-            })
-            .query(&["limit", "offset", "tenantId", "ended", "kinds"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, request: Self) -> Handled<Self> {
-        let kinds = parse_kinds(&request.kinds)?;
-        let scope = scope(&cx, &request.query.tenant_id)?;
-        let view = view_of(&cx).await?;
-        let history = cx.backend.history()?;
-        let mut list = alert_lists::list(history, &view, &scope, &request, &kinds).await;
-        let is_enabled = cx.backend.outbound()?.alert_settings().is_some();
-        list.warnings.extend(alert_lists::warning(&view, is_enabled));
-        Ok(list)
-    }
+#[endpoint(PerObject, AlwaysLocal, GET "/api/v1/alerts" {
+    summary: "List the open alerts, or those that have ended.",
+    query: &["limit", "offset", "tenantId", "ended", "kinds"],
+    parse: |params| {
+        let kinds = params.text("kinds");
+        Ok(Self { query: params.list()?, ended: params.flag("ended")?, kinds })
+    },
+})]
+async fn list_alerts(cx: RequestContext, request: ListAlerts) -> ApiResult<wire::AlertList> {
+    let kinds = parse_kinds(&request.kinds)?;
+    let scope = scope(&cx, &request.query.tenant_id)?;
+    let view = view_of(&cx).await?;
+    let history = cx.backend.history()?;
+    let mut list = alert_lists::list(history, &view, &scope, &request, &kinds).await;
+    let is_enabled = cx.backend.outbound()?.alert_settings().is_some();
+    list.warnings.extend(alert_lists::warning(&view, is_enabled));
+    Ok(list)
 }
 
 /// Acknowledge an open alert, or take that back.
@@ -92,38 +84,34 @@ pub struct AcknowledgeAlert {
     pub comment: Option<String>,
 }
 
-impl Endpoint for AcknowledgeAlert {
-    type Response = wire::AlertReceipt;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        const PATH: &str = "/api/v1/alerts/{id}/acknowledgement";
-        vec![
-            put(PATH, "Acknowledge an open alert.", schema::<AcknowledgeRequest>, |p| {
-                let comment = Some(p.whole::<AcknowledgeRequest>()?.comment);
-                Ok(Self { id: p.path("id"), comment })
-            })
-            .example(r#"{"comment": "The electrician comes on Monday."}"#),
-            delete(PATH, "Take an acknowledgement back.", |p| {
-                Ok(Self { id: p.path("id"), comment: None })
-            }),
-        ]
+#[endpoint(PerObject, AlwaysLocal, PUT "/api/v1/alerts/{id}/acknowledgement" {
+    summary: "Acknowledge an open alert.",
+    body: schema::<AcknowledgeRequest>,
+    example: r#"{"comment": "The electrician comes on Monday."}"#,
+    parse: |params| {
+        let comment = Some(params.whole::<AcknowledgeRequest>()?.comment);
+        Ok(Self { id: params.path("id"), comment })
+    },
+}, DELETE "/api/v1/alerts/{id}/acknowledgement" {
+    summary: "Take an acknowledgement back.",
+    parse: |params| Ok(Self { id: params.path("id"), comment: None }),
+})]
+async fn acknowledge_alert(
+    cx: RequestContext,
+    call: AcknowledgeAlert,
+) -> ApiResult<wire::AlertReceipt> {
+    let AcknowledgeAlert { id, comment } = call;
+    if cx.caller.is_read_only {
+        return Err(denied("an administrator"));
     }
-
-    async fn handle(cx: RequestContext, Self { id, comment }: Self) -> Handled<Self> {
-        if cx.caller.is_read_only {
-            return Err(denied("an administrator"));
-        }
-        if comment.as_ref().is_some_and(|text| text.len() > COMMENT_BYTES_MAX) {
-            return Err(ApiError::invalid("comment", format!("at most {COMMENT_BYTES_MAX} bytes")));
-        }
-        let user = cx.caller.user.and_then(|id| cx.state.user(id));
-        let author = user.map(|user| user.email.clone()).unwrap_or_default();
-        let note = comment.map(|text| history::Note { text, author, written_at: cx.now.wall });
-        let view = view_of(&cx).await?;
-        alert_lists::acknowledge(cx.backend.history()?, &view, &scope(&cx, "")?, &id, note).await
+    if comment.as_ref().is_some_and(|text| text.len() > COMMENT_BYTES_MAX) {
+        return Err(ApiError::invalid("comment", format!("at most {COMMENT_BYTES_MAX} bytes")));
     }
+    let user = cx.caller.user.and_then(|id| cx.state.user(id));
+    let author = user.map(|user| user.email.clone()).unwrap_or_default();
+    let note = comment.map(|text| history::Note { text, author, written_at: cx.now.wall });
+    let view = view_of(&cx).await?;
+    alert_lists::acknowledge(cx.backend.history()?, &view, &scope(&cx, "")?, &id, note).await
 }
 
 /// A request to acknowledge an alert.
@@ -135,43 +123,19 @@ struct AcknowledgeRequest {
 }
 
 /// Show where notifications go.
-#[derive(Clone, Debug)]
-pub struct ListAlertChannels;
-
-impl Endpoint for ListAlertChannels {
-    type Response = wire::AlertChannels;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::ClusterRead;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/v1/alert-channels", "Where notifications go, and what waits.", |_| Ok(Self))]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let settings = cx.backend.outbound()?.alert_settings();
-        Ok(alert_lists::channels(settings.as_ref(), &view_of(&cx).await?))
-    }
+#[endpoint(ClusterRead, AlwaysLocal, GET "/api/v1/alert-channels" {
+    summary: "Where notifications go, and what waits.",
+})]
+async fn list_alert_channels(cx: RequestContext) -> ApiResult<wire::AlertChannels> {
+    let settings = cx.backend.outbound()?.alert_settings();
+    Ok(alert_lists::channels(settings.as_ref(), &view_of(&cx).await?))
 }
 
 /// Send a test from this node through each channel that is set up.
-#[derive(Clone, Debug)]
-pub struct TestAlertChannels;
-
-impl Endpoint for TestAlertChannels {
-    type Response = wire::AlertChannels;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![post(
-            "/api/v1/alert-channels/test",
-            "Send a test through each channel; 200 also if one fails.",
-            schema::<Empty>,
-            |_| Ok(Self),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        alert_lists::test(&cx, &view_of(&cx).await?).await
-    }
+#[endpoint(Admin, AlwaysLocal, POST "/api/v1/alert-channels/test" {
+    summary: "Send a test through each channel; 200 also if one fails.",
+    body: schema::<Empty>,
+})]
+async fn test_alert_channels(cx: RequestContext) -> ApiResult<wire::AlertChannels> {
+    alert_lists::test(&cx, &view_of(&cx).await?).await
 }

@@ -9,10 +9,9 @@ use lorawan::DutyCycle;
 
 use super::history::time_range;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::history_queries::graph::{GraphQuery, TimeRange};
 use crate::history_queries::series::SENT_AIRTIME_BY_FREQUENCY;
-use crate::http::{Binding, get};
 use crate::wire::{AggregatedMetric, DutyCycleMetrics, Graph, MetricDataset, Resolution};
 
 /// The time over which a duty cycle counts.
@@ -20,41 +19,30 @@ const WINDOW_MINUTES: usize = 60;
 const WINDOW: Duration = Duration::from_hours(1);
 
 /// Fetch how much of its duty cycle a gateway has used, by its EUI or name.
-#[derive(Clone, Debug)]
-pub struct GetDutyCycleMetrics(pub String, pub TimeRange);
-
-impl Endpoint for GetDutyCycleMetrics {
-    type Response = DutyCycleMetrics;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "Air time in each sub-band, by the minute.";
-        vec![
-            get("/api/gateways/{gatewayId}/duty-cycle-metrics", summary, |p| {
-                Ok(Self(p.path("gatewayId"), time_range(p)?))
-            })
-            .query(&["start", "end"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(gateway, range): Self) -> Handled<Self> {
-        let gateway = cx.gateway(&gateway)?;
-        let region = node::radio_plan(&cx.state, &cx.settings, gateway).ok().map(|it| it.region);
-        // Without a plan, only the sub-bands in which it has sent lately are known.
-        let id = gateway.gateway_id;
-        let recent = cx.backend.with_node(move |node, now| node.airtime_used(now, id)).await?;
-        let sub_band_of = move |hertz| {
-            let mut recent = recent.iter().map(|one| one.sub_band);
-            let known = recent.find(|one| (one.from_hz..=one.to_hz).contains(&hertz));
-            known.or_else(|| region?.duty_cycle(hertz))
-        };
-        let range =
-            range.begun_earlier(cx.now.wall, WINDOW.saturating_sub(Duration::from_mins(1)))?;
-        let query = GraphQuery { range, resolution: Some(Resolution::Minute) };
-        let graph = cx.graph_of(cx.gateway_owner(gateway)?, SENT_AIRTIME_BY_FREQUENCY, query);
-        Ok(metrics(graph.await?, sub_band_of))
-    }
+#[endpoint(PerObject, AlwaysLocal, GET "/api/gateways/{gatewayId}/duty-cycle-metrics" {
+    summary: "Air time in each sub-band, by the minute.",
+    query: &["start", "end"],
+    parse: |params| Ok(Self(params.path("gatewayId"), time_range(params)?)),
+})]
+async fn get_duty_cycle_metrics(
+    cx: RequestContext,
+    gateway: String,
+    range: TimeRange,
+) -> ApiResult<DutyCycleMetrics> {
+    let gateway = cx.gateway(&gateway)?;
+    let region = node::radio_plan(&cx.state, &cx.settings, gateway).ok().map(|it| it.region);
+    // Without a plan, only the sub-bands in which it has sent lately are known.
+    let id = gateway.gateway_id;
+    let recent = cx.backend.with_node(move |node, now| node.airtime_used(now, id)).await?;
+    let sub_band_of = move |hertz| {
+        let mut recent = recent.iter().map(|one| one.sub_band);
+        let known = recent.find(|one| (one.from_hz..=one.to_hz).contains(&hertz));
+        known.or_else(|| region?.duty_cycle(hertz))
+    };
+    let range = range.begun_earlier(cx.now.wall, WINDOW.saturating_sub(Duration::from_mins(1)))?;
+    let query = GraphQuery { range, resolution: Some(Resolution::Minute) };
+    let graph = cx.graph_of(cx.gateway_owner(gateway)?, SENT_AIRTIME_BY_FREQUENCY, query);
+    Ok(metrics(graph.await?, sub_band_of))
 }
 
 /// * `graph`: microseconds by frequency, from 59 minutes before the first that is shown.

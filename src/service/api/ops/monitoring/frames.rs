@@ -7,9 +7,9 @@ use serde::de::DeserializeOwned;
 use crate::ApiError;
 use crate::call::FrameFilter;
 use crate::context::{RequestContext, denied};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::history_queries;
-use crate::http::{Binding, Params, ResponseFormat, get};
+use crate::http::{Params, ResponseFormat};
 use crate::wire::{self, List};
 use reports::question::{CursorError, ITEMS_MAX, Selection, Subject};
 
@@ -30,190 +30,101 @@ const FRAME_QUERY: &[&str] = &[
 ];
 
 /// Fetch records of frames from all nodes.
-#[derive(Clone, Debug)]
-pub struct ListFrames(pub FrameFilter);
-
-impl Endpoint for ListFrames {
-    type Response = wire::FramePage;
-    const KIND: Kind = Kind::Local;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get(
-                "/api/v1/frames",
-                "The last frames of the cluster, newest first: 100, or `limit` up to 200. With \
-                 `cursor` the frames that follow.",
-                |p| Ok(Self(filter(p)?)),
-            )
-            .query(FRAME_QUERY),
-            get(
-                "/api/v1/frames/stream",
-                "The same, and then the frames as they come: text/event-stream if accepted, else \
-                 one JSON a line.",
-                |p| Ok(Self(filter(p)?)),
-            )
-            .query(FRAME_QUERY)
-            .form(ResponseFormat::FrameStream),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(filter): Self) -> Handled<Self> {
-        let selection = cx.selection(&filter)?;
-        let answers = cx.ask_members(&filter.tenant_id, Subject::Frames(selection.clone())).await?;
-        Ok(answers.frames(&selection))
-    }
+#[endpoint(PerObject, Local, GET "/api/v1/frames" {
+    summary: "The last frames of the cluster, newest first: 100, or `limit` up to 200. With \
+        `cursor` the frames that follow.",
+    query: FRAME_QUERY,
+    parse: |params| Ok(Self(filter(params)?)),
+}, GET "/api/v1/frames/stream" {
+    summary: "The same, and then the frames as they come: text/event-stream if accepted, else one \
+        JSON a line.",
+    query: FRAME_QUERY,
+    form: ResponseFormat::FrameStream,
+    parse: |params| Ok(Self(filter(params)?)),
+})]
+async fn list_frames(cx: RequestContext, filter: FrameFilter) -> ApiResult<wire::FramePage> {
+    let selection = cx.selection(&filter)?;
+    let answers = cx.ask_members(&filter.tenant_id, Subject::Frames(selection.clone())).await?;
+    Ok(answers.frames(&selection))
 }
 
 /// Fetch the record of one frame, by its ID.
-#[derive(Clone, Debug)]
-pub struct GetFrame(pub String);
-
-impl Endpoint for GetFrame {
-    type Response = wire::Frame;
-    const KIND: Kind = Kind::Local;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "One frame: a live one while its node still has it, or one of the past.";
-        vec![get("/api/v1/frames/{id}", summary, |p| Ok(Self(p.path("id"))))]
+#[endpoint(PerObject, Local, GET "/api/v1/frames/{id}" {
+    summary: "One frame: a live one while its node still has it, or one of the past.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_frame(cx: RequestContext, id: String) -> ApiResult<wire::Frame> {
+    if id.starts_with(history_queries::frames::ID_PREFIX) {
+        return cx.past_frame(&id).await;
     }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        if id.starts_with(history_queries::frames::ID_PREFIX) {
-            return cx.past_frame(&id).await;
-        }
-        let unknown = || ApiError::NotFound("there is no such frame: IDs are like 1-3-4711".into());
-        let records = id.parse().ok().filter(|_| !id.is_empty());
-        cx.ask_members("", Subject::Frame(records.ok_or_else(unknown)?)).await?.frame()
-    }
+    let unknown = || ApiError::NotFound("there is no such frame: IDs are like 1-3-4711".into());
+    let records = id.parse().ok().filter(|_| !id.is_empty());
+    cx.ask_members("", Subject::Frame(records.ok_or_else(unknown)?)).await?.frame()
 }
 
 /// Fetch lines from the live views of all nodes.
-#[derive(Clone, Debug)]
-pub struct WatchCluster(pub FrameFilter);
-
-impl Endpoint for WatchCluster {
-    type Response = wire::ClusterWatchPage;
-    const KIND: Kind = Kind::Local;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get(
-                "/api/v1/watch/cluster",
-                "The last lines of all nodes: 100, or `limit` up to 200. With `cursor` the lines \
-                 that follow.",
-                |p| Ok(Self(filter(p)?)),
-            )
-            .query(&["cursor", "limit", "devEui", "gatewayId"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(filter): Self) -> Handled<Self> {
-        let selection = cx.selection(&filter)?;
-        Ok(cx.ask_members("", Subject::Lines(selection.clone())).await?.lines(&selection))
-    }
+#[endpoint(PerObject, Local, GET "/api/v1/watch/cluster" {
+    summary: "The last lines of all nodes: 100, or `limit` up to 200. With `cursor` the lines that \
+        follow.",
+    query: &["cursor", "limit", "devEui", "gatewayId"],
+    parse: |params| Ok(Self(filter(params)?)),
+})]
+async fn watch_cluster(
+    cx: RequestContext,
+    filter: FrameFilter,
+) -> ApiResult<wire::ClusterWatchPage> {
+    let selection = cx.selection(&filter)?;
+    Ok(cx.ask_members("", Subject::Lines(selection.clone())).await?.lines(&selection))
 }
 
 /// Count the frames of all nodes by minute: those of the given tenant, or all that the caller sees.
-#[derive(Clone, Debug)]
-pub struct GetTraffic(pub String);
-
-impl Endpoint for GetTraffic {
-    type Response = wire::Traffic;
-    const KIND: Kind = Kind::Local;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/v1/traffic", "Frames per minute in the last hour.", |p| {
-                Ok(Self(p.text("tenantId")))
-            })
-            .query(&["tenantId"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(tenant): Self) -> Handled<Self> {
-        Ok(cx.ask_members(&tenant, Subject::Traffic).await?.traffic(cx.now.wall))
-    }
+#[endpoint(PerObject, Local, GET "/api/v1/traffic" {
+    summary: "Frames per minute in the last hour.",
+    query: &["tenantId"],
+    parse: |params| Ok(Self(params.text("tenantId"))),
+})]
+async fn get_traffic(cx: RequestContext, tenant: String) -> ApiResult<wire::Traffic> {
+    Ok(cx.ask_members(&tenant, Subject::Traffic).await?.traffic(cx.now.wall))
 }
 
 /// List the devices that were heard and refused: for the given tenant, or for all of the caller.
-#[derive(Clone, Debug)]
-pub struct ListUnknownDevices(pub String);
-
-impl Endpoint for ListUnknownDevices {
-    type Response = wire::UnknownDevices;
-    const KIND: Kind = Kind::Local;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get(
-                "/api/v1/devices/unknown",
-                "Devices that your gateways hear but that are not registered, and refused joins.",
-                |p| Ok(Self(p.text("tenantId"))),
-            )
-            .query(&["tenantId"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(tenant): Self) -> Handled<Self> {
-        Ok(cx.ask_members(&tenant, Subject::UnknownDevices).await?.unknown_devices())
-    }
+#[endpoint(PerObject, Local, GET "/api/v1/devices/unknown" {
+    summary: "Devices that your gateways hear but that are not registered, and refused joins.",
+    query: &["tenantId"],
+    parse: |params| Ok(Self(params.text("tenantId"))),
+})]
+async fn list_unknown_devices(
+    cx: RequestContext,
+    tenant: String,
+) -> ApiResult<wire::UnknownDevices> {
+    Ok(cx.ask_members(&tenant, Subject::UnknownDevices).await?.unknown_devices())
 }
 
 /// List the gateways that send messages to any node but are not registered.
-#[derive(Clone, Debug)]
-pub struct ListUnknownGatewaysOfCluster;
-
-impl Endpoint for ListUnknownGatewaysOfCluster {
-    type Response = List<wire::UnknownGateway>;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/v1/gateways/unknown",
-            "Gateways that are not registered, from all nodes that answer.",
-            |_| Ok(Self),
-        )]
+#[endpoint(PerObject, Read, GET "/api/v1/gateways/unknown" {
+    summary: "Gateways that are not registered, from all nodes that answer.",
+})]
+async fn list_unknown_gateways_of_cluster(
+    cx: RequestContext,
+) -> ApiResult<List<wire::UnknownGateway>> {
+    let mut tenants = cx.state.tenants();
+    if !cx.caller.is_admin && !tenants.any(|one| cx.rights(one.id).gateways) {
+        return Err(denied("a gateway administrator"));
     }
-
-    async fn handle(cx: RequestContext, _: Self) -> Handled<Self> {
-        let mut tenants = cx.state.tenants();
-        if !cx.caller.is_admin && !tenants.any(|one| cx.rights(one.id).gateways) {
-            return Err(denied("a gateway administrator"));
-        }
-        Ok(cx.ask_members("", Subject::UnknownGateways).await?.unknown_gateways())
-    }
+    Ok(cx.ask_members("", Subject::UnknownGateways).await?.unknown_gateways())
 }
 
 /// Fetch the status reports of a gateway, by its EUI or name.
-#[derive(Clone, Debug)]
-pub struct GetGatewayStats(pub String);
-
-impl Endpoint for GetGatewayStats {
-    type Response = wire::GatewayStats;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get(
-            "/api/v1/gateways/{gatewayId}/stats",
-            "The last status reports of a gateway, from all nodes.",
-            |p| Ok(Self(p.path("gatewayId"))),
-        )]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let subject = Subject::GatewayStats(cx.gateway(&id)?.gateway_id);
-        Ok(cx.ask_members("", subject).await?.gateway_stats())
-    }
+#[endpoint(PerObject, Read, GET "/api/v1/gateways/{gatewayId}/stats" {
+    summary: "The last status reports of a gateway, from all nodes.",
+    parse: |params| Ok(Self(params.path("gatewayId"))),
+})]
+async fn get_gateway_stats(cx: RequestContext, id: String) -> ApiResult<wire::GatewayStats> {
+    let subject = Subject::GatewayStats(cx.gateway(&id)?.gateway_id);
+    Ok(cx.ask_members("", subject).await?.gateway_stats())
 }
 
-pub(super) fn filter(params: &Params) -> Result<FrameFilter, ApiError> {
+pub(super) fn filter(params: &Params) -> ApiResult<FrameFilter> {
     // `Last-Event-ID` arrives as `after`, and is newer than the query of a stream that reconnects.
     let cursor = params.query.get("after").cloned().unwrap_or_else(|| params.text("cursor"));
     let outcomes = "`accepted`, `buffered`, `repeated`, `refused` or `unknown`";
@@ -236,14 +147,14 @@ pub(super) fn one_of<T: DeserializeOwned>(
     params: &Params,
     name: &str,
     values: &str,
-) -> Result<Option<T>, ApiError> {
+) -> ApiResult<Option<T>> {
     let text = Some(params.text(name).to_lowercase()).filter(|text| !text.is_empty());
     let value = text.map(|text| serde_json::from_value(text.into())).transpose();
     value.map_err(|_| ApiError::invalid(name, format!("{values} is needed")))
 }
 
 impl RequestContext {
-    pub(crate) fn selection(&self, filter: &FrameFilter) -> Result<Selection, ApiError> {
+    pub(crate) fn selection(&self, filter: &FrameFilter) -> ApiResult<Selection> {
         let application = match filter.application_id.as_str() {
             "" => None,
             text => Some(self.application(text)?.id.0),

@@ -6,9 +6,9 @@
 use super::history::time_range;
 use crate::ApiError;
 use crate::context::RequestContext;
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::history_queries::graph::GraphQuery;
-use crate::http::{Binding, Params, get};
+use crate::http::Params;
 use crate::wire::{
     AggregatedMetric, DeviceLinkMetrics, DeviceMetrics, GatewayMetrics, Graph, GraphSeries,
     MetricDataset, Resolution,
@@ -17,81 +17,52 @@ use crate::wire::{
 const QUERY: &[&str] = &["start", "end", "aggregation"];
 
 /// Fetch the link metrics of a device, by its DevEUI or name.
-#[derive(Clone, Debug)]
-pub struct GetLinkMetrics(pub String, pub GraphQuery);
-
-impl Endpoint for GetLinkMetrics {
-    type Response = DeviceLinkMetrics;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get(
-                "/api/devices/{devEui}/link-metrics",
-                "Frames, signal and errors over time.",
-                |p| Ok(Self(p.path("devEui"), query(p)?)),
-            )
-            .query(QUERY),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(device, query): Self) -> Handled<Self> {
-        let owner = cx.device_owner(cx.device(&device)?.0)?;
-        cx.graph(owner, query).await.map(of_device)
-    }
+#[endpoint(PerObject, AlwaysLocal, GET "/api/devices/{devEui}/link-metrics" {
+    summary: "Frames, signal and errors over time.",
+    query: QUERY,
+    parse: |params| Ok(Self(params.path("devEui"), query(params)?)),
+})]
+async fn get_link_metrics(
+    cx: RequestContext,
+    device: String,
+    query: GraphQuery,
+) -> ApiResult<DeviceLinkMetrics> {
+    let owner = cx.device_owner(cx.device(&device)?.0)?;
+    cx.graph(owner, query).await.map(of_device)
 }
 
 /// Fetch the decoded numbers of a device, by its DevEUI or name.
-#[derive(Clone, Debug)]
-pub struct GetDeviceMetrics(pub String, pub GraphQuery);
-
-impl Endpoint for GetDeviceMetrics {
-    type Response = DeviceMetrics;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/devices/{devEui}/metrics", "Decoded numbers over time.", |p| {
-                Ok(Self(p.path("devEui"), query(p)?))
-            })
-            .query(QUERY),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(device, query): Self) -> Handled<Self> {
-        let owner = cx.device_owner(cx.device(&device)?.0)?;
-        cx.graph(owner, query).await.map(measurements)
-    }
+#[endpoint(PerObject, AlwaysLocal, GET "/api/devices/{devEui}/metrics" {
+    summary: "Decoded numbers over time.",
+    query: QUERY,
+    parse: |params| Ok(Self(params.path("devEui"), query(params)?)),
+})]
+async fn get_device_metrics(
+    cx: RequestContext,
+    device: String,
+    query: GraphQuery,
+) -> ApiResult<DeviceMetrics> {
+    let owner = cx.device_owner(cx.device(&device)?.0)?;
+    cx.graph(owner, query).await.map(measurements)
 }
 
 /// Fetch the metrics of a gateway, by its EUI or name.
-#[derive(Clone, Debug)]
-pub struct GetGatewayMetrics(pub String, pub GraphQuery);
-
-impl Endpoint for GetGatewayMetrics {
-    type Response = GatewayMetrics;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/gateways/{gatewayId}/metrics", "Frames received and sent over time.", |p| {
-                Ok(Self(p.path("gatewayId"), query(p)?))
-            })
-            .query(QUERY),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(gateway, query): Self) -> Handled<Self> {
-        let owner = cx.gateway_owner(cx.gateway(&gateway)?)?;
-        cx.graph(owner, query).await.map(of_gateway)
-    }
+#[endpoint(PerObject, AlwaysLocal, GET "/api/gateways/{gatewayId}/metrics" {
+    summary: "Frames received and sent over time.",
+    query: QUERY,
+    parse: |params| Ok(Self(params.path("gatewayId"), query(params)?)),
+})]
+async fn get_gateway_metrics(
+    cx: RequestContext,
+    gateway: String,
+    query: GraphQuery,
+) -> ApiResult<GatewayMetrics> {
+    let owner = cx.gateway_owner(cx.gateway(&gateway)?)?;
+    cx.graph(owner, query).await.map(of_gateway)
 }
 
 /// Parses the range, and the enum `Aggregation` by name or number.
-fn query(params: &Params) -> Result<GraphQuery, ApiError> {
+fn query(params: &Params) -> ApiResult<GraphQuery> {
     let resolution = match params.text("aggregation").trim().to_ascii_uppercase().as_str() {
         "" | "0" | "HOUR" => Resolution::Hour,
         "1" | "DAY" => Resolution::Day,

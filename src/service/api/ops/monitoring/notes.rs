@@ -6,9 +6,9 @@ use history::Owner;
 
 use crate::ApiError;
 use crate::context::{RequestContext, denied};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::history_queries::Gaps;
-use crate::http::{Binding, Params, delete, get, put, schema};
+use crate::http::{Params, schema};
 use crate::wire::{self, NoteDetails, NoteText};
 
 /// Maximum size of a note's text. With the longest name of an author it fits a row.
@@ -35,96 +35,71 @@ impl NoteSubject {
 }
 
 /// Fetch a note.
-#[derive(Clone, Debug)]
-pub struct GetNote(pub NoteSubject);
-
-impl Endpoint for GetNote {
-    type Response = NoteDetails;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get(OF_DEVICE, "The note on a device.", |p| Ok(Self(NoteSubject::of(p, OF_DEVICE)))),
-            get(OF_GATEWAY, "The note on a gateway.", |p| Ok(Self(NoteSubject::of(p, OF_GATEWAY)))),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(subject): Self) -> Handled<Self> {
-        let owner = match &subject {
-            NoteSubject::Device(text) => cx.device_owner(cx.device(text)?.0)?,
-            NoteSubject::Gateway(text) => cx.gateway_owner(cx.gateway(text)?)?,
-        };
-        let (table, key) = history::Note::key(owner);
-        let query = Query {
-            table,
-            subject: Some(key.subject),
-            span: Span { from: key, to: key },
-            newest_first: false,
-            limit: 1,
-            filter: Vec::new(),
-        };
-        let answer = cx.history()?.read(query).await?;
-        let note = answer.rows.first().and_then(history::Note::from_row).map(shown);
-        Ok(NoteDetails { note, coverage: Gaps::of_read(&answer).coverage(&cx.state) })
-    }
+#[endpoint(PerObject, AlwaysLocal, GET "/api/v1/history/devices/{devEui}/note" {
+    summary: "The note on a device.",
+    parse: |params| Ok(Self(NoteSubject::of(params, OF_DEVICE))),
+}, GET "/api/v1/history/gateways/{gatewayId}/note" {
+    summary: "The note on a gateway.",
+    parse: |params| Ok(Self(NoteSubject::of(params, OF_GATEWAY))),
+})]
+async fn get_note(cx: RequestContext, subject: NoteSubject) -> ApiResult<NoteDetails> {
+    let owner = match &subject {
+        NoteSubject::Device(text) => cx.device_owner(cx.device(text)?.0)?,
+        NoteSubject::Gateway(text) => cx.gateway_owner(cx.gateway(text)?)?,
+    };
+    let (table, key) = history::Note::key(owner);
+    let query = Query {
+        table,
+        subject: Some(key.subject),
+        span: Span { from: key, to: key },
+        newest_first: false,
+        limit: 1,
+        filter: Vec::new(),
+    };
+    let answer = cx.history()?.read(query).await?;
+    let note = answer.rows.first().and_then(history::Note::from_row).map(shown);
+    Ok(NoteDetails { note, coverage: Gaps::of_read(&answer).coverage(&cx.state) })
 }
 
 /// Write a note with this text, in place of the one before.
-#[derive(Clone, Debug)]
-pub struct SetNote(pub NoteSubject, pub String);
-
-impl Endpoint for SetNote {
-    type Response = NoteDetails;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(OF_DEVICE, "Replaces it, also without a quorum.", schema::<NoteText>, |p| {
-                Ok(Self(NoteSubject::of(p, OF_DEVICE), p.whole::<NoteText>()?.text))
-            })
-            .example(r#"{"text": "Battery changed in May."}"#),
-            put(OF_GATEWAY, "Replaces it, also without a quorum.", schema::<NoteText>, |p| {
-                Ok(Self(NoteSubject::of(p, OF_GATEWAY), p.whole::<NoteText>()?.text))
-            })
-            .example(r#"{"text": "The key to the roof is at the reception."}"#),
-        ]
+#[endpoint(PerObject, AlwaysLocal, PUT "/api/v1/history/devices/{devEui}/note" {
+    summary: "Replaces it, also without a quorum.",
+    body: schema::<NoteText>,
+    example: r#"{"text": "Battery changed in May."}"#,
+    parse: |params| Ok(Self(NoteSubject::of(params, OF_DEVICE), params.whole::<NoteText>()?.text)),
+}, PUT "/api/v1/history/gateways/{gatewayId}/note" {
+    summary: "Replaces it, also without a quorum.",
+    body: schema::<NoteText>,
+    example: r#"{"text": "The key to the roof is at the reception."}"#,
+    parse: |params| Ok(Self(NoteSubject::of(params, OF_GATEWAY), params.whole::<NoteText>()?.text)),
+})]
+async fn set_note(
+    cx: RequestContext,
+    subject: NoteSubject,
+    text: String,
+) -> ApiResult<NoteDetails> {
+    let owner = owner_to_change(&cx, &subject)?;
+    if text.trim().is_empty() || text.len() > TEXT_BYTES_MAX {
+        let why = format!("a text of 1 to {TEXT_BYTES_MAX} bytes is needed");
+        return Err(ApiError::invalid("text", why));
     }
-
-    async fn handle(cx: RequestContext, Self(subject, text): Self) -> Handled<Self> {
-        let owner = owner_to_change(&cx, &subject)?;
-        if text.trim().is_empty() || text.len() > TEXT_BYTES_MAX {
-            let why = format!("a text of 1 to {TEXT_BYTES_MAX} bytes is needed");
-            return Err(ApiError::invalid("text", why));
-        }
-        let note = history::Note { text, author: cx.author(), written_at: cx.now.wall };
-        write(&cx, owner, Some(note)).await
-    }
+    let note = history::Note { text, author: cx.author(), written_at: cx.now.wall };
+    write(&cx, owner, Some(note)).await
 }
 
 /// Delete a note. It is no error if there is none.
-#[derive(Clone, Debug)]
-pub struct DeleteNote(pub NoteSubject);
-
-impl Endpoint for DeleteNote {
-    type Response = NoteDetails;
-    const KIND: Kind = Kind::AlwaysLocal;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            delete(OF_DEVICE, "Deletes it.", |p| Ok(Self(NoteSubject::of(p, OF_DEVICE)))),
-            delete(OF_GATEWAY, "Deletes it.", |p| Ok(Self(NoteSubject::of(p, OF_GATEWAY)))),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(subject): Self) -> Handled<Self> {
-        write(&cx, owner_to_change(&cx, &subject)?, None).await
-    }
+#[endpoint(PerObject, AlwaysLocal, DELETE "/api/v1/history/devices/{devEui}/note" {
+    summary: "Deletes it.",
+    parse: |params| Ok(Self(NoteSubject::of(params, OF_DEVICE))),
+}, DELETE "/api/v1/history/gateways/{gatewayId}/note" {
+    summary: "Deletes it.",
+    parse: |params| Ok(Self(NoteSubject::of(params, OF_GATEWAY))),
+})]
+async fn delete_note(cx: RequestContext, subject: NoteSubject) -> ApiResult<NoteDetails> {
+    write(&cx, owner_to_change(&cx, &subject)?, None).await
 }
 
-fn owner_to_change(cx: &RequestContext, subject: &NoteSubject) -> Result<Owner, ApiError> {
+fn owner_to_change(cx: &RequestContext, subject: &NoteSubject) -> ApiResult<Owner> {
     match subject {
         NoteSubject::Device(text) => cx.device_owner(cx.device_to_change(text)?),
         NoteSubject::Gateway(text) => {
@@ -141,7 +116,7 @@ async fn write(
     cx: &RequestContext,
     owner: Owner,
     note: Option<history::Note>,
-) -> Result<NoteDetails, ApiError> {
+) -> ApiResult<NoteDetails> {
     let value = note.as_ref().map(history::Note::to_bytes).transpose();
     let value = value.map_err(|error| ApiError::invalid("text", error.to_string()))?;
     let (table, key) = history::Note::key(owner);

@@ -7,8 +7,7 @@ use store::Id;
 use store::model::Device;
 
 use crate::context::{RequestContext, counted};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::wire::{BatteryState, DeviceState, GatewayState, Summary};
 use reports::device_activity::{Activity, battery_of};
 
@@ -18,54 +17,41 @@ const WEEK_S: u64 = 7 * DAY_S;
 
 /// Count the objects of one tenant, by id or name. If the text is empty, count those of all tenants
 /// that the caller can see.
-#[derive(Clone, Debug)]
-pub struct GetSummary(pub String);
-
-impl Endpoint for GetSummary {
-    type Response = Summary;
-    const KIND: Kind = Kind::ListWithPaths;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/v1/summary", "Count devices and gateways by their state.", |p| {
-                Ok(Self(p.text("tenantId")))
-            })
-            .query(&["tenantId"]),
-        ]
+#[endpoint(PerObject, ListWithPaths, GET "/api/v1/summary" {
+    summary: "Count devices and gateways by their state.",
+    query: &["tenantId"],
+    parse: |params| Ok(Self(params.text("tenantId"))),
+})]
+async fn get_summary(cx: RequestContext, tenant: String) -> ApiResult<Summary> {
+    let (state, now) = (&cx.state, cx.now.wall);
+    let tenants: Vec<Id> = match tenant.as_str() {
+        "" => state.tenants().map(|one| one.id).filter(|id| cx.rights(*id).read).collect(),
+        text => vec![cx.tenant(text)?.id],
+    };
+    let applications: BTreeSet<Id> =
+        tenants.iter().flat_map(|id| state.applications_of(*id)).map(|one| one.id).collect();
+    let profiles = tenants.iter().flat_map(|id| state.profiles_of(*id));
+    let mut summary = Summary {
+        time: Some(now),
+        tenants: counted(tenants.len()),
+        applications: counted(applications.len()),
+        device_profiles: counted(profiles.chain(state.global_profiles()).count()),
+        ..Summary::default()
+    };
+    let activity = Activity::new(state, now);
+    for device in state.devices().filter(|one| applications.contains(&one.application_id)) {
+        count_device(&mut summary, &activity, device);
     }
-
-    async fn handle(cx: RequestContext, Self(tenant): Self) -> Handled<Self> {
-        let (state, now) = (&cx.state, cx.now.wall);
-        let tenants: Vec<Id> = match tenant.as_str() {
-            "" => state.tenants().map(|one| one.id).filter(|id| cx.rights(*id).read).collect(),
-            text => vec![cx.tenant(text)?.id],
-        };
-        let applications: BTreeSet<Id> =
-            tenants.iter().flat_map(|id| state.applications_of(*id)).map(|one| one.id).collect();
-        let profiles = tenants.iter().flat_map(|id| state.profiles_of(*id));
-        let mut summary = Summary {
-            time: Some(now),
-            tenants: counted(tenants.len()),
-            applications: counted(applications.len()),
-            device_profiles: counted(profiles.chain(state.global_profiles()).count()),
-            ..Summary::default()
-        };
-        let activity = Activity::new(state, now);
-        for device in state.devices().filter(|one| applications.contains(&one.application_id)) {
-            count_device(&mut summary, &activity, device);
+    let gateways = &mut summary.gateways;
+    for gateway in tenants.iter().flat_map(|id| state.gateways_of(*id)) {
+        gateways.total += 1;
+        match cx.connectivity_of(gateway).1 {
+            GatewayState::Online => gateways.online += 1,
+            GatewayState::Offline => gateways.offline += 1,
+            GatewayState::NeverSeen => gateways.never_seen += 1,
         }
-        let gateways = &mut summary.gateways;
-        for gateway in tenants.iter().flat_map(|id| state.gateways_of(*id)) {
-            gateways.total += 1;
-            match cx.connectivity_of(gateway).1 {
-                GatewayState::Online => gateways.online += 1,
-                GatewayState::Offline => gateways.offline += 1,
-                GatewayState::NeverSeen => gateways.never_seen += 1,
-            }
-        }
-        Ok(summary)
     }
+    Ok(summary)
 }
 
 fn count_device(summary: &mut Summary, activity: &Activity, device: &Device) {

@@ -12,8 +12,8 @@ use crate::auth::digest;
 use crate::context::{
     RequestContext, checked_name, contains, denied, missing, page, text_of_password,
 };
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, PAGE, delete, get, post, put, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::{PAGE, wrapped};
 use crate::passwords::checked_password;
 use crate::wire::{Empty, List, ListQuery, MqttUser, MqttUserCreated};
 
@@ -21,185 +21,129 @@ use crate::wire::{Empty, List, ListQuery, MqttUser, MqttUserCreated};
 const MQTT_NAME_MAX: usize = 128;
 
 /// Create an MQTT account.
-#[derive(Clone, Debug)]
-pub struct CreateMqttUser(pub MqttUser);
-
-impl Endpoint for CreateMqttUser {
-    type Response = MqttUserCreated;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/mqtt-users",
-                "Make an account of the broker.",
-                wrapped::<MqttUser>,
-                |p| Ok(Self(p.needed("mqttUser")?)),
-            )
-            .example(
-                r#"{"mqttUser": {"name": "dashboard", "applicationId": "office",
+#[endpoint(PerObject, Write, POST "/api/v1/mqtt-users" {
+    summary: "Make an account of the broker.",
+    body: wrapped::<MqttUser>,
+    example: r#"{"mqttUser": {"name": "dashboard", "applicationId": "office",
                 "canPublish": true}}"#,
-            ),
-        ]
+    parse: |params| Ok(Self(params.needed("mqttUser")?)),
+})]
+async fn create_mqtt_user(cx: RequestContext, user: MqttUser) -> ApiResult<MqttUserCreated> {
+    let rules = cx.read_rules(user.rules.as_deref().unwrap_or_default())?;
+    let scope = cx.scope_of(&user, rules.is_some())?;
+    let name = checked_name("name", &user.name)?;
+    if name.len() > MQTT_NAME_MAX {
+        return Err(ApiError::invalid("name", format!("at most {MQTT_NAME_MAX} bytes")));
     }
-
-    async fn handle(cx: RequestContext, Self(user): Self) -> Handled<Self> {
-        let rules = cx.read_rules(user.rules.as_deref().unwrap_or_default())?;
-        let scope = cx.scope_of(&user, rules.is_some())?;
-        let name = checked_name("name", &user.name)?;
-        if name.len() > MQTT_NAME_MAX {
-            return Err(ApiError::invalid("name", format!("at most {MQTT_NAME_MAX} bytes")));
-        }
-        if cx.state.mqtt_account(&name).is_some() {
-            return Err(ApiError::AlreadyExists(format!("there is an MQTT user `{name}` already")));
-        }
-        let topic = match scope {
-            MqttScope::Application(id) => format!("application/{id}/device/+/event/+"),
-            MqttScope::All | MqttScope::Tenant(_) => "application/+/device/+/event/+".to_owned(),
-            MqttScope::Nothing => "#".to_owned(),
-        };
-        let account = MqttAccount {
-            name: name.clone(),
-            scope,
-            can_publish: user.can_publish,
-            password: PasswordHash::Sha256([0; 32]),
-            rules,
-            created_at: cx.now.wall,
-            updated_at: None,
-            is_strict: cx.strictness(user.is_strict)?,
-        };
-        let mut made =
-            MqttUserCreated { name, password: String::new(), topic, port: cx.settings.mqtt_port };
-        let imported = cx.imported_hash(&user)?;
-        let password = if user.password.is_empty() {
-            imported.unwrap_or_else(|| {
-                made.password = text_of_password(cx.random_bytes());
-                PasswordHash::Sha256(digest(made.password.as_bytes()))
-            })
-        } else {
-            cx.hash_password(checked_password(user.password)?).await?
-        };
-        let value = MqttAccount { password, ..account };
-        cx.commit([Command::PutMqttAccount(Put { must_exist: Some(false), value })]).await?;
-        Ok(made)
+    if cx.state.mqtt_account(&name).is_some() {
+        return Err(ApiError::AlreadyExists(format!("there is an MQTT user `{name}` already")));
     }
+    let topic = match scope {
+        MqttScope::Application(id) => format!("application/{id}/device/+/event/+"),
+        MqttScope::All | MqttScope::Tenant(_) => "application/+/device/+/event/+".to_owned(),
+        MqttScope::Nothing => "#".to_owned(),
+    };
+    let account = MqttAccount {
+        name: name.clone(),
+        scope,
+        can_publish: user.can_publish,
+        password: PasswordHash::Sha256([0; 32]),
+        rules,
+        created_at: cx.now.wall,
+        updated_at: None,
+        is_strict: cx.strictness(user.is_strict)?,
+    };
+    let mut made =
+        MqttUserCreated { name, password: String::new(), topic, port: cx.settings.mqtt_port };
+    let imported = cx.imported_hash(&user)?;
+    let password = if user.password.is_empty() {
+        imported.unwrap_or_else(|| {
+            made.password = text_of_password(cx.random_bytes());
+            PasswordHash::Sha256(digest(made.password.as_bytes()))
+        })
+    } else {
+        cx.hash_password(checked_password(user.password)?).await?
+    };
+    let value = MqttAccount { password, ..account };
+    cx.commit([Command::PutMqttAccount(Put { must_exist: Some(false), value })]).await?;
+    Ok(made)
 }
 
 /// List the MQTT accounts that the caller can see.
-#[derive(Clone, Debug)]
-pub struct ListMqttUsers(pub ListQuery);
-
-impl Endpoint for ListMqttUsers {
-    type Response = List<MqttUser>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/v1/mqtt-users", "List accounts of the broker.", |p| Ok(Self(p.list()?)))
-                .query(PAGE),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
-        let all = cx
-            .state
-            .mqtt_accounts()
-            .filter(|account| contains(&query.search, &[&account.name]) && cx.may_manage(account));
-        let (total_count, items) = page(query.limit, query.offset, all);
-        let result = items.into_iter().map(|one| mqtt_to_wire(&cx.state, one)).collect();
-        Ok(List { total_count, result })
-    }
+#[endpoint(PerObject, List, GET "/api/v1/mqtt-users" {
+    summary: "List accounts of the broker.",
+    query: PAGE,
+    parse: |params| Ok(Self(params.list()?)),
+})]
+async fn list_mqtt_users(cx: RequestContext, query: ListQuery) -> ApiResult<List<MqttUser>> {
+    let all = cx
+        .state
+        .mqtt_accounts()
+        .filter(|account| contains(&query.search, &[&account.name]) && cx.may_manage(account));
+    let (total_count, items) = page(query.limit, query.offset, all);
+    let result = items.into_iter().map(|one| mqtt_to_wire(&cx.state, one)).collect();
+    Ok(List { total_count, result })
 }
 
 /// Show one MQTT account.
-#[derive(Clone, Debug)]
-pub struct GetMqttUser(pub String);
-
-impl Endpoint for GetMqttUser {
-    type Response = MqttUser;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/v1/mqtt-users/{name}", "One account of the broker.", |p| {
-            Ok(Self(p.path("name")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(name): Self) -> Handled<Self> {
-        let user = mqtt_to_wire(&cx.state, cx.mqtt_account(&name)?);
-        Ok(user)
-    }
+#[endpoint(PerObject, Read, GET "/api/v1/mqtt-users/{name}" {
+    summary: "One account of the broker.",
+    parse: |params| Ok(Self(params.path("name"))),
+})]
+async fn get_mqtt_user(cx: RequestContext, name: String) -> ApiResult<MqttUser> {
+    let user = mqtt_to_wire(&cx.state, cx.mqtt_account(&name)?);
+    Ok(user)
 }
 
 /// Change an MQTT account. If the caller gives no new password, the old password stays valid.
-/// The second field is `ifUpdatedAt`.
-#[derive(Clone, Debug)]
-pub struct UpdateMqttUser(pub MqttUser, pub Option<WallTime>);
-
-impl Endpoint for UpdateMqttUser {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put("/api/v1/mqtt-users/{name}", "Change an account.", wrapped::<MqttUser>, |p| {
-                let set = |one: &mut MqttUser, id| one.name = id;
-                Ok(Self(p.with_path("mqttUser", "name", set)?, p.if_updated_at()?))
-            })
-            .query(&["ifUpdatedAt"]),
-        ]
+/// `version` is `ifUpdatedAt`.
+#[endpoint(PerObject, Write, PUT "/api/v1/mqtt-users/{name}" {
+    summary: "Change an account.",
+    body: wrapped::<MqttUser>,
+    query: &["ifUpdatedAt"],
+    parse: |params| {
+        let set = |user: &mut MqttUser, id| user.name = id;
+        Ok(Self(params.with_path("mqttUser", "name", set)?, params.if_updated_at()?))
+    },
+})]
+async fn update_mqtt_user(
+    cx: RequestContext,
+    user: MqttUser,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let old = cx.mqtt_account(&user.name)?.clone();
+    let rules = user.rules.as_ref().map_or(Ok(old.rules.clone()), |new| cx.read_rules(new))?;
+    let scope = cx.scope_of(&user, rules.is_some() || old.scope == MqttScope::Nothing)?;
+    let ends_sessions = (scope, &rules) != (old.scope, &old.rules);
+    let mut commands = cx.state.session_batches(|one| ends_sessions && one.name == old.name);
+    let imported = cx.imported_hash(&user)?;
+    // What the caller leaves out is written back, and must not undo another change.
+    let writes_back = user.rules.is_none() || (imported.is_none() && user.password.is_empty());
+    let is_guarded = writes_back && cx.state.supports(Feature::ConditionalUpdates);
+    let version = version.or(is_guarded.then_some(old.changed_at()));
+    let password = imported.unwrap_or(old.password);
+    let (can_publish, is_strict) =
+        (user.can_publish, cx.strictness(user.is_strict.or(old.is_strict))?);
+    let mut account = MqttAccount { scope, rules, password, can_publish, is_strict, ..old };
+    let update = |value| Update::MqttAccount(Put { must_exist: Some(true), value });
+    let version = cx.check_version(&update(account.clone()), version)?;
+    if !user.password.is_empty() {
+        account.password = cx.hash_password(checked_password(user.password)?).await?;
     }
-
-    async fn handle(cx: RequestContext, Self(user, version): Self) -> Handled<Self> {
-        let old = cx.mqtt_account(&user.name)?.clone();
-        let rules = user.rules.as_ref().map_or(Ok(old.rules.clone()), |new| cx.read_rules(new))?;
-        let scope = cx.scope_of(&user, rules.is_some() || old.scope == MqttScope::Nothing)?;
-        let ends_sessions = (scope, &rules) != (old.scope, &old.rules);
-        let mut commands = cx.state.session_batches(|one| ends_sessions && one.name == old.name);
-        let imported = cx.imported_hash(&user)?;
-        // What the caller leaves out is written back, and must not undo another change.
-        let writes_back = user.rules.is_none() || (imported.is_none() && user.password.is_empty());
-        let is_guarded = writes_back && cx.state.supports(Feature::ConditionalUpdates);
-        let version = version.or(is_guarded.then_some(old.changed_at()));
-        let password = imported.unwrap_or(old.password);
-        let (can_publish, is_strict) =
-            (user.can_publish, cx.strictness(user.is_strict.or(old.is_strict))?);
-        let mut account = MqttAccount { scope, rules, password, can_publish, is_strict, ..old };
-        let update = |value| Update::MqttAccount(Put { must_exist: Some(true), value });
-        let version = cx.check_version(&update(account.clone()), version)?;
-        if !user.password.is_empty() {
-            account.password = cx.hash_password(checked_password(user.password)?).await?;
-        }
-        commands.push(update(account).into_command(version));
-        cx.commit(commands).await
-    }
+    commands.push(update(account).into_command(version));
+    cx.commit(commands).await
 }
 
 /// Delete an MQTT account.
-#[derive(Clone, Debug)]
-pub struct DeleteMqttUser(pub String);
-
-impl Endpoint for DeleteMqttUser {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/v1/mqtt-users/{name}", "Delete an account.", |p| {
-            Ok(Self(p.path("name")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(name): Self) -> Handled<Self> {
-        cx.mqtt_account(&name)?;
-        let mut commands = cx.state.session_batches(|account| account.name == name);
-        commands.push(Command::DeleteMqttAccount(name));
-        cx.commit(commands).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/v1/mqtt-users/{name}" {
+    summary: "Delete an account.",
+    parse: |params| Ok(Self(params.path("name"))),
+})]
+async fn delete_mqtt_user(cx: RequestContext, name: String) -> ApiResult<Empty> {
+    cx.mqtt_account(&name)?;
+    let mut commands = cx.state.session_batches(|account| account.name == name);
+    commands.push(Command::DeleteMqttAccount(name));
+    cx.commit(commands).await
 }
 
 impl RequestContext {
@@ -228,7 +172,7 @@ impl RequestContext {
     /// * `by_rules`: true if the account's permissions come from access rules. An account with
     ///   access rules does not have to specify an application, a tenant or `all`, because the rules
     ///   define what it can see.
-    fn scope_of(&self, user: &MqttUser, by_rules: bool) -> Result<MqttScope, ApiError> {
+    fn scope_of(&self, user: &MqttUser, by_rules: bool) -> ApiResult<MqttScope> {
         let given = [!user.application_id.is_empty(), !user.tenant_id.is_empty(), user.all];
         if by_rules && given == [false; 3] {
             return Ok(MqttScope::Nothing);
@@ -252,14 +196,14 @@ impl RequestContext {
         if self.may_administer_scope(scope) { Ok(scope) } else { Err(denied("an administrator")) }
     }
 
-    fn mqtt_account(&self, name: &str) -> Result<&MqttAccount, ApiError> {
+    fn mqtt_account(&self, name: &str) -> ApiResult<&MqttAccount> {
         let account = self.state.mqtt_account(name);
         let account = account.filter(|account| self.may_manage(account));
         account.ok_or_else(|| missing("MQTT user", name))
     }
 
     /// Returns the precomputed password hash that the request supplies, if any.
-    fn imported_hash(&self, user: &MqttUser) -> Result<Option<PasswordHash>, ApiError> {
+    fn imported_hash(&self, user: &MqttUser) -> ApiResult<Option<PasswordHash>> {
         let text = user.password_hash.trim();
         if text.is_empty() {
             return Ok(None);
@@ -276,7 +220,7 @@ impl RequestContext {
     }
 
     /// Returns the stored form of `isStrict`.
-    fn strictness(&self, is_strict: Option<bool>) -> Result<Option<bool>, ApiError> {
+    fn strictness(&self, is_strict: Option<bool>) -> ApiResult<Option<bool>> {
         let stored = is_strict.filter(|is| *is);
         let is_known = stored.is_none() || self.state.supports(Feature::StrictMqttAccounts);
         if is_known { Ok(stored) } else { Err(crate::context::unfinished_upgrade()) }
@@ -284,7 +228,7 @@ impl RequestContext {
 
     /// Parses the access rules of an MQTT account. Only global administrators can set rules,
     /// because a rule can grant access to other tenants' topics.
-    fn read_rules(&self, texts: &[String]) -> Result<Option<Vec<MqttRule>>, ApiError> {
+    fn read_rules(&self, texts: &[String]) -> ApiResult<Option<Vec<MqttRule>>> {
         if texts.is_empty() {
             return Ok(None);
         }

@@ -11,195 +11,137 @@ use store::{Command, Feature, Id, Put, Update};
 
 use crate::ApiError;
 use crate::context::{RequestContext, checked_name, contains, counted, created, page, small};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, put, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::wrapped;
 use crate::ops::devices::keys::parse_key;
 use crate::rx_windows::check_channel;
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
 /// Create a multicast group.
-#[derive(Clone, Debug)]
-pub struct CreateMulticastGroup(pub wire::MulticastGroup);
-
-impl Endpoint for CreateMulticastGroup {
-    type Response = Created;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/multicast-groups",
-                "Make a multicast group.",
-                wrapped::<wire::MulticastGroup>,
-                |p| Ok(Self(p.needed("multicastGroup")?)),
-            )
-            .example(
-                r#"{"multicastGroup": {"name": "lamps", "applicationId": "office", "dr": 3,
+#[endpoint(PerObject, Write, POST "/api/multicast-groups" {
+    summary: "Make a multicast group.",
+    body: wrapped::<wire::MulticastGroup>,
+    example: r#"{"multicastGroup": {"name": "lamps", "applicationId": "office", "dr": 3,
                 "mcAddr": "01ffff01", "mcNwkSKey": "00112233445566778899aabbccddeeff",
                 "mcAppSKey": "ffeeddccbbaa99887766554433221100"}}"#,
-            ),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
-        let application = cx.application_to_change(&one.application_id)?.id;
-        let id = cx.new_id();
-        let group = cx.group_of_wire(id, application, &one)?;
-        cx.commit([put_group(group, false)]).await?;
-        Ok(created(id))
-    }
+    parse: |params| Ok(Self(params.needed("multicastGroup")?)),
+})]
+async fn create_multicast_group(
+    cx: RequestContext,
+    given: wire::MulticastGroup,
+) -> ApiResult<Created> {
+    let application = cx.application_to_change(&given.application_id)?.id;
+    let id = cx.new_id();
+    let group = cx.group_of_wire(id, application, &given)?;
+    cx.commit([put_group(group, false)]).await?;
+    Ok(created(id))
 }
 
-/// List the multicast groups that the caller can see. The second field can name a member.
-#[derive(Clone, Debug)]
-pub struct ListMulticastGroups(pub ListQuery, pub String);
-
-impl Endpoint for ListMulticastGroups {
-    type Response = List<wire::MulticastGroupListItem>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/multicast-groups", "List multicast groups.", |p| {
-                Ok(Self(p.list()?, p.text("devEui")))
-            })
-            .query(&[
-                "limit",
-                "offset",
-                "search",
-                "tenantId",
-                "applicationId",
-                "devEui",
-            ]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(query, member): Self) -> Handled<Self> {
-        let state = &cx.state;
-        let applications = cx.wanted_applications(&query)?;
-        let member = match member.as_str() {
-            "" => None,
-            text => Some(cx.device(text)?.0.dev_eui),
-        };
-        let is_wanted = |one: &&MulticastGroup| {
-            applications.contains_key(&one.application_id)
-                && contains(&query.search, &[&one.name])
-                && member.is_none_or(|dev_eui| state.is_multicast_member(one.id, dev_eui))
-        };
-        let mut all: Vec<_> = state.multicast_groups().filter(is_wanted).collect();
-        all.sort_by_key(|one| &one.name);
-        let (total_count, items) = page(query.limit, query.offset, all.into_iter());
-        let item = |one: &MulticastGroup| wire::MulticastGroupListItem {
-            id: one.id.to_string(),
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-            name: one.name.clone(),
-            region: one.channel.region.clone(),
-            group_type: GROUP_TYPE.name(one.channel.ping_slot_periodicity.is_some()),
-            application_id: one.application_id.to_string(),
-            application_name: applications[&one.application_id].name.clone(),
-            mc_addr: one.mc_addr.to_string(),
-            device_count: counted(state.multicast_members(one.id).count()),
-            queued: one.queue.len,
-        };
-        Ok(List { total_count, result: items.into_iter().map(item).collect() })
-    }
+/// List the multicast groups that the caller can see. `member` can name a member.
+#[endpoint(PerObject, List, GET "/api/multicast-groups" {
+    summary: "List multicast groups.",
+    query: &["limit", "offset", "search", "tenantId", "applicationId", "devEui"],
+    parse: |params| Ok(Self(params.list()?, params.text("devEui"))),
+})]
+async fn list_multicast_groups(
+    cx: RequestContext,
+    query: ListQuery,
+    member: String,
+) -> ApiResult<List<wire::MulticastGroupListItem>> {
+    let state = &cx.state;
+    let applications = cx.wanted_applications(&query)?;
+    let member = match member.as_str() {
+        "" => None,
+        text => Some(cx.device(text)?.0.dev_eui),
+    };
+    let is_wanted = |one: &&MulticastGroup| {
+        applications.contains_key(&one.application_id)
+            && contains(&query.search, &[&one.name])
+            && member.is_none_or(|dev_eui| state.is_multicast_member(one.id, dev_eui))
+    };
+    let mut all: Vec<_> = state.multicast_groups().filter(is_wanted).collect();
+    all.sort_by_key(|one| &one.name);
+    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+    let item = |one: &MulticastGroup| wire::MulticastGroupListItem {
+        id: one.id.to_string(),
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+        name: one.name.clone(),
+        region: one.channel.region.clone(),
+        group_type: GROUP_TYPE.name(one.channel.ping_slot_periodicity.is_some()),
+        application_id: one.application_id.to_string(),
+        application_name: applications[&one.application_id].name.clone(),
+        mc_addr: one.mc_addr.to_string(),
+        device_count: counted(state.multicast_members(one.id).count()),
+        queued: one.queue.len,
+    };
+    Ok(List { total_count, result: items.into_iter().map(item).collect() })
 }
 
 /// Show one multicast group, by id or name.
-#[derive(Clone, Debug)]
-pub struct GetMulticastGroup(pub String);
-
-impl Endpoint for GetMulticastGroup {
-    type Response = wire::MulticastGroupDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/multicast-groups/{id}", "One multicast group.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let one = cx.multicast_group(&id)?;
-        let keys = cx.keys_of_group(one).filter(|_| cx.rights_in(one.application_id).devices);
-        let keys = keys.map(|it| [it.nwk_s_key, it.app_s_key].map(|key| hex::encode(key.expose())));
-        let [mc_nwk_s_key, mc_app_s_key] = keys.unwrap_or_default();
-        let periodicity = one.channel.ping_slot_periodicity;
-        Ok(wire::MulticastGroupDetails {
-            multicast_group: wire::MulticastGroup {
-                id: one.id.to_string(),
-                name: one.name.clone(),
-                application_id: one.application_id.to_string(),
-                region: one.channel.region.clone(),
-                mc_addr: one.mc_addr.to_string(),
-                mc_nwk_s_key,
-                mc_app_s_key,
-                f_cnt: one.f_cnt,
-                group_type: GROUP_TYPE.name(periodicity.is_some()),
-                dr: one.channel.dr.into(),
-                frequency: one.channel.frequency_hz,
-                class_b_ping_slot_periodicity: periodicity.unwrap_or(0).into(),
-                class_c_scheduling_type: SCHEDULING_TYPE.name(one.gps_time_scheduling),
-            },
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-        })
-    }
+#[endpoint(PerObject, Read, GET "/api/multicast-groups/{id}" {
+    summary: "One multicast group.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_multicast_group(
+    cx: RequestContext,
+    id: String,
+) -> ApiResult<wire::MulticastGroupDetails> {
+    let one = cx.multicast_group(&id)?;
+    let keys = cx.keys_of_group(one).filter(|_| cx.rights_in(one.application_id).devices);
+    let keys = keys.map(|it| [it.nwk_s_key, it.app_s_key].map(|key| hex::encode(key.expose())));
+    let [mc_nwk_s_key, mc_app_s_key] = keys.unwrap_or_default();
+    let periodicity = one.channel.ping_slot_periodicity;
+    Ok(wire::MulticastGroupDetails {
+        multicast_group: wire::MulticastGroup {
+            id: one.id.to_string(),
+            name: one.name.clone(),
+            application_id: one.application_id.to_string(),
+            region: one.channel.region.clone(),
+            mc_addr: one.mc_addr.to_string(),
+            mc_nwk_s_key,
+            mc_app_s_key,
+            f_cnt: one.f_cnt,
+            group_type: GROUP_TYPE.name(periodicity.is_some()),
+            dr: one.channel.dr.into(),
+            frequency: one.channel.frequency_hz,
+            class_b_ping_slot_periodicity: periodicity.unwrap_or(0).into(),
+            class_c_scheduling_type: SCHEDULING_TYPE.name(one.gps_time_scheduling),
+        },
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+    })
 }
 
-/// Change a multicast group. The second field is `ifUpdatedAt`.
-#[derive(Clone, Debug)]
-pub struct UpdateMulticastGroup(pub wire::MulticastGroup, pub Option<WallTime>);
-
-impl Endpoint for UpdateMulticastGroup {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/api/multicast-groups/{id}",
-                "Change a multicast group.",
-                wrapped::<wire::MulticastGroup>,
-                |p| {
-                    let set = |one: &mut wire::MulticastGroup, id| one.id = id;
-                    Ok(Self(p.with_path("multicastGroup", "id", set)?, p.if_updated_at()?))
-                },
-            )
-            .query(&["ifUpdatedAt"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(one, version): Self) -> Handled<Self> {
-        let old = cx.group_to_change(&one.id)?;
-        cx.check_same_application(&one.application_id, old.application_id)?;
-        let value = cx.group_of_wire(old.id, old.application_id, &one)?;
-        let update = Update::MulticastGroup(Box::new(Put { must_exist: Some(true), value }));
-        cx.commit([cx.update_command(update, version)?]).await
-    }
+/// Change a multicast group. `version` is `ifUpdatedAt`.
+#[endpoint(PerObject, Write, PUT "/api/multicast-groups/{id}" {
+    summary: "Change a multicast group.",
+    body: wrapped::<wire::MulticastGroup>,
+    query: &["ifUpdatedAt"],
+    parse: |params| {
+        let set = |group: &mut wire::MulticastGroup, id| group.id = id;
+        Ok(Self(params.with_path("multicastGroup", "id", set)?, params.if_updated_at()?))
+    },
+})]
+async fn update_multicast_group(
+    cx: RequestContext,
+    group: wire::MulticastGroup,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let old = cx.group_to_change(&group.id)?;
+    cx.check_same_application(&group.application_id, old.application_id)?;
+    let value = cx.group_of_wire(old.id, old.application_id, &group)?;
+    let update = Update::MulticastGroup(Box::new(Put { must_exist: Some(true), value }));
+    cx.commit([cx.update_command(update, version)?]).await
 }
 
 /// Delete a multicast group with its queue.
-#[derive(Clone, Debug)]
-pub struct DeleteMulticastGroup(pub String);
-
-impl Endpoint for DeleteMulticastGroup {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/multicast-groups/{id}", "Delete a group with its queue.", |p| {
-            Ok(Self(p.path("id")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        commit(&cx, MulticastCommand::Delete(cx.group_to_change(&id)?.id)).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/multicast-groups/{id}" {
+    summary: "Delete a group with its queue.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn delete_multicast_group(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    commit(&cx, MulticastCommand::Delete(cx.group_to_change(&id)?.id)).await
 }
 
 impl RequestContext {
@@ -213,7 +155,7 @@ impl RequestContext {
         id: Id,
         application_id: Id,
         one: &wire::MulticastGroup,
-    ) -> Result<MulticastGroup, ApiError> {
+    ) -> ApiResult<MulticastGroup> {
         self.need_feature(Feature::Multicast)?;
         let name = checked_name("name", &one.name)?;
         let old = self.state.multicast_group(id);
@@ -260,7 +202,7 @@ impl RequestContext {
         &self,
         one: &wire::MulticastGroup,
         old: Option<&MulticastGroup>,
-    ) -> Result<MulticastChannel, ApiError> {
+    ) -> ApiResult<MulticastChannel> {
         let kept = old.filter(|_| one.region.is_empty()).map(|old| &old.channel.region);
         let region = self.region_named(kept.unwrap_or(&one.region), "group")?;
         let periodicity = small("classBPingSlotPeriodicity", one.class_b_ping_slot_periodicity, 7)?;
@@ -279,10 +221,7 @@ pub(crate) fn put_group(value: MulticastGroup, exists: bool) -> Command {
     Command::Multicast(Box::new(MulticastCommand::Put(put)))
 }
 
-pub(super) async fn commit(
-    cx: &RequestContext,
-    command: MulticastCommand,
-) -> Result<Empty, ApiError> {
+pub(super) async fn commit(cx: &RequestContext, command: MulticastCommand) -> ApiResult<Empty> {
     cx.commit([Command::Multicast(Box::new(command))]).await
 }
 
@@ -297,7 +236,7 @@ impl FlagNames {
         self.0[usize::from(flag)].to_owned()
     }
 
-    pub(crate) fn parse(&self, field: &str, text: &str) -> Result<bool, ApiError> {
+    pub(crate) fn parse(&self, field: &str, text: &str) -> ApiResult<bool> {
         if text.is_empty() || self.0.contains(&text) {
             return Ok(text == self.0[1]);
         }

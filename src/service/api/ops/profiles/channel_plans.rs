@@ -11,8 +11,8 @@ use store::{Command, Put, Update};
 use super::device_profiles::{check_extra_channels, parse_channels};
 use crate::ApiError;
 use crate::context::{RequestContext, check_text, contains, missing, page};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, put, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::wrapped;
 use crate::rx_windows;
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
@@ -21,42 +21,25 @@ const NAME_MAX: usize = 64;
 const FREQUENCIES_MAX: usize = 256;
 
 /// Create a channel plan.
-#[derive(Clone, Debug)]
-pub struct CreateChannelPlan(pub Box<wire::ChannelPlan>);
-
-impl Endpoint for CreateChannelPlan {
-    type Response = Created;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/v1/channel-plans",
-                "Make a channel plan.",
-                wrapped::<wire::ChannelPlan>,
-                |p| Ok(Self(Box::new(p.needed("channelPlan")?))),
-            )
-            .example(
-                r#"{"channelPlan": {"name": "harbour", "region": "EU868",
+#[endpoint(Admin, Write, POST "/api/v1/channel-plans" {
+    summary: "Make a channel plan.",
+    body: wrapped::<wire::ChannelPlan>,
+    example: r#"{"channelPlan": {"name": "harbour", "region": "EU868",
                     "extraChannels": [867100000, 867300000], "rx1Delay": 5, "rx2Dr": 3}}"#,
-            ),
-        ]
+    parse: |params| Ok(Self(Box::new(params.needed("channelPlan")?))),
+})]
+async fn create_channel_plan(
+    cx: RequestContext,
+    plan: Box<wire::ChannelPlan>,
+) -> ApiResult<Created> {
+    if let Ok((other, _)) = cx.channel_plan(&plan.name) {
+        return Err(ApiError::AlreadyExists(format!("there is a plan `{}` already", other.name)));
     }
-
-    async fn handle(cx: RequestContext, Self(one): Self) -> Handled<Self> {
-        if let Ok((other, _)) = cx.channel_plan(&one.name) {
-            return Err(ApiError::AlreadyExists(format!(
-                "there is a plan `{}` already",
-                other.name
-            )));
-        }
-        let value = plan_of_wire(*one)?;
-        let created = Created { id: value.name.clone() };
-        let put = Put { must_exist: Some(false), value };
-        cx.commit([Command::PutChannelPlan(Box::new(put))]).await?;
-        Ok(created)
-    }
+    let value = plan_of_wire(*plan)?;
+    let created = Created { id: value.name.clone() };
+    let put = Put { must_exist: Some(false), value };
+    cx.commit([Command::PutChannelPlan(Box::new(put))]).await?;
+    Ok(created)
 }
 
 /// List channel plans: first those that users have made.
@@ -69,120 +52,81 @@ pub struct ListChannelPlans {
     pub frequencies: String,
 }
 
-impl Endpoint for ListChannelPlans {
-    type Response = List<wire::ChannelPlan>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::Authenticated;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/v1/channel-plans", "List channel plans.", |p| {
-                Ok(Self { query: p.list()?, frequencies: p.text("frequencies") })
-            })
-            .query(&["limit", "offset", "search", "frequencies"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self { query, frequencies }: Self) -> Handled<Self> {
-        let words = frequencies.split(',').map(str::trim).filter(|word| !word.is_empty());
-        let heard: Option<Vec<u32>> = words.map(|word| word.parse().ok()).collect();
-        let heard = heard.filter(|all| all.len() <= FREQUENCIES_MAX).ok_or_else(|| {
-            ApiError::invalid(
-                "frequencies",
-                format!("up to {FREQUENCIES_MAX} numbers in hertz, separated by commas"),
-            )
-        })?;
-        let mut all: Vec<_> = cx.channel_plans().collect();
-        all.retain(|(one, _)| {
-            contains(&query.search, &[&one.name, &one.region]) && one.covers(&heard)
+#[endpoint(Authenticated, List, GET "/api/v1/channel-plans" {
+    summary: "List channel plans.",
+    query: &["limit", "offset", "search", "frequencies"],
+    parse: |params| Ok(Self { query: params.list()?, frequencies: params.text("frequencies") }),
+})]
+async fn list_channel_plans(
+    cx: RequestContext,
+    call: ListChannelPlans,
+) -> ApiResult<List<wire::ChannelPlan>> {
+    let ListChannelPlans { query, frequencies } = call;
+    let words = frequencies.split(',').map(str::trim).filter(|word| !word.is_empty());
+    let heard: Option<Vec<u32>> = words.map(|word| word.parse().ok()).collect();
+    let heard = heard.filter(|all| all.len() <= FREQUENCIES_MAX).ok_or_else(|| {
+        ApiError::invalid(
+            "frequencies",
+            format!("up to {FREQUENCIES_MAX} numbers in hertz, separated by commas"),
+        )
+    })?;
+    let mut all: Vec<_> = cx.channel_plans().collect();
+    all.retain(|(one, _)| contains(&query.search, &[&one.name, &one.region]) && one.covers(&heard));
+    if !heard.is_empty() {
+        let used: BTreeSet<_> = cx.state.regions_in_use().collect();
+        all.sort_by_cached_key(|(one, _)| {
+            (!used.contains(one.region.as_str()), one.uplink_frequencies_hz().len())
         });
-        if !heard.is_empty() {
-            let used: BTreeSet<_> = cx.state.regions_in_use().collect();
-            all.sort_by_cached_key(|(one, _)| {
-                (!used.contains(one.region.as_str()), one.uplink_frequencies_hz().len())
-            });
-        }
-        let (total_count, items) = page(query.limit, query.offset, all.into_iter());
-        Ok(List { total_count, result: items.into_iter().map(plan_to_wire).collect() })
     }
+    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+    Ok(List { total_count, result: items.into_iter().map(plan_to_wire).collect() })
 }
 
 /// Show one channel plan, by name.
-#[derive(Clone, Debug)]
-pub struct GetChannelPlan(pub String);
-
-impl Endpoint for GetChannelPlan {
-    type Response = wire::ChannelPlanDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::Authenticated;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/v1/channel-plans/{id}", "One channel plan.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(name): Self) -> Handled<Self> {
-        let found = cx.channel_plan(&name)?;
-        let (updated_at, channel_plan) = (found.0.updated_at, plan_to_wire(found));
-        Ok(wire::ChannelPlanDetails { channel_plan, updated_at })
-    }
+#[endpoint(Authenticated, Read, GET "/api/v1/channel-plans/{id}" {
+    summary: "One channel plan.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_channel_plan(cx: RequestContext, name: String) -> ApiResult<wire::ChannelPlanDetails> {
+    let found = cx.channel_plan(&name)?;
+    let (updated_at, channel_plan) = (found.0.updated_at, plan_to_wire(found));
+    Ok(wire::ChannelPlanDetails { channel_plan, updated_at })
 }
 
 /// Change a channel plan, and with it the profiles that follow it.
-#[derive(Clone, Debug)]
-pub struct UpdateChannelPlan(pub Box<wire::ChannelPlan>, pub Option<WallTime>);
-
-impl Endpoint for UpdateChannelPlan {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/api/v1/channel-plans/{id}",
-                "Change a channel plan.",
-                wrapped::<wire::ChannelPlan>,
-                |p| {
-                    let set = |one: &mut wire::ChannelPlan, name| one.name = name;
-                    Ok(Self(Box::new(p.with_path("channelPlan", "id", set)?), p.if_updated_at()?))
-                },
-            )
-            .query(&["ifUpdatedAt"]),
-        ]
+#[endpoint(Admin, Write, PUT "/api/v1/channel-plans/{id}" {
+    summary: "Change a channel plan.",
+    body: wrapped::<wire::ChannelPlan>,
+    query: &["ifUpdatedAt"],
+    parse: |params| {
+        let set = |plan: &mut wire::ChannelPlan, name| plan.name = name;
+        Ok(Self(Box::new(params.with_path("channelPlan", "id", set)?), params.if_updated_at()?))
+    },
+})]
+async fn update_channel_plan(
+    cx: RequestContext,
+    mut plan: Box<wire::ChannelPlan>,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let old = cx.plan_to_change(&plan.name)?;
+    if Region::from_name(&plan.region).is_ok_and(|region| region.name != old.region) {
+        return Err(ApiError::invalid("region", format!("this plan stays in {}", old.region)));
     }
-
-    async fn handle(cx: RequestContext, Self(mut one, version): Self) -> Handled<Self> {
-        let old = cx.plan_to_change(&one.name)?;
-        if Region::from_name(&one.region).is_ok_and(|region| region.name != old.region) {
-            return Err(ApiError::invalid("region", format!("this plan stays in {}", old.region)));
-        }
-        one.name = old.name;
-        if one.region.is_empty() {
-            one.region = old.region;
-        }
-        let put = Put { must_exist: Some(true), value: plan_of_wire(*one)? };
-        cx.commit([cx.update_command(Update::ChannelPlan(Box::new(put)), version)?]).await
+    plan.name = old.name;
+    if plan.region.is_empty() {
+        plan.region = old.region;
     }
+    let put = Put { must_exist: Some(true), value: plan_of_wire(*plan)? };
+    cx.commit([cx.update_command(Update::ChannelPlan(Box::new(put)), version)?]).await
 }
 
 /// Delete a channel plan that no profile or gateway has.
-#[derive(Clone, Debug)]
-pub struct DeleteChannelPlan(pub String);
-
-impl Endpoint for DeleteChannelPlan {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::Admin;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/v1/channel-plans/{id}", "Delete a channel plan.", |p| {
-            Ok(Self(p.path("id")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(name): Self) -> Handled<Self> {
-        cx.commit([Command::DeleteChannelPlan(cx.plan_to_change(&name)?.name)]).await
-    }
+#[endpoint(Admin, Write, DELETE "/api/v1/channel-plans/{id}" {
+    summary: "Delete a channel plan.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn delete_channel_plan(cx: RequestContext, name: String) -> ApiResult<Empty> {
+    cx.commit([Command::DeleteChannelPlan(cx.plan_to_change(&name)?.name)]).await
 }
 
 impl RequestContext {
@@ -196,20 +140,20 @@ impl RequestContext {
     }
 
     /// Finds a plan by its name, ignoring case.
-    pub(crate) fn channel_plan(&self, name: &str) -> Result<(ChannelPlan, PlanName), ApiError> {
+    pub(crate) fn channel_plan(&self, name: &str) -> ApiResult<(ChannelPlan, PlanName)> {
         let found =
             self.channel_plans().find(|(one, _)| one.name.eq_ignore_ascii_case(name.trim()));
         found.ok_or_else(|| missing("channel plan", name))
     }
 
-    fn plan_to_change(&self, name: &str) -> Result<ChannelPlan, ApiError> {
+    fn plan_to_change(&self, name: &str) -> ApiResult<ChannelPlan> {
         let (plan, PlanName { name, is_built_in }) = self.channel_plan(name)?;
         let why = format!("`{name}` is built in: make a plan of your own");
         if is_built_in { Err(ApiError::invalid("name", why)) } else { Ok(plan) }
     }
 }
 
-fn plan_of_wire(one: wire::ChannelPlan) -> Result<ChannelPlan, ApiError> {
+fn plan_of_wire(one: wire::ChannelPlan) -> ApiResult<ChannelPlan> {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "_-.".contains(letter);
     let begins_well = one.name.starts_with(|letter: char| letter.is_ascii_alphanumeric());
     if !begins_well || one.name.len() > NAME_MAX || !one.name.chars().all(is_allowed) {
@@ -258,7 +202,7 @@ fn plan_of_wire(one: wire::ChannelPlan) -> Result<ChannelPlan, ApiError> {
 }
 
 /// Refuses a channel that is there twice, and an RX1 or RX2 that no MAC command can ask for.
-fn check_frequencies(one: &wire::ChannelPlan, region: &Region) -> Result<(), ApiError> {
+fn check_frequencies(one: &wire::ChannelPlan, region: &Region) -> ApiResult<()> {
     let mut all: Vec<u32> = region.uplink_channels().map(|channel| channel.frequency_hz).collect();
     for hz in &one.extra_channels {
         if all.iter().any(|other| lorawan::is_one_channel(*other, *hz)) {
@@ -287,11 +231,7 @@ fn check_frequencies(one: &wire::ChannelPlan, region: &Region) -> Result<(), Api
     Ok(())
 }
 
-fn tx_params_of_wire(
-    one: &wire::ChannelPlan,
-    region: &Region,
-    rx2_dr: u8,
-) -> Result<TxParams, ApiError> {
+fn tx_params_of_wire(one: &wire::ChannelPlan, region: &Region, rx2_dr: u8) -> ApiResult<TxParams> {
     let wire::ChannelPlan { uplink_dwell_time, downlink_dwell_time, max_eirp, .. } = *one;
     for (field, is_set, is_known) in [
         ("uplinkDwellTime", uplink_dwell_time, region.tx_param_setup),

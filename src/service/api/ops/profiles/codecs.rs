@@ -11,83 +11,56 @@ use store::redecode::CodecSubject;
 
 use crate::ApiError;
 use crate::context::{RequestContext, check_text, denied};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, post, schema};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::schema;
 use crate::wire::{self, CodecResult, CodecTrial};
 
 /// Decode a payload or encode an object, to see what a codec does.
-#[derive(Clone, Debug)]
-pub struct TryCodec(pub Box<CodecTrial>);
-
-impl Endpoint for TryCodec {
-    type Response = CodecResult;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post("/api/v1/codecs/try", "Try a payload codec.", schema::<CodecTrial>, |p| {
-                Ok(Self(Box::new(p.whole()?)))
-            })
-            .example(r#"{"payloadCodecRuntime": "CAYENNE_LPP", "fPort": 1, "data": "A2cBEA=="}"#),
-        ]
+#[endpoint(PerObject, Read, POST "/api/v1/codecs/try" {
+    summary: "Try a payload codec.",
+    body: schema::<CodecTrial>,
+    example: r#"{"payloadCodecRuntime": "CAYENNE_LPP", "fPort": 1, "data": "A2cBEA=="}"#,
+    parse: |params| Ok(Self(Box::new(params.whole()?))),
+})]
+async fn try_codec(cx: RequestContext, trial: Box<CodecTrial>) -> ApiResult<CodecResult> {
+    let state = &cx.state;
+    if !cx.caller.is_writing_admin() && !state.tenants().any(|one| cx.rights(one.id).devices) {
+        return Err(denied("a device administrator"));
     }
-
-    async fn handle(cx: RequestContext, Self(trial): Self) -> Handled<Self> {
-        let state = &cx.state;
-        if !cx.caller.is_writing_admin() && !state.tenants().any(|one| cx.rights(one.id).devices) {
-            return Err(denied("a device administrator"));
-        }
-        let named = |text: &'_ String| Some(text.clone()).filter(|text| !text.is_empty());
-        let device = named(&trial.dev_eui).map(|id| cx.device_to_change(&id)).transpose()?;
-        let profile =
-            named(&trial.device_profile_id).map(|id| cx.profile(&id, None)).transpose()?;
-        let profile = profile.or_else(|| state.device_profile(device?.device_profile_id));
-        let own = codec_of_wire(&trial.payload_codec_runtime, &trial.payload_codec_script)?;
-        let codec = own.as_ref().or_else(|| profile?.codec.as_ref()).ok_or_else(|| {
-            let why = "name a codec, or a profile or a device that has one";
-            ApiError::invalid("payloadCodecRuntime", why)
-        })?;
-        check_text("", &[("variables", &trial.variables)])?;
-        let mut variables = device.map(|one| one.variables.clone()).unwrap_or_default();
-        variables.extend(trial.variables.clone());
-        let step =
-            payload_codec::begin(codec, Scope::Trial, task_of(*trial)?, &variables, cx.now.wall);
-        cx.run_codec(step).await.map(result_of)
-    }
+    let named = |text: &'_ String| Some(text.clone()).filter(|text| !text.is_empty());
+    let device = named(&trial.dev_eui).map(|id| cx.device_to_change(&id)).transpose()?;
+    let profile = named(&trial.device_profile_id).map(|id| cx.profile(&id, None)).transpose()?;
+    let profile = profile.or_else(|| state.device_profile(device?.device_profile_id));
+    let own = codec_of_wire(&trial.payload_codec_runtime, &trial.payload_codec_script)?;
+    let codec = own.as_ref().or_else(|| profile?.codec.as_ref()).ok_or_else(|| {
+        let why = "name a codec, or a profile or a device that has one";
+        ApiError::invalid("payloadCodecRuntime", why)
+    })?;
+    check_text("", &[("variables", &trial.variables)])?;
+    let mut variables = device.map(|one| one.variables.clone()).unwrap_or_default();
+    variables.extend(trial.variables.clone());
+    let step = payload_codec::begin(codec, Scope::Trial, task_of(*trial)?, &variables, cx.now.wall);
+    cx.run_codec(step).await.map(result_of)
 }
 
 /// Decode a part of the history's uplinks anew, with the codecs that their devices have now.
-#[derive(Clone, Debug)]
-pub struct RedecodeHistory(pub wire::Redecode);
-
-impl Endpoint for RedecodeHistory {
-    type Response = wire::RedecodeReport;
-    const KIND: Kind = Kind::FreshRead;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        let summary = "Decode the uplinks in the history anew. Repeat it with `cursor`.";
-        vec![
-            post("/api/v1/codecs/redecode", summary, schema::<wire::Redecode>, |p| {
-                Ok(Self(p.whole()?))
-            })
-            .example(r#"{"deviceProfileId": "room-sensor", "since": "2026-11-20T12:00:00Z"}"#),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(order): Self) -> Handled<Self> {
-        let (subject, since) = (cx.codec_subject(&order.subject)?, cx.past_time(order.since)?);
-        cx.redecode(subject, since, &order.cursor).await
-    }
+#[endpoint(PerObject, FreshRead, POST "/api/v1/codecs/redecode" {
+    summary: "Decode the uplinks in the history anew. Repeat it with `cursor`.",
+    body: schema::<wire::Redecode>,
+    example: r#"{"deviceProfileId": "room-sensor", "since": "2026-11-20T12:00:00Z"}"#,
+    parse: |params| Ok(Self(params.whole()?)),
+})]
+async fn redecode_history(
+    cx: RequestContext,
+    order: wire::Redecode,
+) -> ApiResult<wire::RedecodeReport> {
+    let (subject, since) = (cx.codec_subject(&order.subject)?, cx.past_time(order.since)?);
+    cx.redecode(subject, since, &order.cursor).await
 }
 
 impl RequestContext {
     /// Errors: the caller may not manage these devices, or they have no codec.
-    pub(crate) fn codec_subject(
-        &self,
-        given: &wire::CodecSubject,
-    ) -> Result<CodecSubject, ApiError> {
+    pub(crate) fn codec_subject(&self, given: &wire::CodecSubject) -> ApiResult<CodecSubject> {
         let state = &self.state;
         let (subject, profile) = match (&*given.device_profile_id, &*given.dev_eui) {
             ("", device) if !device.is_empty() => {
@@ -111,7 +84,7 @@ impl RequestContext {
         profile.and_then(|profile| profile.codec.as_ref()).map(|_| subject).ok_or_else(none)
     }
 
-    pub(crate) fn past_time(&self, since: Option<WallTime>) -> Result<WallTime, ApiError> {
+    pub(crate) fn past_time(&self, since: Option<WallTime>) -> ApiResult<WallTime> {
         let since = since.filter(|since| *since <= self.now.wall);
         since.ok_or_else(|| ApiError::invalid("since", "a time in the past is needed"))
     }
@@ -122,7 +95,7 @@ impl RequestContext {
     pub(crate) async fn compile_error(
         &self,
         codec: Option<&PayloadCodec>,
-    ) -> Result<Option<String>, ApiError> {
+    ) -> ApiResult<Option<String>> {
         let Some(codec) = codec else { return Ok(None) };
         let at = WallTime::UNIX_EPOCH;
         let step = payload_codec::begin(codec, Scope::Trial, Task::Compile, &Tags::new(), at);
@@ -134,7 +107,7 @@ impl RequestContext {
     }
 
     /// Refuses a codec whose script does not compile.
-    pub(super) async fn check_codec(&self, codec: Option<&PayloadCodec>) -> Result<(), ApiError> {
+    pub(super) async fn check_codec(&self, codec: Option<&PayloadCodec>) -> ApiResult<()> {
         match self.compile_error(codec).await? {
             Some(why) => Err(ApiError::invalid("payloadCodecScript", why)),
             None => Ok(()),
@@ -142,7 +115,7 @@ impl RequestContext {
     }
 }
 
-fn task_of(trial: CodecTrial) -> Result<Task, ApiError> {
+fn task_of(trial: CodecTrial) -> ApiResult<Task> {
     let f_port = Some(trial.f_port).filter(|port| *port != 0);
     if let Some(object) = object_of_wire(trial.object)? {
         return Ok(Task::Encode { object, f_port });
@@ -167,7 +140,7 @@ fn result_of(Report { result, line, warnings, console, .. }: Report) -> CodecRes
 }
 
 /// An empty object counts as none, because protobuf's clients send one with every downlink.
-pub(crate) fn object_of_wire(value: Option<Value>) -> Result<Option<Object>, ApiError> {
+pub(crate) fn object_of_wire(value: Option<Value>) -> ApiResult<Option<Object>> {
     let Some(value) = value.filter(|value| !value.is_null()) else { return Ok(None) };
     let is_small = value.to_string().len() <= codec::OBJECT_BYTES_MAX;
     if let (Value::Object(object), true) = (value, is_small) {
@@ -179,7 +152,7 @@ pub(crate) fn object_of_wire(value: Option<Value>) -> Result<Option<Object>, Api
     ))
 }
 
-pub(super) fn codec_of_wire(runtime: &str, script: &str) -> Result<Option<PayloadCodec>, ApiError> {
+pub(super) fn codec_of_wire(runtime: &str, script: &str) -> ApiResult<Option<PayloadCodec>> {
     if script.len() > SCRIPT_BYTES_MAX {
         return Err(ApiError::invalid(
             "payloadCodecScript",

@@ -7,102 +7,60 @@ use store::{Feature, Id};
 
 use crate::ApiError;
 use crate::context::{RequestContext, checked_name, missing, page};
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, get};
+use crate::endpoint::{ApiResult, endpoint};
 use crate::wire::{self, List, ListQuery};
 
 /// List the makers.
-#[derive(Clone, Debug)]
-pub struct ListVendors(pub ListQuery);
-
-impl Endpoint for ListVendors {
-    type Response = List<wire::Vendor>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/device-profiles/vendors", "List makers.", |p| Ok(Self(p.list()?)))
-                .query(&["limit", "offset"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(query): Self) -> Handled<Self> {
-        let all: BTreeMap<_, _> =
-            cx.models().map(|one| ((&one.vendor_name, one.vendor_id), one)).collect();
-        let (total_count, result) =
-            page(query.limit, query.offset, all.into_values().map(vendor_of));
-        Ok(List { total_count, result })
-    }
+#[endpoint(PerObject, List, GET "/api/device-profiles/vendors" {
+    summary: "List makers.",
+    query: &["limit", "offset"],
+    parse: |params| Ok(Self(params.list()?)),
+})]
+async fn list_vendors(cx: RequestContext, query: ListQuery) -> ApiResult<List<wire::Vendor>> {
+    let all: BTreeMap<_, _> =
+        cx.models().map(|one| ((&one.vendor_name, one.vendor_id), one)).collect();
+    let (total_count, result) = page(query.limit, query.offset, all.into_values().map(vendor_of));
+    Ok(List { total_count, result })
 }
 
 /// Show a maker.
-#[derive(Clone, Debug)]
-pub struct GetVendor(pub String);
-
-impl Endpoint for GetVendor {
-    type Response = wire::VendorDetails;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/device-profiles/vendors/{id}", "One maker.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let found =
-            cx.models().find(|one| id.parse() == Ok(one.vendor_id) || one.vendor_name == id);
-        let vendor = vendor_of(found.ok_or_else(|| missing("maker", &id))?);
-        Ok(wire::VendorDetails { vendor })
-    }
+#[endpoint(PerObject, List, GET "/api/device-profiles/vendors/{id}" {
+    summary: "One maker.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_vendor(cx: RequestContext, id: String) -> ApiResult<wire::VendorDetails> {
+    let found = cx.models().find(|one| id.parse() == Ok(one.vendor_id) || one.vendor_name == id);
+    let vendor = vendor_of(found.ok_or_else(|| missing("maker", &id))?);
+    Ok(wire::VendorDetails { vendor })
 }
 
 /// List the models of one maker, or of all.
-#[derive(Clone, Debug)]
-pub struct ListDeviceModels(pub ListQuery, pub String);
-
-impl Endpoint for ListDeviceModels {
-    type Response = List<wire::DeviceModel>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/device-profiles/devices", "List models.", |p| {
-                Ok(Self(p.list()?, p.text("vendorId")))
-            })
-            .query(&["limit", "offset", "vendorId"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(query, vendor): Self) -> Handled<Self> {
-        let all =
-            cx.models().filter(|one| vendor.is_empty() || vendor.parse() == Ok(one.vendor_id));
-        let all: BTreeMap<_, _> = all.map(|one| ((&one.name, one.id), one)).collect();
-        let (total_count, result) =
-            page(query.limit, query.offset, all.into_values().map(model_to_wire));
-        Ok(List { total_count, result })
-    }
+#[endpoint(PerObject, List, GET "/api/device-profiles/devices" {
+    summary: "List models.",
+    query: &["limit", "offset", "vendorId"],
+    parse: |params| Ok(Self(params.list()?, params.text("vendorId"))),
+})]
+async fn list_device_models(
+    cx: RequestContext,
+    query: ListQuery,
+    vendor: String,
+) -> ApiResult<List<wire::DeviceModel>> {
+    let all = cx.models().filter(|one| vendor.is_empty() || vendor.parse() == Ok(one.vendor_id));
+    let all: BTreeMap<_, _> = all.map(|one| ((&one.name, one.id), one)).collect();
+    let (total_count, result) =
+        page(query.limit, query.offset, all.into_values().map(model_to_wire));
+    Ok(List { total_count, result })
 }
 
 /// Show a model.
-#[derive(Clone, Debug)]
-pub struct GetDeviceModel(pub String);
-
-impl Endpoint for GetDeviceModel {
-    type Response = wire::DeviceModelDetails;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/device-profiles/devices/{id}", "One model.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let found = cx.models().find(|one| id.parse() == Ok(one.id) || one.name == id);
-        let device = model_to_wire(found.ok_or_else(|| missing("model", &id))?);
-        Ok(wire::DeviceModelDetails { device })
-    }
+#[endpoint(PerObject, List, GET "/api/device-profiles/devices/{id}" {
+    summary: "One model.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_device_model(cx: RequestContext, id: String) -> ApiResult<wire::DeviceModelDetails> {
+    let found = cx.models().find(|one| id.parse() == Ok(one.id) || one.name == id);
+    let device = model_to_wire(found.ok_or_else(|| missing("model", &id))?);
+    Ok(wire::DeviceModelDetails { device })
 }
 
 pub(super) fn model_of(profile: &DeviceProfile) -> Option<&DeviceModel> {
@@ -138,7 +96,7 @@ impl RequestContext {
         &self,
         one: &wire::DeviceProfile,
         old: Option<&DeviceProfile>,
-    ) -> Result<Option<DeviceModel>, ApiError> {
+    ) -> ApiResult<Option<DeviceModel>> {
         let id = one.device_id.parse().ok();
         let Some(id) = id.filter(|_| self.state.supports(Feature::DeviceModels)) else {
             return Ok(None);

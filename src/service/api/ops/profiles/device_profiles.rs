@@ -16,8 +16,8 @@ use crate::ApiError;
 use crate::context::{
     RequestContext, check_text, checked_name, contains, created, denied, page, small,
 };
-use crate::endpoint::{Access, Endpoint, Handled, Kind};
-use crate::http::{Binding, delete, get, post, put, wrapped};
+use crate::endpoint::{ApiResult, endpoint};
+use crate::http::wrapped;
 use crate::rx_windows;
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
@@ -33,199 +33,139 @@ const REVISIONS: [&str; 8] = [
     "RP002_1_0_5",
 ];
 /// Create a device profile.
-#[derive(Clone, Debug)]
-pub struct CreateDeviceProfile(pub Box<wire::DeviceProfile>);
-
-impl Endpoint for CreateDeviceProfile {
-    type Response = Created;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            post(
-                "/api/device-profiles",
-                "Make a device profile.",
-                wrapped::<wire::DeviceProfile>,
-                |p| Ok(Self(Box::new(p.needed("deviceProfile")?))),
-            )
-            .example(
-                r#"{"deviceProfile": {"name": "room-sensor", "region": "EU868",
+#[endpoint(PerObject, Write, POST "/api/device-profiles" {
+    summary: "Make a device profile.",
+    body: wrapped::<wire::DeviceProfile>,
+    example: r#"{"deviceProfile": {"name": "room-sensor", "region": "EU868",
                 "macVersion": "LORAWAN_1_0_3", "supportsOtaa": true}}"#,
-            ),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(profile): Self) -> Handled<Self> {
-        let profile = *profile;
-        // If the request specifies no tenant and the caller is a global administrator, the profile
-        // is shared by all tenants. If the caller belongs to exactly one tenant, the profile is
-        // created in that tenant.
-        let tenant_id = match profile.tenant_id.as_str() {
-            "" if cx.caller.is_writing_admin() => None,
-            text => Some(cx.tenant(text)?.id),
-        };
-        cx.need_profile_right(tenant_id)?;
-        let id = cx.new_id();
-        let value = cx.profile_of_wire(id, tenant_id, profile, None)?;
-        cx.check_codec(value.codec.as_ref()).await?;
-        cx.commit([Command::PutDeviceProfile(Put { must_exist: Some(false), value })]).await?;
-        Ok(created(id))
-    }
+    parse: |params| Ok(Self(Box::new(params.needed("deviceProfile")?))),
+})]
+async fn create_device_profile(
+    cx: RequestContext,
+    profile: Box<wire::DeviceProfile>,
+) -> ApiResult<Created> {
+    let profile = *profile;
+    // If the request specifies no tenant and the caller is a global administrator, the profile
+    // is shared by all tenants. If the caller belongs to exactly one tenant, the profile is
+    // created in that tenant.
+    let tenant_id = match profile.tenant_id.as_str() {
+        "" if cx.caller.is_writing_admin() => None,
+        text => Some(cx.tenant(text)?.id),
+    };
+    cx.need_profile_right(tenant_id)?;
+    let id = cx.new_id();
+    let value = cx.profile_of_wire(id, tenant_id, profile, None)?;
+    cx.check_codec(value.codec.as_ref()).await?;
+    cx.commit([Command::PutDeviceProfile(Put { must_exist: Some(false), value })]).await?;
+    Ok(created(id))
 }
 
 /// List device profiles. If a tenant is given, the list contains that tenant's profiles and the
 /// global profiles. If no tenant is given, the list contains every profile that the caller can see.
-/// The second field can name a model.
-#[derive(Clone, Debug)]
-pub struct ListDeviceProfiles(pub ListQuery, pub String);
-
-impl Endpoint for ListDeviceProfiles {
-    type Response = List<wire::DeviceProfileListItem>;
-    const KIND: Kind = Kind::List;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            get("/api/device-profiles", "List device profiles.", |p| {
-                Ok(Self(p.list()?, p.text("deviceId")))
-            })
-            .query(&[
-                "limit",
-                "offset",
-                "search",
-                "tenantId",
-                "deviceId",
-                "globalOnly",
-                "tenantOnly",
-            ]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(query, model): Self) -> Handled<Self> {
-        let of = match query.tenant_id.as_str() {
-            "" => None,
-            tenant => Some(cx.tenant(tenant)?.id),
-        };
-        let state = &cx.state;
-        let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
-        let tenants = tenants.filter(|one| cx.rights(one.id).read);
-        let own = tenants.flat_map(|tenant| state.profiles_of(tenant.id));
-        // If both `global_only` and `tenant_only` are set, no profile matches, as in ChirpStack's
-        // `storage/device_profile.rs`.
-        let own = own.filter(|_| !query.global_only);
-        let all = own.chain(state.global_profiles().filter(|_| !query.tenant_only));
-        let all = all.filter(|one| contains(&query.search, &[&one.name]));
-        let is_for =
-            |one: &&DeviceProfile| model_of(one).is_some_and(|it| it.id.to_string() == model);
-        let all = all.filter(|one| model.is_empty() || is_for(one));
-        let (total_count, items) = page(query.limit, query.offset, all);
-        let item = |(one, model): (&DeviceProfile, DeviceModel)| wire::DeviceProfileListItem {
-            id: one.id.to_string(),
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-            name: one.name.clone(),
-            region: one.mac.region.clone(),
-            mac_version: one.mac.mac_version.api_name().to_owned(),
-            reg_params_revision: one.reg_params_revision.clone(),
-            supports_otaa: one.mac.supports_otaa,
-            supports_class_b: one.mac.class_b().is_some(),
-            supports_class_c: one.mac.class_c_timeout().is_some(),
-            vendor_id: id_text(model.vendor_id),
-            vendor_name: model.vendor_name,
-            device_id: id_text(model.id),
-            device_name: model.name,
-            firmware_version: model.firmware_version,
-        };
-        let items = items.into_iter().map(|one| (one, model_of(one).cloned().unwrap_or_default()));
-        let result = items.map(item).collect();
-        Ok(List { total_count, result })
-    }
+/// `model` can name a model.
+#[endpoint(PerObject, List, GET "/api/device-profiles" {
+    summary: "List device profiles.",
+    query: &["limit", "offset", "search", "tenantId", "deviceId", "globalOnly", "tenantOnly"],
+    parse: |params| Ok(Self(params.list()?, params.text("deviceId"))),
+})]
+async fn list_device_profiles(
+    cx: RequestContext,
+    query: ListQuery,
+    model: String,
+) -> ApiResult<List<wire::DeviceProfileListItem>> {
+    let of = match query.tenant_id.as_str() {
+        "" => None,
+        tenant => Some(cx.tenant(tenant)?.id),
+    };
+    let state = &cx.state;
+    let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
+    let tenants = tenants.filter(|one| cx.rights(one.id).read);
+    let own = tenants.flat_map(|tenant| state.profiles_of(tenant.id));
+    // If both `global_only` and `tenant_only` are set, no profile matches, as in ChirpStack's
+    // `storage/device_profile.rs`.
+    let own = own.filter(|_| !query.global_only);
+    let all = own.chain(state.global_profiles().filter(|_| !query.tenant_only));
+    let all = all.filter(|one| contains(&query.search, &[&one.name]));
+    let is_for = |one: &&DeviceProfile| model_of(one).is_some_and(|it| it.id.to_string() == model);
+    let all = all.filter(|one| model.is_empty() || is_for(one));
+    let (total_count, items) = page(query.limit, query.offset, all);
+    let item = |(one, model): (&DeviceProfile, DeviceModel)| wire::DeviceProfileListItem {
+        id: one.id.to_string(),
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+        name: one.name.clone(),
+        region: one.mac.region.clone(),
+        mac_version: one.mac.mac_version.api_name().to_owned(),
+        reg_params_revision: one.reg_params_revision.clone(),
+        supports_otaa: one.mac.supports_otaa,
+        supports_class_b: one.mac.class_b().is_some(),
+        supports_class_c: one.mac.class_c_timeout().is_some(),
+        vendor_id: id_text(model.vendor_id),
+        vendor_name: model.vendor_name,
+        device_id: id_text(model.id),
+        device_name: model.name,
+        firmware_version: model.firmware_version,
+    };
+    let items = items.into_iter().map(|one| (one, model_of(one).cloned().unwrap_or_default()));
+    let result = items.map(item).collect();
+    Ok(List { total_count, result })
 }
 
 /// Show one device profile, by id or name.
-#[derive(Clone, Debug)]
-pub struct GetDeviceProfile(pub String);
-
-impl Endpoint for GetDeviceProfile {
-    type Response = wire::DeviceProfileDetails;
-    const KIND: Kind = Kind::Read;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![get("/api/device-profiles/{id}", "One device profile.", |p| Ok(Self(p.path("id"))))]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        let one = cx.profile(&id, None)?;
-        Ok(wire::DeviceProfileDetails {
-            device_profile: profile_to_wire(one),
-            created_at: Some(one.created_at),
-            updated_at: Some(one.updated_at),
-        })
-    }
+#[endpoint(PerObject, Read, GET "/api/device-profiles/{id}" {
+    summary: "One device profile.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_device_profile(
+    cx: RequestContext,
+    id: String,
+) -> ApiResult<wire::DeviceProfileDetails> {
+    let one = cx.profile(&id, None)?;
+    Ok(wire::DeviceProfileDetails {
+        device_profile: profile_to_wire(one),
+        created_at: Some(one.created_at),
+        updated_at: Some(one.updated_at),
+    })
 }
 
 /// Change a device profile.
-/// The second field is `ifUpdatedAt`.
-#[derive(Clone, Debug)]
-pub struct UpdateDeviceProfile(pub Box<wire::DeviceProfile>, pub Option<WallTime>);
-
-impl Endpoint for UpdateDeviceProfile {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![
-            put(
-                "/api/device-profiles/{id}",
-                "Change a device profile.",
-                wrapped::<wire::DeviceProfile>,
-                |p| {
-                    let set = |one: &mut wire::DeviceProfile, id| one.id = id;
-                    Ok(Self(Box::new(p.with_path("deviceProfile", "id", set)?), p.if_updated_at()?))
-                },
-            )
-            .query(&["ifUpdatedAt"]),
-        ]
-    }
-
-    async fn handle(cx: RequestContext, Self(profile, version): Self) -> Handled<Self> {
-        let mut profile = *profile;
-        let old = cx.profile_to_change(&profile.id)?;
-        reconcile_channels(&mut profile, &profile_to_wire(old));
-        let value = cx.profile_of_wire(old.id, old.tenant_id, profile, Some(old))?;
-        let new_codec = value.codec.clone().filter(|_| value.codec != old.codec);
-        let update = Update::DeviceProfile(Box::new(Put { must_exist: Some(true), value }));
-        let command = cx.update_command(update, version)?;
-        cx.check_codec(new_codec.as_ref()).await?;
-        cx.commit([command]).await
-    }
+/// `version` is `ifUpdatedAt`.
+#[endpoint(PerObject, Write, PUT "/api/device-profiles/{id}" {
+    summary: "Change a device profile.",
+    body: wrapped::<wire::DeviceProfile>,
+    query: &["ifUpdatedAt"],
+    parse: |params| {
+        let set = |profile: &mut wire::DeviceProfile, id| profile.id = id;
+        Ok(Self(Box::new(params.with_path("deviceProfile", "id", set)?), params.if_updated_at()?))
+    },
+})]
+async fn update_device_profile(
+    cx: RequestContext,
+    profile: Box<wire::DeviceProfile>,
+    version: Option<WallTime>,
+) -> ApiResult<Empty> {
+    let mut profile = *profile;
+    let old = cx.profile_to_change(&profile.id)?;
+    reconcile_channels(&mut profile, &profile_to_wire(old));
+    let value = cx.profile_of_wire(old.id, old.tenant_id, profile, Some(old))?;
+    let new_codec = value.codec.clone().filter(|_| value.codec != old.codec);
+    let update = Update::DeviceProfile(Box::new(Put { must_exist: Some(true), value }));
+    let command = cx.update_command(update, version)?;
+    cx.check_codec(new_codec.as_ref()).await?;
+    cx.commit([command]).await
 }
 
 /// Delete a device profile that no device uses.
-#[derive(Clone, Debug)]
-pub struct DeleteDeviceProfile(pub String);
-
-impl Endpoint for DeleteDeviceProfile {
-    type Response = Empty;
-    const KIND: Kind = Kind::Write;
-    const ACCESS: Access = Access::PerObject;
-
-    fn routes() -> Vec<Binding<Self>> {
-        vec![delete("/api/device-profiles/{id}", "Delete a device profile.", |p| {
-            Ok(Self(p.path("id")))
-        })]
-    }
-
-    async fn handle(cx: RequestContext, Self(id): Self) -> Handled<Self> {
-        cx.commit([Command::DeleteDeviceProfile(cx.profile_to_change(&id)?.id)]).await
-    }
+#[endpoint(PerObject, Write, DELETE "/api/device-profiles/{id}" {
+    summary: "Delete a device profile.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn delete_device_profile(cx: RequestContext, id: String) -> ApiResult<Empty> {
+    cx.commit([Command::DeleteDeviceProfile(cx.profile_to_change(&id)?.id)]).await
 }
 
 impl RequestContext {
-    fn need_profile_right(&self, tenant: Option<Id>) -> Result<(), ApiError> {
+    fn need_profile_right(&self, tenant: Option<Id>) -> ApiResult<()> {
         match tenant {
             None => self.need_admin(),
             Some(tenant) if self.rights(tenant).devices => Ok(()),
@@ -233,7 +173,7 @@ impl RequestContext {
         }
     }
 
-    fn profile_to_change(&self, id: &str) -> Result<&DeviceProfile, ApiError> {
+    fn profile_to_change(&self, id: &str) -> ApiResult<&DeviceProfile> {
         let old = self.profile(id, None)?;
         self.need_profile_right(old.tenant_id)?;
         Ok(old)
@@ -245,7 +185,7 @@ impl RequestContext {
         tenant_id: Option<Id>,
         mut one: wire::DeviceProfile,
         old: Option<&DeviceProfile>,
-    ) -> Result<DeviceProfile, ApiError> {
+    ) -> ApiResult<DeviceProfile> {
         refuse_unsupported(&one)?;
         check_text(&one.description, &[("tags", &one.tags)])?;
         let mac = self.mac_with_radio(&one, old)?;
@@ -293,15 +233,12 @@ impl RequestContext {
         })
     }
 
-    pub(super) fn region_of_wire(
-        &self,
-        one: &wire::DeviceProfile,
-    ) -> Result<&'static Region, ApiError> {
+    pub(super) fn region_of_wire(&self, one: &wire::DeviceProfile) -> ApiResult<&'static Region> {
         self.region_named(&one.region, "profile")
     }
 
     /// Finds the region of an object of the kind `of`. An empty name means the server's region.
-    pub(crate) fn region_named(&self, name: &str, of: &str) -> Result<&'static Region, ApiError> {
+    pub(crate) fn region_named(&self, name: &str, of: &str) -> ApiResult<&'static Region> {
         let region = if name.is_empty() { &self.settings.region } else { name };
         if region.is_empty() {
             let why = format!(
@@ -314,10 +251,7 @@ impl RequestContext {
     }
 
     /// Converts the fields that every feature level has.
-    pub(super) fn mac_profile_of_wire(
-        &self,
-        one: &wire::DeviceProfile,
-    ) -> Result<MacProfile, ApiError> {
+    pub(super) fn mac_profile_of_wire(&self, one: &wire::DeviceProfile) -> ApiResult<MacProfile> {
         let region = self.region_of_wire(one)?;
         let extra_channels_hz = one.extra_channels.clone().unwrap_or_default();
         check_extra_channels(&extra_channels_hz, region, mac::EXTRA_CHANNELS_MAX)?;
@@ -375,7 +309,7 @@ impl RequestContext {
         &self,
         one: &wire::DeviceProfile,
         region: &Region,
-    ) -> Result<Option<ChannelSet>, ApiError> {
+    ) -> ApiResult<Option<ChannelSet>> {
         let text = match one.channels.trim() {
             "" => sub_band_of(&one.region_config_id, region)?,
             text => Some(text.to_owned()),
@@ -402,7 +336,7 @@ impl RequestContext {
 fn unused_of_wire(
     one: &wire::DeviceProfile,
     model: Option<DeviceModel>,
-) -> Result<Option<UnusedSettings>, ApiError> {
+) -> ApiResult<Option<UnusedSettings>> {
     let names = one.measurements.iter().map(|(key, of)| (key.clone(), of.name.clone())).collect();
     check_text("", &[("measurements", &names)])?;
     let measurements = one.measurements.iter();
@@ -438,7 +372,7 @@ pub(crate) fn reconcile_channels(new: &mut wire::DeviceProfile, old: &wire::Devi
 }
 
 /// Parses a list of uplink channels. Each channel must be in the channel plan of the region.
-pub(crate) fn parse_channels(text: &str, region: &Region) -> Result<ChannelSet, ApiError> {
+pub(crate) fn parse_channels(text: &str, region: &Region) -> ApiResult<ChannelSet> {
     let set: ChannelSet = text.parse().map_err(|error: lorawan::ChannelTextError| {
         ApiError::invalid("channels", error.to_string())
     })?;
@@ -452,7 +386,7 @@ pub(crate) fn parse_channels(text: &str, region: &Region) -> Result<ChannelSet, 
 
 /// Returns the uplink channels that a ChirpStack region configuration selects. For example,
 /// `us915_1` selects channels 8-15 and 65.
-fn sub_band_of(config: &str, region: &Region) -> Result<Option<String>, ApiError> {
+fn sub_band_of(config: &str, region: &Region) -> ApiResult<Option<String>> {
     if config.is_empty() || config.eq_ignore_ascii_case(region.name) {
         return Ok(None);
     }
@@ -471,7 +405,7 @@ pub(super) fn check_extra_channels(
     all_hz: &[u32],
     region: &Region,
     count_max: usize,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     // RX1 uses the uplink's frequency.
     let is_wrong =
         |hz: &&u32| !hz.is_multiple_of(100) || !region.allows_downlink(**hz, region.adr_max_dr);
@@ -489,7 +423,7 @@ pub(super) fn check_extra_channels(
     Err(ApiError::invalid("extraChannels", why))
 }
 
-fn refuse_unsupported(one: &wire::DeviceProfile) -> Result<(), ApiError> {
+fn refuse_unsupported(one: &wire::DeviceProfile) -> ApiResult<()> {
     let adr = one.adr_algorithm_id.as_str();
     for (field, requested, what) in [
         ("isRelay", one.is_relay, "relays"),
