@@ -10,6 +10,19 @@ use crate::{AdminResponse, Envelope, QueryError, StreamId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
+/// Issues tokens in ascending order.
+#[derive(Debug, Default)]
+pub(crate) struct Tokens {
+    last: u64,
+}
+
+impl Tokens {
+    pub(crate) fn issue(&mut self) -> Token {
+        self.last += 1;
+        Token(self.last)
+    }
+}
+
 /// One piece of work, from [`crate::Broker::poll_effect`].
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "the node moves a proposal on at once, unboxed")]

@@ -10,60 +10,55 @@
 //! persistent sessions reach all nodes through the Raft log. All other messages go directly to the
 //! nodes that have a subscriber.
 
-mod acknowledge;
 mod admin;
-mod admin_response;
-mod backlog;
-mod backpressure;
-mod client;
-mod connect;
-mod delayed_acks;
-mod deliver;
-mod drain;
+mod cluster;
+mod connection;
+mod delivery;
 mod effect;
-mod encoding;
-mod forward;
-mod gateways;
+mod inbound;
 mod incident;
 mod message;
-mod offline;
-mod order;
-mod proposals;
-mod publish;
-mod qos2;
 mod relay;
-mod retained;
-mod retained_delivery;
-mod shared;
-mod skipped_qos2;
-mod stream;
-mod subscribe;
-mod sys_topics;
+mod session;
 #[cfg(test)]
 mod tests;
-mod wills;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
 use clock::{Duration, Instant, Now};
 use mqtt::PacketKind::{Puback, Pubcomp, Pubrec};
 use mqtt::{Ack, Connection, ConnectionConfig, Event, Packet, Session, SessionLimits, TopicIndex};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use store::{Command, EventRecord, MissingEvents, NodeId, Proposal, RequestId, Stamp, State};
+use store::{NodeId, State};
 
+use self::admin::Queries;
 pub use self::admin::Query;
-pub use self::admin_response::{AdminResponse, ClientInfo, QueryError};
-use self::client::{Client, UNSENT_BYTES_MAX};
+pub use self::admin::response::{AdminResponse, ClientInfo, QueryError};
+use self::admin::sys_topics::SysStats;
+use self::cluster::deferred::DeferredMessages;
+use self::cluster::delayed_acks::PENDING_ACKS_MAX;
+use self::cluster::pending::PendingProposals;
+use self::cluster::skipped_qos2::Copies;
+use self::connection::client::{Client, UNSENT_BYTES_MAX};
+use self::connection::passwords::Passwords;
+pub use self::connection::stream::{Origin, StreamId};
+use self::connection::timers::ClientTimers;
+use self::delivery::backlog::Backlog;
+use self::delivery::deliver::RouteOptions;
+use self::delivery::events::EventReader;
+use self::delivery::retained::RetainedOrder;
+use self::delivery::retained_delivery::Slices;
+use self::effect::Tokens;
 pub use self::effect::{Effect, Token};
-pub use self::gateways::{GatewayInput, GatewayNews};
+use self::inbound::acknowledge::RefusedMessages;
+pub use self::inbound::gateways::{GatewayInput, GatewayNews};
 pub use self::incident::Incident;
-use self::offline::OfflineState;
-use self::proposals::Waiter;
 pub use self::relay::Envelope;
-pub use self::stream::{Origin, StreamId};
-use self::wills::LastWill;
+use self::session::offline::OfflineSessions;
+use self::session::opening::OpeningSessions;
+use self::session::shared::ShareTurns;
+use self::session::wills::{DelayedWills, OrphanedWills};
 
 /// How long the broker collects a client's acknowledgements before proposing them to the Raft log.
 /// The delay lets a single Raft command carry several acknowledgements.
@@ -71,18 +66,8 @@ const DEQUEUE_AFTER: Duration = Duration::from_millis(50);
 /// When this many acknowledgements from one client have accumulated, the broker proposes them to
 /// the Raft log immediately.
 const DEQUEUE_MAX: usize = 256;
-/// Maximum number of events in the broker's in-memory cache. Events that are queued for persistent
-/// sessions are read from this cache when possible.
-const RECENT_MAX: usize = 2_048;
 /// Maximum number of event records that the broker reads in one request.
 const EVENTS_PER_READ: usize = 64;
-/// Maximum number of concurrent MQTT password checks.
-const PASSWORDS_MAX: usize = 16;
-/// Maximum number of accounts for which the broker caches a digest of the last correct password. If
-/// a client reconnects with the same password, the broker can skip the slow password hash.
-const PASSWORD_CACHE_MAX: usize = 4_096;
-/// The broker remembers the in-flight messages of at most this many disconnected clients.
-const OFFLINE_MAX: usize = 10_000;
 
 /// Settings of the MQTT broker.
 #[derive(Clone, Debug)]
@@ -128,83 +113,42 @@ pub struct Broker {
     clients: BTreeMap<StreamId, Box<Client>>,
     /// The connections of logged-in clients, keyed by session name.
     names: BTreeMap<String, StreamId>,
-    routes: TopicIndex<StreamId, deliver::RouteOptions>,
+    routes: TopicIndex<StreamId, RouteOptions>,
     relay: relay::Relay,
-    deferred: VecDeque<forward::Deferred>,
-    copies: skipped_qos2::Copies,
+    tokens: Tokens,
+    timers: ClientTimers,
+    passwords: Passwords,
+    proposals: PendingProposals,
+    deferred: DeferredMessages,
+    copies: Copies,
+    opening: OpeningSessions,
+    offline: OfflineSessions,
+    wills: DelayedWills,
+    orphans: OrphanedWills,
+    turns: ShareTurns,
+    refused: RefusedMessages,
+    events: EventReader,
+    retained: RetainedOrder,
+    slices: Slices,
+    queries: Queries,
+    stats: SysStats,
     /// Other nodes announce the Raft log index of each subscription change that they commit. This
     /// field holds the highest index announced so far.
     subscribed_at: u64,
-    /// Raft log index of the newest retained message.
-    retained_at: u64,
-    /// Raft log index of the newest will or QoS 2 message that is not retained.
-    will_at: u64,
-    /// The IDs of the most recent proposals that stored a retained message, newest first.
-    retained_by: VecDeque<RequestId>,
-    /// Names of the persistent sessions that other nodes are currently creating for their clients.
-    /// These sessions are not yet in this node's copy of the replicated state.
-    opening: BTreeSet<String>,
     /// The clients that are waiting for a delayed acknowledgement. The broker sends each
     /// acknowledgement after the other nodes have confirmed the client's operation.
     awaiting_acks: BTreeSet<StreamId>,
     /// Clients with outgoing bytes that have not been passed to the I/O layer yet.
     unflushed: Vec<StreamId>,
-    /// Tracks when each member of a shared subscription was last chosen as a recipient by this
-    /// node. The map key is `(member, subscription)`. A member is identified by the unique number
-    /// of its session (the fencing token).
-    last_chosen: BTreeMap<(u64, String), u64>,
-    queries: BTreeMap<u64, admin::PendingQuery>,
-    stats: sys_topics::SysStats,
-    deadlines: BTreeSet<(Instant, StreamId)>,
-    armed: BTreeMap<StreamId, Instant>,
-    waiting: BTreeMap<RequestId, (Waiter, Command)>,
-    /// The proposals that postponed packets wait for, with the client that sent the packets.
-    awaited: BTreeMap<RequestId, StreamId>,
-    /// The proposals that are waiting to be retried. While any retry is pending, new proposals are
-    /// appended to this list too, so that proposals stay in order. When the retry delay expires,
-    /// the broker submits all the listed proposals to Raft, in order.
-    retries: Vec<RequestId>,
-    retry_at: Option<Instant>,
-    checking: BTreeMap<Token, StreamId>,
     /// The clients whose downlink command waits for a script.
     encodings: BTreeMap<Token, StreamId>,
-    password_cache: BTreeMap<String, [u8; 32]>,
-    /// When the client of a persistent session disconnects from this node, the state of its
-    /// in-flight messages is saved here. The map key is the session name.
-    offline: BTreeMap<String, OfflineState>,
-    /// Last Will messages that are waiting for their Will Delay Interval to expire. Each message is
-    /// stored with its deadline.
-    wills: BTreeMap<String, (Instant, LastWill)>,
-    /// The time at which to check the delayed will messages next. No will message is due before
-    /// this time.
-    wills_at: Option<Instant>,
-    /// Deadlines for publishing the will messages of clients whose node has died. Only the leader
-    /// uses this map.
-    orphans: BTreeMap<Stamp, Instant>,
-    recent: BTreeMap<u64, Arc<EventRecord>>,
-    loads: BTreeMap<Token, (StreamId, u64)>,
-    retained_queues: retained::RetainedQueues,
-    abandoned: retained::AbandonedMessages,
-    slices: retained_delivery::Slices,
     /// The clients that are not read until the log has caught up with the broker's proposals.
     throttled: BTreeSet<StreamId>,
-    /// The event records that are not on this node's disk yet.
-    missing_events: MissingEvents,
     /// The broker's progress in delivering the events that its MQTT clients have missed. A node
     /// misses events when it installs a Raft snapshot instead of applying each log entry. `None` if
     /// no missed events remain. Newer events are held back until the missed events have been
     /// delivered.
-    backlog: Option<backlog::Backlog>,
-    /// Clients whose delivery is stalled. Each of these clients is waiting for an event that is not
-    /// on this node's disk.
-    stalled: BTreeSet<StreamId>,
-    stalled_retry_at: Option<Instant>,
-    /// Sequence numbers of events that are queued for a client but can no longer be found in the
-    /// event log.
-    lost_events: BTreeSet<u64>,
-    /// Number of events that were never delivered because they were lost from the event log.
-    events_missed: u64,
-    next_token: u64,
+    backlog: Option<Backlog>,
     /// The connections that were closed while the broker was not accepting clients, for example
     /// during shutdown. The I/O layer might not have finished sending buffered data on these
     /// connections.
@@ -219,13 +163,6 @@ pub struct Broker {
     quorum: bool,
     incidents: Vec<Incident>,
     gateway_inputs: Vec<GatewayInput>,
-    /// The message for which each session was last disconnected, because it found no room.
-    /// Mosquitto's bridge sends such a message again without the DUP flag.
-    refused: BTreeMap<String, mqtt::PacketId>,
-    /// Number of QoS 0 messages dropped because a client was not reading from its connection.
-    unread: u64,
-    /// Number of QoS 1 and 2 messages dropped because a client's queue was full.
-    overflowed: u64,
     effects: VecDeque<Effect>,
 }
 
@@ -259,44 +196,29 @@ impl Broker {
             clients: BTreeMap::new(),
             names: BTreeMap::new(),
             routes: TopicIndex::default(),
-            deferred: VecDeque::new(),
-            copies: skipped_qos2::Copies::default(),
+            tokens: Tokens::default(),
+            timers: ClientTimers::default(),
+            passwords: Passwords::default(),
+            proposals: PendingProposals::default(),
+            deferred: DeferredMessages::default(),
+            copies: Copies::default(),
+            opening: OpeningSessions::default(),
+            offline: OfflineSessions::default(),
+            wills: DelayedWills::default(),
+            orphans: OrphanedWills::default(),
+            turns: ShareTurns::default(),
+            refused: RefusedMessages::default(),
+            events: EventReader::default(),
+            retained: RetainedOrder::default(),
+            slices: Slices::default(),
+            queries: Queries::default(),
+            stats: SysStats::default(),
             subscribed_at: 0,
-            retained_at: 0,
-            will_at: 0,
-            retained_by: VecDeque::new(),
-            opening: BTreeSet::new(),
             awaiting_acks: BTreeSet::new(),
             unflushed: Vec::new(),
-            last_chosen: BTreeMap::new(),
-            queries: BTreeMap::new(),
-            stats: sys_topics::SysStats::default(),
-            deadlines: BTreeSet::new(),
-            armed: BTreeMap::new(),
-            waiting: BTreeMap::new(),
-            awaited: BTreeMap::new(),
-            retries: Vec::new(),
-            retry_at: None,
-            checking: BTreeMap::new(),
             encodings: BTreeMap::new(),
-            password_cache: BTreeMap::new(),
-            offline: BTreeMap::new(),
-            wills: BTreeMap::new(),
-            wills_at: None,
-            orphans: BTreeMap::new(),
-            recent: BTreeMap::new(),
-            loads: BTreeMap::new(),
-            retained_queues: retained::RetainedQueues::new(),
-            abandoned: retained::AbandonedMessages::new(),
-            slices: retained_delivery::Slices::default(),
             throttled: BTreeSet::new(),
-            missing_events: MissingEvents::default(),
             backlog: None,
-            stalled: BTreeSet::new(),
-            stalled_retry_at: None,
-            lost_events: BTreeSet::new(),
-            events_missed: 0,
-            next_token: 0,
             closing: BTreeSet::new(),
             serving: false,
             left: false,
@@ -304,9 +226,6 @@ impl Broker {
             quorum: false,
             incidents: Vec::new(),
             gateway_inputs: Vec::new(),
-            refused: BTreeMap::new(),
-            unread: 0,
-            overflowed: 0,
             effects: VecDeque::new(),
         }
     }
@@ -330,13 +249,13 @@ impl Broker {
     /// Returns the number of QoS 0 messages dropped because clients were not reading. Each call
     /// resets the count to 0.
     pub fn take_unread(&mut self) -> u64 {
-        core::mem::take(&mut self.unread)
+        self.stats.take_unread()
     }
 
     /// Returns the number of QoS 1 and 2 messages dropped because a client's queue was full. Each
     /// call resets the count to 0.
     pub fn take_overflowed(&mut self) -> u64 {
-        core::mem::take(&mut self.overflowed)
+        self.stats.take_overflowed()
     }
 
     /// Returns the number of messages dropped while being forwarded to another node. Each call
@@ -380,7 +299,7 @@ impl Broker {
     pub fn handle_bytes(&mut self, view: BrokerView<'_>, stream: StreamId, bytes: &[u8]) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         client.connection.handle_bytes(view.now.instant, bytes);
-        let proposals = self.waiting.len();
+        let proposals = self.proposals.len();
         self.settle(view, stream);
         self.throttle(stream, proposals);
     }
@@ -403,14 +322,13 @@ impl Broker {
     /// Returns the next deadline for calling [`Self::handle_timeout`], with a label that names the
     /// timer.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        let client = self.deadlines.first().map(|(at, _)| (*at, "mqtt client"));
-        let will = self.wills_at.map(|at| (at, "mqtt will"));
-        let deferred = self.deferred.front().map(|deferred| deferred.until);
-        let queries = self.queries.values().map(|query| query.until);
-        let peers = queries.chain(deferred).chain(self.relay.poll_timeout()).min();
-        let peers = peers.map(|at| (at, "mqtt peers"));
+        let client = self.timers.poll_timeout().map(|at| (at, "mqtt client"));
+        let will = self.wills.poll_timeout().map(|at| (at, "mqtt will"));
+        let peers =
+            [self.queries.poll_timeout(), self.deferred.poll_timeout(), self.relay.poll_timeout()];
+        let peers = peers.into_iter().flatten().min().map(|at| (at, "mqtt peers"));
         let stats = Some((self.stats.due(), "mqtt stats"));
-        let again = self.retry_at.map(|at| (at, "mqtt retry"));
+        let again = self.proposals.poll_timeout().map(|at| (at, "mqtt retry"));
         let missed = self.backlog_deadline().map(|at| (at, "mqtt missed events"));
         let retained = self.slices.poll_timeout().map(|at| (at, "mqtt retained"));
         [client, will, again, missed, retained, peers, stats].into_iter().flatten().min()
@@ -419,12 +337,7 @@ impl Broker {
     /// Processes all of the broker's timers that have expired.
     pub fn handle_timeout(&mut self, view: BrokerView<'_>) {
         self.release_acks(view);
-        while let Some((at, stream)) = self.deadlines.first().copied() {
-            if at > view.now.instant {
-                break;
-            }
-            self.deadlines.pop_first();
-            self.armed.remove(&stream);
+        while let Some(stream) = self.timers.pop_due(view.now.instant) {
             if let Some(client) = self.clients.get_mut(&stream) {
                 client.connection.handle_timeout(view.now.instant);
                 self.propose_dequeue(view, stream);
@@ -432,7 +345,7 @@ impl Broker {
                 self.settle(view, stream);
             }
         }
-        if self.stalled_retry_at.is_some_and(|at| at <= view.now.instant) {
+        if self.events.poll_timeout().is_some_and(|at| at <= view.now.instant) {
             self.resume_stalled(view);
         }
         self.catch_up(view);
@@ -440,21 +353,8 @@ impl Broker {
         self.publish_delayed_wills(view);
         self.finish_queries(view);
         self.publish_stats(view);
-        if self.retry_at.is_some_and(|at| at <= view.now.instant) {
-            self.retry_at = None;
-            for request in core::mem::take(&mut self.retries) {
-                // Retry a proposal only if it has not been committed in the meantime.
-                if let Some((_, command)) = self.waiting.get(&request) {
-                    let command = command.clone();
-                    self.effects.push_back(Effect::Propose(Proposal { request, command }));
-                }
-            }
-        }
-    }
-
-    fn token(&mut self) -> Token {
-        self.next_token += 1;
-        Token(self.next_token)
+        let retries = self.proposals.take_due_retries(view.now.instant);
+        self.effects.extend(retries.into_iter().map(Effect::Propose));
     }
 
     /// Processes all pending work for one client's connection. The method handles the received
@@ -523,8 +423,8 @@ impl Broker {
             client.unsent_bytes += bytes.len();
             self.effects.push_back(Effect::Write { stream, bytes });
         }
-        let waits = client.pending_acks.len() >= delayed_acks::PENDING_ACKS_MAX
-            || !client.ordering.postponed.is_empty();
+        let waits =
+            client.pending_acks.len() >= PENDING_ACKS_MAX || !client.ordering.postponed.is_empty();
         let pause = waits || self.throttled.contains(&stream) || !client.connection.wants_bytes();
         if pause != client.paused {
             client.paused = pause;
@@ -534,17 +434,6 @@ impl Broker {
 
     fn arm(&mut self, stream: StreamId) {
         let wanted = self.clients.get(&stream).and_then(|client| client.deadline());
-        let armed = self.armed.get(&stream).copied();
-        if wanted == armed {
-            return;
-        }
-        if let Some(at) = armed {
-            self.deadlines.remove(&(at, stream));
-            self.armed.remove(&stream);
-        }
-        if let Some(at) = wanted {
-            self.deadlines.insert((at, stream));
-            self.armed.insert(stream, at);
-        }
+        self.timers.set(stream, wanted);
     }
 }

@@ -9,7 +9,7 @@ use mqtt::{
     Version,
 };
 use store::model::{MqttAccount, MqttScope, PasswordHash, Tenant, User};
-use store::{Entry, Id, ProposalError, Put, Reply};
+use store::{Command, Entry, EventRecord, Id, Proposal, ProposalError, Put, Reply, RequestId};
 
 use super::*;
 

@@ -1,9 +1,11 @@
 //! Tests that the QoS 2 exchanges of a persistent session go on after its node has crashed.
 
+use std::sync::Arc;
+
 use store::Feature;
 
 use super::*;
-use crate::deliver::Source;
+use crate::delivery::deliver::Source;
 use crate::message::Message;
 
 const NOTHING: [&str; 0] = [];

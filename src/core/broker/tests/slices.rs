@@ -1,8 +1,8 @@
 //! Tests that the work which one input causes is bounded, by counting what each turn does.
 
 use super::*;
-use crate::backpressure::PROPOSALS_MAX;
-use crate::retained_delivery::SLICE_STEPS;
+use crate::connection::backpressure::PROPOSALS_MAX;
+use crate::delivery::retained_delivery::SLICE_STEPS;
 
 /// A command that retains `payload` on the topic `plant/NUMBER/state`.
 fn retain(number: usize, payload: &str) -> Command {

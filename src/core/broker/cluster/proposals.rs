@@ -1,64 +1,23 @@
-//! Tracks the broker's pending Raft proposals, and the clients that are waiting for the results.
+//! Submits the broker's Raft proposals, and passes the results to the clients that wait for them.
 //!
 //! If the cluster fails to commit an MQTT message, either the broker or the publishing client
 //! retries. Retries preserve order: a retried message reaches the Raft log before any messages
 //! published after it. The broker acknowledges such a message only after the cluster has committed
 //! or rejected it.
 
-use std::collections::BTreeSet;
-
-use clock::Duration;
-use mqtt::{Packet, PacketId, Qos, ReasonCode, Version};
+use mqtt::{PacketId, ReasonCode, Version};
 use rand_chacha::rand_core::Rng;
-use store::{Command, Proposal, ProposalError, Qos2Ack, Refusal, Reply, RequestId};
+use store::{Command, ProposalError, Refusal, Reply, RequestId};
 
-use super::publish::reason_of;
-use super::retained_delivery::PendingRetained;
-use super::{Broker, BrokerView, Effect, Incident, StreamId};
-
-/// Delay before the broker retries a failed Raft proposal.
-const RETRY_AFTER: Duration = Duration::from_millis(200);
-
-/// Says which MQTT client, if any, is waiting for the result of a Raft proposal.
-#[derive(Debug)]
-pub(super) enum Waiter {
-    /// A client is waiting for the cluster to open its session.
-    Open(StreamId),
-    /// A connecting client is waiting for the cluster to store its will.
-    Will(StreamId),
-    /// A client without a persistent session has requested a shared subscription. The client is
-    /// waiting for the cluster to create a session for it in the replicated state.
-    Share(StreamId),
-    /// A client is waiting for the broker to acknowledge its PUBLISH.
-    Publish { stream: StreamId, packet_id: PacketId, qos: Qos },
-    /// A client published a QoS 2 message, but disconnected while the message was waiting to be
-    /// committed. The client's session outlives the connection.
-    Left { name: String, packet_id: PacketId },
-    /// A client is waiting for the broker to acknowledge its SUBSCRIBE or UNSUBSCRIBE.
-    Subscribe { stream: StreamId, ack: Box<Packet>, retained: Vec<PendingRetained> },
-    /// A client has requested a LoRaWAN downlink with a QoS 1 PUBLISH. The pending proposal adds
-    /// the MQTT message to the queues of persistent sessions. A separate proposal adds the downlink
-    /// to the device's queue. The client's PUBACK depends on the result of the proposal that queues
-    /// the downlink.
-    BesideDownlink { stream: StreamId, packet_id: PacketId },
-    /// A client is waiting for the answer to its PUBREL or PUBREC.
-    Qos2 { stream: StreamId, ack: Qos2Ack },
-    /// No client is waiting for the result. If the cluster fails to commit the proposal, the broker
-    /// retries it.
-    Nobody,
-}
+use crate::cluster::pending::{Waiter, is_resent};
+use crate::inbound::publish::reason_of;
+use crate::{Broker, BrokerView, Effect, Incident, StreamId};
 
 /// Returns whether the broker drops `command` instead of retrying it after a failed proposal. The
 /// broker never retries a QoS 0 message. A late retry of a retained QoS 0 message could overwrite a
 /// newer retained message on the same topic.
 fn is_lossy(command: &Command) -> bool {
     matches!(command, Command::PublishMessage(message) if message.qos == 0)
-}
-
-/// Returns whether the publisher, rather than the broker, repeats a message that was not committed.
-/// A QoS 2 message whose packet id only this node knows would be taken for a duplicate.
-fn is_resent(qos: Qos, command: &Command) -> bool {
-    qos == Qos::AtLeastOnce || matches!(command, Command::PublishQos2(_))
 }
 
 impl Broker {
@@ -70,7 +29,7 @@ impl Broker {
         request: RequestId,
         reply: &Reply,
     ) -> bool {
-        let Some((waiting, command)) = self.waiting.remove(&request) else { return false };
+        let Some((waiting, command)) = self.proposals.finish(request) else { return false };
         if matches!(reply, Reply::Refused(why) if *why != Refusal::Fenced)
             && self.is_last_attempt(&waiting)
         {
@@ -149,9 +108,9 @@ impl Broker {
         request: RequestId,
         why: ProposalError,
     ) -> bool {
-        let Some((waiting, command)) = self.waiting.remove(&request) else { return false };
-        self.handle_rejected(view, request, (waiting, command.clone()), why);
-        if !self.waiting.contains_key(&request) {
+        let Some((waiting, command)) = self.proposals.finish(request) else { return false };
+        self.handle_rejected(view, request, waiting, command.clone(), why);
+        if !self.proposals.contains(request) {
             self.retained_failed(view, request, &command);
         }
         self.resume_after(view, request);
@@ -162,7 +121,8 @@ impl Broker {
         &mut self,
         view: BrokerView<'_>,
         request: RequestId,
-        (waiting, command): (Waiter, Command),
+        waiting: Waiter,
+        command: Command,
         why: ProposalError,
     ) {
         match waiting {
@@ -184,7 +144,7 @@ impl Broker {
                 // the message after the cluster has committed or rejected it.
                 ProposalError::Unknown | ProposalError::NoQuorum => {
                     let waiting = Waiter::Publish { stream, packet_id, qos };
-                    self.retry_publish(view, request, waiting, command);
+                    self.proposals.retry(view.now.instant, request, waiting, command);
                 }
                 ProposalError::DiskFull | ProposalError::Stopping => {
                     self.reject_for_quota(view, stream, packet_id, qos);
@@ -200,20 +160,20 @@ impl Broker {
                 self.forget_received(&name, packet_id);
             }
             Waiter::Left { .. } | Waiter::Qos2 { .. } => {
-                self.retry_publish(view, request, waiting, command);
+                self.proposals.retry(view.now.instant, request, waiting, command);
             }
             Waiter::Subscribe { stream, .. } | Waiter::Share(stream) => {
                 self.end(view, stream, ReasonCode::ServerUnavailable);
             }
             Waiter::BesideDownlink { stream, packet_id }
-                if self.is_unacknowledged(stream, packet_id) =>
+                if self.proposals.is_unacknowledged(stream, packet_id) =>
             {
                 self.end(view, stream, ReasonCode::ServerUnavailable);
             }
             Waiter::BesideDownlink { .. } | Waiter::Nobody
                 if why != ProposalError::Stopping && !is_lossy(&command) =>
             {
-                self.retry_publish(view, request, Waiter::Nobody, command);
+                self.proposals.retry(view.now.instant, request, Waiter::Nobody, command);
             }
             // If the cluster commits the message after all, the broker delivers it at that point.
             Waiter::BesideDownlink { .. } | Waiter::Nobody if why == ProposalError::Unknown => {}
@@ -221,135 +181,38 @@ impl Broker {
         }
     }
 
-    /// Makes the broker responsible for a disconnected client's uncommitted messages. From now on,
-    /// the broker retries these messages itself instead of relying on the client to resend them.
-    /// Call this after a DISCONNECT: the client has sent these messages before it, and might never
-    /// come back.
-    pub(super) fn adopt_proposals(&mut self, gone: StreamId) {
-        for (waiting, _) in self.waiting.values_mut() {
-            if let Waiter::Publish { stream, .. } | Waiter::BesideDownlink { stream, .. } = waiting
-                && *stream == gone
-            {
-                *waiting = Waiter::Nobody;
-            }
-        }
-    }
-
     /// Cancels the pending Raft proposals for the messages that a client resends after it has lost
     /// its connection (see [`is_resent`]). If the proposals were not cancelled, a message from the
     /// old connection could be committed after the resent messages, which would break the message
     /// order.
-    pub(super) fn withdraw(&mut self, view: BrokerView<'_>, gone: StreamId) {
-        let unacknowledged = |(waiting, command): &(Waiter, Command)| {
-            if let Waiter::Publish { stream, packet_id, qos } = waiting
-                && *stream == gone
-                && is_resent(*qos, command)
-            {
-                return Some(*packet_id);
-            }
-            None
-        };
-        let packets: BTreeSet<_> = self.waiting.values().filter_map(unacknowledged).collect();
-        let goes_with_it = |waiting: &Waiter| {
-            matches!(waiting, Waiter::BesideDownlink { stream, packet_id }
-                if *stream == gone && packets.contains(packet_id))
-        };
-        let withdrawn = self
-            .waiting
-            .extract_if(.., |_, one| unacknowledged(one).is_some() || goes_with_it(&one.0));
-        for (request, (_, command)) in withdrawn.collect::<Vec<_>>() {
+    pub(crate) fn withdraw(&mut self, view: BrokerView<'_>, gone: StreamId) {
+        for (request, command) in self.proposals.withdraw(gone) {
             self.retained_failed(view, request, &command);
-            self.retries.retain(|waits| *waits != request);
-            self.awaited.remove(&request);
             self.effects.push_back(Effect::Withdraw(request));
         }
-    }
-
-    /// Ties the pending QoS 2 messages of a closed connection to the session `name`, which goes on.
-    pub(super) fn keep_qos2(&mut self, gone: StreamId, name: &str) {
-        for (waiting, _) in self.waiting.values_mut() {
-            if let Waiter::Publish { stream, packet_id, qos: Qos::ExactlyOnce } = waiting
-                && *stream == gone
-            {
-                *waiting = Waiter::Left { name: name.to_owned(), packet_id: *packet_id };
-            }
-        }
-    }
-
-    /// Returns whether the original of a resent QoS 2 message is still waiting to be committed. In
-    /// that case, the broker waits until the cluster has committed or rejected the original
-    /// message, and then acknowledges the resent copy.
-    pub(super) fn is_uncommitted(&mut self, of: StreamId, name: &str, packet: PacketId) -> bool {
-        for (waiting, _) in self.waiting.values_mut() {
-            match waiting {
-                Waiter::Publish { stream, packet_id, qos: Qos::ExactlyOnce }
-                    if (*stream, *packet_id) == (of, packet) =>
-                {
-                    return true;
-                }
-                Waiter::Left { name: left, packet_id }
-                    if (&**left, *packet_id) == (name, packet) =>
-                {
-                    let qos = Qos::ExactlyOnce;
-                    *waiting = Waiter::Publish { stream: of, packet_id: packet, qos };
-                    return true;
-                }
-                Waiter::Open(_)
-                | Waiter::Will(_)
-                | Waiter::Share(_)
-                | Waiter::Publish { .. }
-                | Waiter::Left { .. }
-                | Waiter::Subscribe { .. }
-                | Waiter::Qos2 { .. }
-                | Waiter::BesideDownlink { .. }
-                | Waiter::Nobody => {}
-            }
-        }
-        false
     }
 
     /// Removes a QoS 2 message's packet ID from the publisher's session. Called when the cluster
     /// refuses to store a QoS 2 message whose publisher has already disconnected. If the client
     /// resends the message, the broker treats it as a new message.
     fn forget_received(&mut self, name: &str, packet_id: PacketId) {
-        if let Some(offline) = self.offline.get_mut(name) {
-            offline.forget_received(packet_id);
-        }
+        self.offline.forget_received(name, packet_id);
         let stream = self.names.get(name);
         if let Some(client) = stream.and_then(|stream| self.clients.get_mut(stream)) {
             client.session.refuse_publish(packet_id);
         }
     }
 
-    fn is_unacknowledged(&self, of: StreamId, packet: PacketId) -> bool {
-        self.waiting.values().any(|(waiting, _)| {
-            matches!(waiting, Waiter::Publish { stream, packet_id, .. }
-                if (*stream, *packet_id) == (of, packet))
-        })
-    }
-
-    fn retry_publish(
-        &mut self,
-        view: BrokerView<'_>,
-        request: RequestId,
-        waiting: Waiter,
-        command: Command,
-    ) {
-        self.waiting.insert(request, (waiting, command));
-        self.retries.push(request);
-        self.retry_at.get_or_insert(view.now.instant + RETRY_AFTER);
-    }
-
     /// Proposes a command to the cluster with a new request ID. If failed proposals are waiting to
     /// be retried, the new proposal is queued behind them. This keeps the proposals in order. For
     /// example, the cluster must close a client's old connection before it records the client's new
     /// connection.
-    pub(super) fn propose(&mut self, waiting: Waiter, command: Command) {
+    pub(crate) fn propose(&mut self, waiting: Waiter, command: Command) {
         self.submit(waiting, command);
     }
 
     /// Proposes a command that must take effect before the client's next SUBSCRIBE or UNSUBSCRIBE.
-    pub(super) fn propose_before_subscribe(
+    pub(crate) fn propose_before_subscribe(
         &mut self,
         stream: StreamId,
         waiting: Waiter,
@@ -365,13 +228,8 @@ impl Broker {
         let mut name = [0; 16];
         self.rng.fill_bytes(&mut name);
         let request = RequestId(name);
-        self.note_retained_proposal(request, &command);
-        self.waiting.insert(request, (waiting, command.clone()));
-        if self.retries.is_empty() {
-            self.effects.push_back(Effect::Propose(Proposal { request, command }));
-        } else {
-            self.retries.push(request);
-        }
+        self.retained.proposed(request, &command);
+        self.effects.extend(self.proposals.add(request, waiting, command).map(Effect::Propose));
         request
     }
 }

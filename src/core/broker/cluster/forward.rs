@@ -2,40 +2,22 @@
 //! and delivers messages forwarded by other nodes. The broker also closes a client's old connection
 //! when the client reconnects to another node.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use clock::{Duration, Instant};
+use clock::Duration;
 use mqtt::{Qos, ReasonCode};
 use planted_bugs::Bug;
 use rand_chacha::rand_core::Rng;
-use store::{Feature, MemberStatus, MqttLimit, MqttMessage, NodeId, RequestId, Stamp};
+use store::{Feature, MemberStatus, MqttMessage, NodeId, RequestId, Stamp};
 
-use super::deliver::Source;
-use super::message::Message;
-use super::relay::{BrokerMessage, Envelope, Forwarded, Item, Targets};
-use super::{Broker, BrokerView, Effect, StreamId};
+use crate::cluster::deferred::Deferred;
+use crate::delivery::deliver::Source;
+use crate::message::Message;
+use crate::relay::{BrokerMessage, Envelope, Forwarded, Item, Targets};
+use crate::{Broker, BrokerView, Effect, StreamId};
 
 /// Maximum time that a forwarded MQTT message waits for this node to catch up on the Raft log.
 const DEFERRED_WAIT_MAX: Duration = Duration::from_secs(1);
-/// Maximum number of forwarded MQTT messages that this node buffers while it catches up on the Raft
-/// log.
-const DEFERRED_MAX: usize = 1_000;
-/// Maximum number of request IDs in `retained_by`. That list identifies the most recent Raft
-/// proposals that stored a retained message.
-const RETAINED_BY_MAX: usize = 256;
-
-/// An MQTT message that was forwarded by another node and has not been delivered yet.
-#[derive(Debug)]
-pub(super) struct Deferred {
-    /// The deadline for delivering the message.
-    pub(super) until: Instant,
-    after: u64,
-    behind: Option<RequestId>,
-    source: Source,
-    member: Option<(String, String)>,
-    message: Arc<Message>,
-}
 
 impl Broker {
     /// Updates the broker's set of peers after the cluster membership has changed.
@@ -103,13 +85,13 @@ impl Broker {
     }
 
     /// Delivers a message to the subscribers on all nodes.
-    pub(super) fn deliver_everywhere(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
+    pub(crate) fn deliver_everywhere(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
         self.deliver(view, message, Source::Client);
         self.forward_to_peers(view, message);
     }
 
     /// Forwards a message to the other nodes that have matching subscribers.
-    pub(super) fn forward_to_peers(&mut self, view: BrokerView<'_>, message: &Message) {
+    pub(crate) fn forward_to_peers(&mut self, view: BrokerView<'_>, message: &Message) {
         if !self.relay.is_alone() {
             let nodes = self.relay.subscribed_peers(view.now.instant, &message.topic);
             self.forward(view, &nodes, message, None);
@@ -120,7 +102,7 @@ impl Broker {
     /// publisher until the nodes in `to` have confirmed receipt.
     ///
     /// * `member`: see [`Forwarded::member`].
-    pub(super) fn forward(
+    pub(crate) fn forward(
         &mut self,
         view: BrokerView<'_>,
         to: &Targets,
@@ -134,25 +116,19 @@ impl Broker {
     }
 
     /// Returns a message in the form in which it travels to all subscribers on another node.
-    pub(super) fn forwarded(&self, view: BrokerView<'_>, message: &Message) -> Forwarded {
+    pub(crate) fn forwarded(&self, view: BrokerView<'_>, message: &Message) -> Forwarded {
         let lasts = message.expires_at.map(|at| at.since(view.now.wall).as_millis());
         Forwarded {
             message: MqttMessage { expires_at: None, ..message.to_stored(false, None) },
             lasts_ms: lasts.and_then(|lasts| u64::try_from(lasts).ok()),
-            after: view
-                .state
-                .retained(message.topic.as_str())
-                .map_or(self.will_at, |_| self.retained_at),
+            after: self.retained.index_to_follow(view.state, message.topic.as_str()),
             member: None,
             copy_of: None,
-            behind: self
-                .retained_queues
-                .get(message.topic.as_str())
-                .and_then(|queue| queue.ahead.last().copied()),
+            behind: self.retained.last_proposal(message.topic.as_str()),
         }
     }
 
-    pub(super) fn send_forwarded(
+    pub(crate) fn send_forwarded(
         &mut self,
         view: BrokerView<'_>,
         to: &Targets,
@@ -181,8 +157,7 @@ impl Broker {
             return self.take_copy(view, index, source, message);
         }
         let until = view.now.instant + DEFERRED_WAIT_MAX;
-        let behind = behind.filter(|request| !self.retained_by.contains(request));
-        self.deferred.push_back(Deferred { until, after, behind, source, member, message });
+        self.deferred.push(Deferred { until, after, behind, source, member, message });
     }
 
     /// Called when a retained message has been committed. Retained messages travel through the Raft
@@ -190,12 +165,8 @@ impl Broker {
     /// topic in order, the broker buffers a forwarded message until all earlier retained messages
     /// are committed. `request` identifies the proposal that was just committed. This method
     /// releases the forwarded messages that were waiting for that proposal.
-    pub(super) fn follow_retained(&mut self, view: BrokerView<'_>, request: RequestId) {
-        self.retained_by.truncate(RETAINED_BY_MAX - 1);
-        self.retained_by.push_front(request);
-        for deferred in &mut self.deferred {
-            deferred.behind.take_if(|behind| *behind == request);
-        }
+    pub(crate) fn follow_retained(&mut self, view: BrokerView<'_>, request: RequestId) {
+        self.deferred.retained_committed(request);
         // One Raft log entry can hold several retained messages, and the broker might not have
         // delivered all of them yet. Pass the index of the previous entry, so that forwarded
         // messages keep waiting for the rest of the current entry's retained messages.
@@ -208,17 +179,7 @@ impl Broker {
     /// message's deadline passes, the buffer is full, or there is no quorum. `applied` is the index
     /// of the last entry applied so far. Messages on the same topic stay in order.
     fn deliver_deferred(&mut self, view: BrokerView<'_>, applied: u64) {
-        let mut blocked = BTreeSet::new();
-        for left in (0..self.deferred.len()).rev() {
-            let Some(deferred) = self.deferred.pop_front() else { return };
-            let hurries =
-                left >= DEFERRED_MAX || !self.quorum || deferred.until <= view.now.instant;
-            let waits = !hurries && (deferred.after > applied || deferred.behind.is_some());
-            if waits || blocked.contains(&deferred.message.topic) {
-                blocked.insert(deferred.message.topic.clone());
-                self.deferred.push_back(deferred);
-                continue;
-            }
+        for deferred in self.deferred.take_ready(view.now.instant, applied, self.quorum) {
             match deferred.member {
                 Some((name, share)) => {
                     self.deliver_to_member(view, &deferred.message, &name, &share)
@@ -230,7 +191,7 @@ impl Broker {
 
     /// Generates a timestamp for a client's new connection, using the broker's logical clock. If
     /// the client is connected to two nodes, these timestamps determine which connection is newer.
-    pub(super) fn stamp(&mut self, view: BrokerView<'_>, name: &str) -> Stamp {
+    pub(crate) fn stamp(&mut self, view: BrokerView<'_>, name: &str) -> Stamp {
         let wall = u64::try_from(view.now.wall.unix_micros()).unwrap_or(0);
         let will = view.state.will(name).map_or(0, |will| will.stamp.count);
         self.relay.clock = self.relay.clock.max(will).saturating_add(1).max(wall);
@@ -238,7 +199,7 @@ impl Broker {
     }
 
     /// Notifies the other nodes that a client is connected to this node.
-    pub(super) fn claim(&mut self, view: BrokerView<'_>, stream: StreamId) {
+    pub(crate) fn claim(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get(&stream) else { return };
         let Some(identity) = &client.identity else { return };
         let (name, stamp) = (identity.name.clone(), identity.stamp);
@@ -254,15 +215,8 @@ impl Broker {
         persistent: bool,
     ) {
         self.relay.clock = self.relay.clock.max(stamp.count);
-        if persistent && view.state.client_session(name).is_none() {
-            // `self.opening` lists the clients whose new persistent session is not committed yet. A
-            // client is normally removed from `self.opening` when its session is committed. If the
-            // cluster refuses to create the session, the client stays in `self.opening`. To avoid a
-            // memory leak, clear the whole set when it is full.
-            if self.opening.len() >= view.state.mqtt_count_limit(MqttLimit::Sessions) {
-                self.opening.clear();
-            }
-            self.opening.insert(name.to_owned());
+        if persistent {
+            self.opening.insert(view.state, name);
         }
         let Some(stream) = self.names.get(name).copied() else { return };
         let Some(client) = self.clients.get(&stream) else { return };

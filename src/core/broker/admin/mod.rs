@@ -1,18 +1,22 @@
 //! Handles an operator's API queries about MQTT clients and routes. Most queries are sent to all
 //! nodes. The API response lists any nodes that did not respond.
 
+pub(crate) mod response;
+pub(crate) mod sys_topics;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant};
+use cluster::survey::Survey;
 use minicbor::{Decode, Encode};
 use mqtt::ReasonCode;
 use rand_chacha::rand_core::Rng;
 use serde::{Deserialize, Serialize};
 use store::{NodeId, State};
 
-use super::client::Client;
-use super::relay::{BrokerMessage, FilterDigest};
-use super::{AdminResponse, Broker, BrokerView, ClientInfo, Effect, QueryError};
+use crate::connection::client::Client;
+use crate::relay::{BrokerMessage, FilterDigest};
+use crate::{AdminResponse, Broker, BrokerView, ClientInfo, Effect, QueryError};
 
 /// How long this node waits for the other nodes to respond to a query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -68,12 +72,10 @@ struct QueryResponse {
 
 /// An operator's query that is waiting for responses from other nodes.
 #[derive(Debug)]
-pub(super) struct PendingQuery {
+struct PendingQuery {
     call: u64,
     query: Query,
-    pub(super) until: Instant,
-    awaited: BTreeSet<NodeId>,
-    reports: BTreeMap<NodeId, QueryResponse>,
+    survey: Survey<NodeId, QueryResponse>,
 }
 
 fn count(number: usize) -> u32 {
@@ -87,28 +89,63 @@ fn absent(state: &State, is_there: impl Fn(NodeId) -> bool) -> Vec<String> {
     members.map(|(_, one)| one.identity.name.clone()).collect()
 }
 
+/// The queries that wait for other nodes, by their number.
+#[derive(Debug, Default)]
+pub(crate) struct Queries(BTreeMap<u64, PendingQuery>);
+
+impl Queries {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.0.values().map(|query| query.survey.deadline()).min()
+    }
+
+    fn is_full(&self) -> bool {
+        self.0.len() >= QUERIES_MAX
+    }
+
+    fn begin(&mut self, number: u64, query: PendingQuery) {
+        self.0.insert(number, query);
+    }
+
+    /// Records a node's response. Returns whether the query is still pending.
+    fn record(&mut self, number: u64, from: NodeId, json: &str) -> bool {
+        let Some(pending) = self.0.get_mut(&number) else { return false };
+        pending.survey.handle_answer(from, serde_json::from_str(json).ok());
+        true
+    }
+
+    /// Removes the finished queries, and returns their replies.
+    fn finish(&mut self, view: BrokerView<'_>) -> Vec<Effect> {
+        self.0
+            .extract_if(.., |_, query| query.survey.is_over(view.now.instant))
+            .map(|(_, query)| Effect::Reply { call: query.call, result: query.sum(view.state) })
+            .collect()
+    }
+}
+
 impl Broker {
     /// Handles an API call. A query for the route table is answered immediately. For all other
     /// queries, the broker first collects results from the other nodes.
     pub fn handle_call(&mut self, view: BrokerView<'_>, call: u64, query: Query) {
         let result = if let Query::Routes(after) = &query {
             Ok(self.routes_after(view, after))
-        } else if self.queries.len() >= QUERIES_MAX {
+        } else if self.queries.is_full() {
             Err(QueryError::TooManyQueries)
         } else {
-            let (number, until) = (self.rng.next_u64(), view.now.instant + QUERY_TIMEOUT);
+            let number = self.rng.next_u64();
+            let until = view.now.instant + QUERY_TIMEOUT;
             let awaited: BTreeSet<NodeId> = self.relay.unmasked(view.now.instant).collect();
             let requests =
                 awaited.iter().map(|node| (*node, BrokerMessage::Query(number, query.clone())));
             self.relay.outgoing.extend(requests);
-            let reports = [(self.config.node, self.report(view, &query))].into();
-            self.queries.insert(number, PendingQuery { call, query, until, awaited, reports });
+            let own = (self.config.node, self.report(view, &query));
+            let survey = Survey::new(awaited, Some(own), until);
+            self.queries.begin(number, PendingQuery { call, query, survey });
             return self.finish_queries(view);
         };
         self.effects.push_back(Effect::Reply { call, result });
     }
 
-    pub(super) fn handle_query(
+    pub(crate) fn handle_query(
         &mut self,
         view: BrokerView<'_>,
         from: NodeId,
@@ -120,27 +157,22 @@ impl Broker {
         }
     }
 
-    pub(super) fn handle_report(
+    pub(crate) fn handle_report(
         &mut self,
         view: BrokerView<'_>,
         from: NodeId,
         number: u64,
         json: &str,
     ) {
-        let Some(pending) = self.queries.get_mut(&number) else { return };
-        pending.awaited.remove(&from);
-        pending.reports.extend(serde_json::from_str(json).map(|report| (from, report)));
-        self.finish_queries(view);
+        if self.queries.record(number, from, json) {
+            self.finish_queries(view);
+        }
     }
 
     /// Sends the API response for each finished query. A query is finished when all nodes have
     /// responded or its timeout has expired.
-    pub(super) fn finish_queries(&mut self, view: BrokerView<'_>) {
-        let is_over = |one: &PendingQuery| one.awaited.is_empty() || one.until <= view.now.instant;
-        for (_, pending) in self.queries.extract_if(.., |_, one| is_over(one)) {
-            self.effects
-                .push_back(Effect::Reply { call: pending.call, result: pending.sum(view.state) });
-        }
+    pub(crate) fn finish_queries(&mut self, view: BrokerView<'_>) {
+        self.effects.extend(self.queries.finish(view));
     }
 
     fn report(&mut self, view: BrokerView<'_>, query: &Query) -> QueryResponse {
@@ -219,27 +251,34 @@ fn describe(state: &State, client: &Client) -> Option<ClientInfo> {
 impl PendingQuery {
     /// Combines the results from all nodes into one API response.
     fn sum(self, state: &State) -> Result<AdminResponse, QueryError> {
-        let unanswered = absent(state, |id| self.reports.contains_key(&id));
-        let total_count = self.reports.values().map(|one| one.total).fold(0, u32::saturating_add);
+        let reports = BTreeMap::from_iter(self.survey.into_answers());
+        let unanswered = absent(state, |id| reports.contains_key(&id));
+        let total_count = reports.values().map(|one| one.total).fold(0, u32::saturating_add);
         let (offset, limit) = match &self.query {
-            Query::Check | Query::Routes(_) => return Ok(self.compare(state, unanswered)),
+            Query::Check | Query::Routes(_) => {
+                return Ok(Self::compare(&reports, state, unanswered));
+            }
             Query::Kick(user, id) if total_count == 0 => {
                 return Err(QueryError::NoSuchClient { user: user.clone(), client_id: id.clone() });
             }
             Query::Kick(..) => (0, total_count),
             Query::Clients { offset, limit, .. } => (*offset, *limit),
         };
-        let mut all: Vec<_> = self.reports.into_values().flat_map(|one| one.clients).collect();
+        let mut all: Vec<_> = reports.into_values().flat_map(|one| one.clients).collect();
         all.sort_by_cached_key(|one| format!("{}/{}", one.user, one.client_id));
         let clients = all.into_iter().skip(offset as usize).take(limit as usize).collect();
         Ok(AdminResponse::Clients { total_count, clients, unanswered })
     }
 
-    fn compare(&self, state: &State, unanswered: Vec<String>) -> AdminResponse {
+    fn compare(
+        reports: &BTreeMap<NodeId, QueryResponse>,
+        state: &State,
+        unanswered: Vec<String>,
+    ) -> AdminResponse {
         let (mut route_count, mut differences) = (0, Vec::new());
-        for (owner, report) in &self.reports {
+        for (owner, report) in reports {
             route_count += report.due.get(&owner.0).map_or(0, |tally| tally.count);
-            let wrong = self.reports.iter().filter(|(holder, one)| {
+            let wrong = reports.iter().filter(|(holder, one)| {
                 let copy = one.digests.get(&owner.0);
                 *holder != owner && (copy.is_none() || copy != report.due.get(&holder.0))
             });

@@ -15,9 +15,10 @@ use mqtt::{ReasonCode, Will};
 use planted_bugs::Bug;
 use store::{Command, Feature, MqttMessage, MqttWill, NodeId, Stamp};
 
-use super::client::Identity;
-use super::message::Message;
-use super::{Broker, BrokerView, StreamId, Waiter};
+use crate::cluster::pending::Waiter;
+use crate::connection::client::Identity;
+use crate::message::Message;
+use crate::{Broker, BrokerView, StreamId};
 
 /// Maximum number of Last Will messages that the leader tries to publish in one call to
 /// `publish_orphaned_wills`.
@@ -29,10 +30,10 @@ const ORPHAN_RETRY_AFTER: Duration = Duration::from_secs(60);
 /// The will of a client that connected to this node.
 #[derive(Debug)]
 pub(crate) struct LastWill {
-    pub(super) will: Will,
-    pub(super) identity: std::sync::Arc<Identity>,
+    pub(crate) will: Will,
+    pub(crate) identity: std::sync::Arc<Identity>,
     /// Whether this will message has appeared in this node's copy of the replicated state.
-    pub(super) logged: bool,
+    pub(crate) logged: bool,
 }
 
 impl LastWill {
@@ -49,13 +50,103 @@ impl LastWill {
     }
 }
 
+/// Last Will messages that are waiting for their Will Delay Interval to expire. Each message is
+/// stored with its deadline.
+#[derive(Debug, Default)]
+pub(crate) struct DelayedWills {
+    by_session: BTreeMap<String, (Instant, LastWill)>,
+    /// The time at which to check the delayed will messages next. No will message is due before
+    /// this time.
+    check_at: Option<Instant>,
+}
+
+impl DelayedWills {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.check_at
+    }
+
+    pub(crate) fn sessions(&self) -> impl Iterator<Item = &String> {
+        self.by_session.keys()
+    }
+
+    fn schedule(&mut self, at: Instant, last: LastWill) {
+        self.check_at = Some(self.check_at.map_or(at, |next| next.min(at)));
+        self.by_session.insert(last.identity.name.clone(), (at, last));
+    }
+
+    fn remove(&mut self, name: &str) -> Option<LastWill> {
+        self.by_session.remove(name).map(|(_, last)| last)
+    }
+
+    fn take_due(&mut self, now: Instant) -> Vec<LastWill> {
+        if self.check_at.is_none_or(|at| at > now) {
+            return Vec::new();
+        }
+        let due = self.by_session.extract_if(.., |_, (at, _)| *at <= now);
+        let due = due.map(|(_, (_, last))| last).collect();
+        self.check_at = self.by_session.values().map(|(at, _)| *at).min();
+        due
+    }
+
+    /// Forgets a session's will if the cluster has ended it. Returns whether the session still has
+    /// a delayed will that is replicated.
+    fn refresh(&mut self, view: BrokerView<'_>, name: &str) -> bool {
+        if self.by_session.get_mut(name).is_some_and(|(_, last)| last.has_ended(view)) {
+            self.by_session.remove(name);
+        }
+        self.by_session.get(name).is_some_and(|(_, last)| last.logged)
+    }
+}
+
+/// Deadlines for publishing the will messages of clients whose node has died. Only the leader
+/// uses this map.
+#[derive(Debug, Default)]
+pub(crate) struct OrphanedWills(BTreeMap<Stamp, Instant>);
+
+impl OrphanedWills {
+    /// Updates the deadlines, and returns the wills to publish now.
+    fn due<'a>(
+        &mut self,
+        view: BrokerView<'a>,
+        dead: &[NodeId],
+        silent: &BTreeMap<NodeId, Instant>,
+    ) -> Vec<&'a MqttWill> {
+        let alive = view.state.live_members().filter(|(id, _)| !dead.contains(id));
+        let boots: BTreeMap<NodeId, u64> = alive.map(|(id, member)| (id, member.boot)).collect();
+        let has_timed_out = |will: &MqttWill| {
+            silent.get(&will.stamp.node).zip(will.keep_alive_s).is_some_and(|(since, secs)| {
+                view.now.instant.since(*since) >= Duration::from_millis(u64::from(secs) * 1_500)
+            })
+        };
+        let is_orphan = |will: &&MqttWill| {
+            boots.get(&will.stamp.node).is_none_or(|boot| *boot > will.boot) || has_timed_out(will)
+        };
+        let before: BTreeMap<Stamp, Instant> = core::mem::take(&mut self.0);
+        let now = view.now.instant;
+        let mut due = Vec::new();
+        for will in view.state.wills().filter(is_orphan) {
+            let delay = Duration::from_secs(will.delay_s.into());
+            let mut at = before.get(&will.stamp).copied().unwrap_or(now + delay);
+            if at <= now
+                && due.len() < ORPHANS_PER_CHECK
+                && !planted_bugs::planted(Bug::WillDiesWithNode)
+            {
+                due.push(will);
+                at = now + ORPHAN_RETRY_AFTER;
+            }
+            self.0.insert(will.stamp, at);
+        }
+        due
+    }
+}
+
 impl Broker {
     /// Returns the command that stores a connecting client's will. A client that connects without a
     /// Last Will might still have one stored from its previous connection. In that case, the
     /// returned command removes the old Last Will. The old Last Will is published before it is
     /// removed. Publishing is skipped only if the Last Will has a delay and the client resumes its
     /// session.
-    pub(super) fn will_command(
+    pub(crate) fn will_command(
         &self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -92,7 +183,7 @@ impl Broker {
 
     /// Schedules a will to be published when its Will Delay Interval has elapsed or the session
     /// expires, whichever comes first.
-    pub(super) fn will_is_due(
+    pub(crate) fn will_is_due(
         &mut self,
         view: BrokerView<'_>,
         last: LastWill,
@@ -102,34 +193,27 @@ impl Broker {
         if delay.is_zero() {
             return self.end_will(view, last, true);
         }
-        let at = view.now.instant + delay;
-        self.wills_at = Some(self.wills_at.map_or(at, |next| next.min(at)));
-        self.wills.insert(last.identity.name.clone(), (at, last));
+        self.wills.schedule(view.now.instant + delay, last);
     }
 
     /// Publishes the wills whose delay has elapsed.
-    pub(super) fn publish_delayed_wills(&mut self, view: BrokerView<'_>) {
-        if self.wills_at.is_none_or(|at| at > view.now.instant) {
-            return;
-        }
-        let due = self.wills.extract_if(.., |_, (at, _)| *at <= view.now.instant);
-        for (_, (_, last)) in due.collect::<Vec<_>>() {
+    pub(crate) fn publish_delayed_wills(&mut self, view: BrokerView<'_>) {
+        for last in self.wills.take_due(view.now.instant) {
             self.end_will(view, last, true);
         }
-        self.wills_at = self.wills.values().map(|(at, _)| *at).min();
     }
 
     /// Ends the delay of a pending Last Will early. Call this when the client reconnects or its
     /// session ends. The will is discarded if the client resumes its session (`goes_on`), and is
     /// published otherwise.
-    pub(super) fn session_resumed(&mut self, view: BrokerView<'_>, name: &str, goes_on: bool) {
-        if let Some((_, last)) = self.wills.remove(name) {
+    pub(crate) fn session_resumed(&mut self, view: BrokerView<'_>, name: &str, goes_on: bool) {
+        if let Some(last) = self.wills.remove(name) {
             self.end_will(view, last, !goes_on);
         }
     }
 
     /// Publishes or discards the will of a connection that has ended.
-    pub(super) fn end_will(&mut self, view: BrokerView<'_>, mut last: LastWill, publish: bool) {
+    pub(crate) fn end_will(&mut self, view: BrokerView<'_>, mut last: LastWill, publish: bool) {
         if last.has_ended(view) {
             return;
         }
@@ -155,11 +239,8 @@ impl Broker {
 
     /// Updates the broker after a client's will has been added to or removed from the replicated
     /// state.
-    pub(super) fn will_changed(&mut self, view: BrokerView<'_>, name: &str) {
-        if self.wills.get_mut(name).is_some_and(|(_, last)| last.has_ended(view)) {
-            self.wills.remove(name);
-        }
-        let mut is_needed = self.wills.get(name).is_some_and(|(_, last)| last.logged);
+    pub(crate) fn will_changed(&mut self, view: BrokerView<'_>, name: &str) {
+        let mut is_needed = self.wills.refresh(view, name);
         if let Some(stream) = self.names.get(name).copied()
             && let Some(client) = self.clients.get_mut(&stream)
         {
@@ -193,29 +274,8 @@ impl Broker {
         dead: &[NodeId],
         silent: &BTreeMap<NodeId, Instant>,
     ) {
-        let alive = view.state.live_members().filter(|(id, _)| !dead.contains(id));
-        let boots: BTreeMap<NodeId, u64> = alive.map(|(id, one)| (id, one.boot)).collect();
-        let has_timed_out = |one: &MqttWill| {
-            silent.get(&one.stamp.node).zip(one.keep_alive_s).is_some_and(|(since, secs)| {
-                view.now.instant.since(*since) >= Duration::from_millis(u64::from(secs) * 1_500)
-            })
-        };
-        let is_orphan = |one: &&MqttWill| {
-            boots.get(&one.stamp.node).is_none_or(|boot| *boot > one.boot) || has_timed_out(one)
-        };
-        let before: BTreeMap<Stamp, Instant> = core::mem::take(&mut self.orphans);
-        let (now, mut proposed) = (view.now.instant, 0);
-        for will in view.state.wills().filter(is_orphan) {
-            let delay = Duration::from_secs(will.delay_s.into());
-            let mut at = before.get(&will.stamp).copied().unwrap_or(now + delay);
-            if at <= now
-                && proposed < ORPHANS_PER_CHECK
-                && !planted_bugs::planted(Bug::WillDiesWithNode)
-            {
-                self.propose_will_end(&will.message.publisher, will.stamp, true);
-                (at, proposed) = (now + ORPHAN_RETRY_AFTER, proposed + 1);
-            }
-            self.orphans.insert(will.stamp, at);
+        for will in self.orphans.due(view, dead, silent) {
+            self.propose_will_end(&will.message.publisher, will.stamp, true);
         }
     }
 }

@@ -7,27 +7,24 @@
 use std::sync::Arc;
 
 use lorawan::GatewayEui;
-use mqtt::{Accept, CloseCause, Closed, Connect, ReasonCode, Session, Version, Will};
+use mqtt::{Accept, CloseCause, Closed, Connect, ReasonCode, Version, Will};
 use rand_chacha::rand_core::Rng;
 use secrets::Secret;
 use sha2::{Digest, Sha256};
 use store::model::{CredentialCheck, MqttAccount, PasswordHash};
 use store::{ANONYMOUS, Command, Refusal, Reply, State, is_shared};
 
-use super::client::{Client, Identity, LoginPhase};
-use super::deliver::mark_acked;
-use super::offline::{OfflineState, last_position};
-
-use super::{
-    Broker, BrokerView, Effect, Incident, LastWill, OFFLINE_MAX, PASSWORD_CACHE_MAX, PASSWORDS_MAX,
-    StreamId, Token, Waiter, gateways, qos2,
-};
+use crate::cluster::pending::Waiter;
+use crate::connection::client::{Client, Identity, LoginPhase};
+use crate::inbound::gateways;
+use crate::session::wills::LastWill;
+use crate::{Broker, BrokerView, Effect, Incident, StreamId, Token};
 
 /// The session expiry interval that means "never expires".
 const NEVER_EXPIRES: u32 = u32::MAX;
 
 impl Broker {
-    pub(super) fn connect(
+    pub(crate) fn connect(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -44,7 +41,7 @@ impl Broker {
         let certified = client.certified.as_deref().and_then(named);
         if let Some(account) = certified.or_else(|| is_guest.then(|| anonymous_account(view.state)))
         {
-            return self.authenticated(view, stream, account, connect);
+            return self.log_in(view, stream, account, None, connect);
         }
         let password = connect.password.as_ref().map_or(&[][..], |password| &password.0);
         let digest = digest(password);
@@ -53,13 +50,13 @@ impl Broker {
         };
         match &account.password {
             PasswordHash::Sha256(wanted) if *wanted == digest => {
-                self.authenticated(view, stream, account, connect);
+                self.log_in(view, stream, account, None, connect);
             }
             PasswordHash::Sha256(_) => {
                 self.refuse(view, stream, ReasonCode::BadUserNameOrPassword);
             }
-            PasswordHash::Phc(phc) if self.is_cached_password(name, phc, &digest) => {
-                self.authenticated(view, stream, account, connect);
+            PasswordHash::Phc(phc) if self.passwords.is_cached(name, phc, &digest) => {
+                self.log_in(view, stream, account, None, connect);
             }
             PasswordHash::Phc(phc) => {
                 let password = String::from_utf8(password.to_vec()).unwrap_or_default();
@@ -79,24 +76,15 @@ impl Broker {
         let named =
             connect.username.as_deref().and_then(|name| view.state.gateway(name.parse().ok()?));
         if let Some(gateway) = named {
-            let (id, check) = (gateway.gateway_id, gateway.check(Some(token), None));
+            let id = gateway.gateway_id;
+            let check = gateway.check(Some(token), None);
             if check == CredentialCheck::Current {
-                return self.log_in(
-                    view,
-                    stream,
-                    (gateways::account_without_rights(id.to_string()), Some((id, token))),
-                    connect,
-                );
+                let account = gateways::account_without_rights(id.to_string());
+                return self.log_in(view, stream, account, Some((id, token)), connect);
             }
             self.tell_gateway(stream, id, gateways::GatewayNews::Refused(check));
         }
         self.refuse(view, stream, ReasonCode::BadUserNameOrPassword);
-    }
-
-    /// Returns whether this password has already been verified successfully against the stored
-    /// password hash.
-    fn is_cached_password(&self, name: &str, phc: &str, password: &[u8; 32]) -> bool {
-        self.password_cache.get(name) == Some(&cache_entry(phc, password))
     }
 
     fn check_password(
@@ -107,11 +95,9 @@ impl Broker {
         password: String,
         connect: Box<Connect>,
     ) {
-        if self.checking.len() >= PASSWORDS_MAX {
+        let Some(token) = self.passwords.begin_check(stream, &mut self.tokens) else {
             return self.refuse(view, stream, ReasonCode::ServerBusy);
-        }
-        let token = self.token();
-        self.checking.insert(token, stream);
+        };
         if let Some(client) = self.clients.get_mut(&stream) {
             client.phase = LoginPhase::Checking(connect);
         }
@@ -127,7 +113,7 @@ impl Broker {
         token: Token,
         fits: bool,
     ) -> bool {
-        let Some(stream) = self.checking.remove(&token) else { return false };
+        let Some(stream) = self.passwords.end_check(token) else { return false };
         let Some(client) = self.clients.get_mut(&stream) else { return true };
         let LoginPhase::Checking(connect) =
             core::mem::replace(&mut client.phase, LoginPhase::Silent)
@@ -139,12 +125,9 @@ impl Broker {
             Some(account) if fits => {
                 if let PasswordHash::Phc(phc) = &account.password {
                     let password = connect.password.as_ref().map_or(&[][..], |p| &p.0);
-                    if self.password_cache.len() >= PASSWORD_CACHE_MAX {
-                        self.password_cache.clear();
-                    }
-                    self.password_cache.insert(name, cache_entry(phc, &digest(password)));
+                    self.passwords.remember(name, phc, &digest(password));
                 }
-                self.authenticated(view, stream, account, connect);
+                self.log_in(view, stream, account, None, connect);
             }
             Some(_) | None => self.refuse(view, stream, ReasonCode::BadUserNameOrPassword),
         }
@@ -152,21 +135,12 @@ impl Broker {
         true
     }
 
-    fn authenticated(
-        &mut self,
-        view: BrokerView<'_>,
-        stream: StreamId,
-        account: Arc<MqttAccount>,
-        connect: Box<Connect>,
-    ) {
-        self.log_in(view, stream, (account, None), connect);
-    }
-
     fn log_in(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
-        (account, gateway): (Arc<MqttAccount>, Option<(GatewayEui, [u8; 32])>),
+        account: Arc<MqttAccount>,
+        gateway: Option<(GatewayEui, [u8; 32])>,
         mut connect: Box<Connect>,
     ) {
         let assigned = connect.client_id.is_empty();
@@ -237,7 +211,7 @@ impl Broker {
     /// Completes the connection of a client with a non-persistent session. Called when the attempt
     /// to store the client's will message in the cluster has succeeded or failed. A failure to
     /// store the will message does not prevent the client from connecting.
-    pub(super) fn will_committed(&mut self, view: BrokerView<'_>, stream: StreamId) {
+    pub(crate) fn will_committed(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream).filter(|one| !one.persistent) else {
             return;
         };
@@ -249,7 +223,7 @@ impl Broker {
         }
     }
 
-    pub(super) fn session_committed(
+    pub(crate) fn session_committed(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -268,21 +242,10 @@ impl Broker {
         };
         client.fence = Some(*fence);
         let name = client.name().to_owned();
-        let offline = self.offline.remove(&name);
         if *present {
-            let parts = offline.map(|offline| offline.into_parts(view.state, &name));
-            let (mut state, taken, releasing) = parts.unwrap_or_default();
-            if let Some(stored) = view.state.client_session(&name) {
-                qos2::resume(&mut state, stored.qos2.awaiting_comp());
-            }
-            if let Ok(session) = Session::restore(self.config.session, state) {
-                let last = taken.iter().chain(releasing.values()).max().copied().unwrap_or(0);
-                client.next_position = 1 + last_position(&session).max(last);
-                (client.session, client.releasing) = (session, releasing);
-            }
-            taken
-                .into_iter()
-                .for_each(|position| mark_acked(client, Some(position), view.now.instant));
+            self.offline.resume(view, client, self.config.session);
+        } else {
+            self.offline.discard(&name);
         }
         let wanted: Vec<_> = view.state.subscriptions(&name).cloned().collect();
         for subscription in &wanted {
@@ -312,7 +275,7 @@ impl Broker {
     }
 
     /// Closes a session whose client disconnected before the cluster had finished opening it.
-    pub(super) fn close_unwanted(&mut self, view: BrokerView<'_>, fence: u64) {
+    pub(crate) fn close_unwanted(&mut self, view: BrokerView<'_>, fence: u64) {
         let session = view.state.client_sessions().find(|session| session.fence == fence);
         let Some(client_id) = session.map(|session| session.client_id.clone()) else { return };
         let command = Command::CloseClientSession { client_id, fence, end: false, expiry_s: None };
@@ -345,7 +308,7 @@ impl Broker {
         }
     }
 
-    pub(super) fn refuse(&mut self, view: BrokerView<'_>, stream: StreamId, reason: ReasonCode) {
+    pub(crate) fn refuse(&mut self, view: BrokerView<'_>, stream: StreamId, reason: ReasonCode) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         if reason == ReasonCode::ServerUnavailable {
             client.connection.hang_up();
@@ -356,7 +319,7 @@ impl Broker {
     }
 
     /// Disconnects a client with the given reason.
-    pub(super) fn end(&mut self, view: BrokerView<'_>, stream: StreamId, reason: ReasonCode) {
+    pub(crate) fn end(&mut self, view: BrokerView<'_>, stream: StreamId, reason: ReasonCode) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         client.connection.disconnect(reason);
         client.ordering.is_ending = true;
@@ -366,7 +329,7 @@ impl Broker {
     /// Disconnects all clients that use an account, after that account has been modified or
     /// deleted.
     pub fn handle_account_changed(&mut self, view: BrokerView<'_>, account: &str) {
-        self.password_cache.remove(account);
+        self.passwords.forget(account);
         let of_account = |client: &Client| {
             client.identity.as_ref().is_some_and(|identity| identity.account.name == account)
         };
@@ -383,7 +346,7 @@ impl Broker {
 
     /// Disconnects a client after the cluster has ended the client's session or assigned the
     /// session to another connection.
-    pub(super) fn handle_fenced(
+    pub(crate) fn handle_fenced(
         &mut self,
         view: BrokerView<'_>,
         name: &str,
@@ -396,13 +359,11 @@ impl Broker {
         }
     }
 
-    pub(super) fn closed(&mut self, view: BrokerView<'_>, stream: StreamId, closed: &Closed) {
+    pub(crate) fn closed(&mut self, view: BrokerView<'_>, stream: StreamId, closed: &Closed) {
         self.propose_dequeue(view, stream);
         self.flush(stream);
         let Some(mut client) = self.clients.remove(&stream) else { return };
-        if let Some(at) = self.armed.remove(&stream) {
-            self.deadlines.remove(&(at, stream));
-        }
+        self.timers.set(stream, None);
         self.effects.push_back(Effect::Close { stream });
         if !self.serving && !client.connection.has_stream_ended() {
             self.closing.insert(stream);
@@ -434,10 +395,10 @@ impl Broker {
             self.withdraw(view, stream);
         }
         if goes_on {
-            self.keep_qos2(stream, &name);
+            self.proposals.keep_qos2(stream, &name);
         }
         if has_left {
-            self.adopt_proposals(stream);
+            self.proposals.adopt(stream);
         }
         if let Some(fence) = client.fence {
             let client_id = name.clone();
@@ -446,14 +407,8 @@ impl Broker {
                 Command::CloseClientSession { client_id, fence, end: ends, expiry_s: changed },
             );
             client.session.disconnected();
-            if !ends && self.offline.len() < OFFLINE_MAX {
-                let offline = OfflineState::new(
-                    client.session.into_state(),
-                    client.dequeuing,
-                    client.releasing,
-                    fence,
-                );
-                self.offline.insert(name.clone(), offline);
+            if !ends {
+                self.offline.save(name, *client, fence);
             }
         }
         match will {
@@ -467,7 +422,7 @@ impl Broker {
 /// Returns the account for anonymous clients, which connect without a user name. If the operator
 /// has not created an account for anonymous clients, this function returns a default account with
 /// no permissions.
-pub(super) fn anonymous_account(state: &State) -> Arc<MqttAccount> {
+pub(crate) fn anonymous_account(state: &State) -> Arc<MqttAccount> {
     state
         .shared_mqtt_account(ANONYMOUS)
         .unwrap_or_else(|| gateways::account_without_rights(ANONYMOUS.to_owned()))
@@ -475,11 +430,4 @@ pub(super) fn anonymous_account(state: &State) -> Arc<MqttAccount> {
 
 fn digest(password: &[u8]) -> [u8; 32] {
     Sha256::digest(password).into()
-}
-
-/// Computes the cache entry for a successful password check. The cache entry is
-/// `SHA-256(password digest || phc)`, where `phc` is the account's stored password hash. A password
-/// change replaces the stored hash, so older cache entries no longer match.
-fn cache_entry(phc: &str, password: &[u8; 32]) -> [u8; 32] {
-    Sha256::new().chain_update(password).chain_update(phc).finalize().into()
 }

@@ -10,27 +10,49 @@
 //! subscriptions. The cluster deletes the session when the client disconnects. Source: MQTT 5.0
 //! §4.8.2.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mqtt::{Event, Qos, ReasonCode, SubscribeEvent};
-use store::{ANONYMOUS, ClientSession, Command, Feature, MqttLimit, Reply, ShareGroup};
+use store::{ANONYMOUS, ClientSession, Command, Feature, MqttLimit, Reply, ShareGroup, State};
 
-use super::client::Client;
-use super::deliver::Match;
-use super::message::Message;
-use super::{Broker, BrokerView, StreamId, Waiter};
+use crate::cluster::pending::Waiter;
+use crate::connection::client::Client;
+use crate::delivery::deliver::{Match, Source};
+use crate::message::Message;
+use crate::{Broker, BrokerView, StreamId, Token};
 
 /// Whether a client is allowed to use shared subscriptions.
-pub(super) fn may_share(view: BrokerView<'_>, client: &Client) -> bool {
+pub(crate) fn may_share(view: BrokerView<'_>, client: &Client) -> bool {
     let has_account = client.identity.as_ref().is_some_and(|one| one.account.name != ANONYMOUS);
     has_account && view.state.supports(Feature::ClusteredBroker)
+}
+
+/// Tracks when each member of a shared subscription was last chosen as a recipient by this
+/// node. The map key is `(member, subscription)`. A member is identified by the unique number
+/// of its session (the fencing token).
+#[derive(Debug, Default)]
+pub(crate) struct ShareTurns(BTreeMap<(u64, String), Token>);
+
+impl ShareTurns {
+    /// Returns a member's last turn, or 0 if it has had none.
+    fn last(&self, member: &ClientSession, share: &str) -> u64 {
+        self.0.get(&(member.fence, share.to_owned())).map_or(0, |turn| turn.0)
+    }
+
+    fn record(&mut self, state: &State, member: &ClientSession, share: &str, turn: Token) {
+        if self.0.len() >= state.mqtt_count_limit(MqttLimit::Sessions) {
+            self.0.pop_first();
+        }
+        self.0.insert((member.fence, share.to_owned()), turn);
+    }
 }
 
 impl Broker {
     /// Handles a SUBSCRIBE. A shared subscription requires a session in the replicated state. If
     /// the cluster has not stored a session for the client yet, the broker postpones the SUBSCRIBE
     /// and asks the cluster to create one.
-    pub(super) fn handle_subscribe(
+    pub(crate) fn handle_subscribe(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -64,7 +86,7 @@ impl Broker {
 
     /// Called when the cluster has created a session for the client's shared subscriptions, or has
     /// refused to. On success, the broker resumes the client's postponed SUBSCRIBE.
-    pub(super) fn opened_for_sharing(
+    pub(crate) fn opened_for_sharing(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -82,25 +104,20 @@ impl Broker {
 
     /// Delivers a message to one connected member of each matching shared subscription group. This
     /// is used for messages that bypass the Raft log.
-    pub(super) fn deliver_shared(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
+    pub(crate) fn deliver_shared(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
         for ShareGroup { share, members } in view.state.share_groups(&message.topic) {
             let own = self.config.node;
-            let is_reached = |one: &&ClientSession| match one.node {
-                Some(node) if node == own => self.names.contains_key(&one.client_id),
+            let is_reached = |member: &&ClientSession| match member.node {
+                Some(node) if node == own => self.names.contains_key(&member.client_id),
                 node => self.relay.unmasked(view.now.instant).any(|other| Some(other) == node),
             };
-            let key = |one: &ClientSession| (one.fence, share.clone());
-            let turn = |one: &ClientSession| self.last_chosen.get(&key(one)).copied().unwrap_or(0);
+            let turn = |member: &ClientSession| self.turns.last(member, &share);
             let origin = (message.topic.as_str(), &*message.publisher);
             let reached = members.into_iter().filter(is_reached);
             let Some(chosen) = view.state.share_strategy().choose(reached, origin, turn) else {
                 continue;
             };
-            if self.last_chosen.len() >= view.state.mqtt_count_limit(MqttLimit::Sessions) {
-                self.last_chosen.pop_first();
-            }
-            self.next_token += 1;
-            self.last_chosen.insert(key(chosen), self.next_token);
+            self.turns.record(view.state, chosen, &share, self.tokens.issue());
             match chosen.node.filter(|node| *node != own) {
                 Some(node) => self.forward(
                     view,
@@ -115,7 +132,7 @@ impl Broker {
 
     /// Delivers a message at QoS 0 to one member of the shared subscription `share`. `name`
     /// identifies the recipient's session (`account/client ID`).
-    pub(super) fn deliver_to_member(
+    pub(crate) fn deliver_to_member(
         &mut self,
         view: BrokerView<'_>,
         message: &Arc<Message>,
@@ -133,6 +150,6 @@ impl Broker {
             retain_as_published: wanted.options.retain_as_published,
             identifiers: wanted.identifier.into_iter().collect(),
         };
-        self.deliver_to(view, message, found, super::deliver::Source::Client);
+        self.deliver_to(view, message, found, Source::Client);
     }
 }

@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use store::{Command, MqttMessage, RequestId};
 
-use super::deliver::Source;
-use super::message::Message;
-use super::relay::Forwarded;
-use super::{Broker, BrokerView};
+use crate::delivery::deliver::Source;
+use crate::message::Message;
+use crate::relay::Forwarded;
+use crate::{Broker, BrokerView};
 
 /// Maximum size of the copies that wait for this node to catch up, in bytes.
 const BYTES_MAX: usize = 32 << 20;
@@ -23,7 +23,7 @@ const OVERHEAD_BYTES: usize = 256;
 const SKIPPED_MAX: usize = 16;
 
 #[derive(Debug, Default)]
-pub(super) struct Copies {
+pub(crate) struct Copies {
     /// The copies whose log entries this node has not reached, by log index.
     ahead: BTreeMap<u64, Vec<(Source, Arc<Message>)>>,
     bytes: usize,
@@ -33,8 +33,31 @@ pub(super) struct Copies {
 }
 
 impl Copies {
+    /// Keeps a copy until this node reaches its log entry, if there is room.
+    fn hold(&mut self, index: u64, source: Source, message: Arc<Message>) {
+        if self.bytes + size(&message) > BYTES_MAX {
+            self.overflowed += 1;
+        } else {
+            self.bytes += size(&message);
+            self.ahead.entry(index).or_default().push((source, message));
+        }
+    }
+
+    /// Notes that a snapshot has replaced the entries after `applied`, up to `last`. Returns the
+    /// number of copies that are lost.
+    fn skip(&mut self, applied: u64, last: u64) -> u64 {
+        self.take_up_to(applied);
+        self.skipped.truncate(SKIPPED_MAX - 1);
+        self.skipped.push_front(applied + 1..=last);
+        core::mem::take(&mut self.overflowed)
+    }
+
+    fn was_skipped(&self, index: u64) -> bool {
+        self.skipped.iter().any(|skipped| skipped.contains(&index))
+    }
+
     /// Removes and returns the copies up to a log index.
-    pub(super) fn take_up_to(&mut self, index: u64) -> Vec<(Source, Arc<Message>)> {
+    pub(crate) fn take_up_to(&mut self, index: u64) -> Vec<(Source, Arc<Message>)> {
         let mut taken = Vec::new();
         while let Some(first) = self.ahead.first_entry().filter(|first| *first.key() <= index) {
             taken.extend(first.remove());
@@ -54,13 +77,13 @@ fn size(message: &Message) -> usize {
 impl Broker {
     /// Forwards a copy of a message that was just committed, if it is a QoS 2 message of this
     /// node's client. A retained message needs no copy, because a snapshot contains it.
-    pub(super) fn forward_copy(
+    pub(crate) fn forward_copy(
         &mut self,
         view: BrokerView<'_>,
         request: RequestId,
         stored: &MqttMessage,
     ) {
-        if matches!(self.waiting.get(&request), Some((_, Command::PublishQos2(_))))
+        if matches!(self.proposals.command(request), Some(Command::PublishQos2(_)))
             && !stored.retain
             && !self.relay.is_alone()
             && let Some(message) = Message::from_stored(stored)
@@ -76,23 +99,17 @@ impl Broker {
     }
 
     /// Handles a copy of a message that the log entry `index` contains.
-    pub(super) fn take_copy(
+    pub(crate) fn take_copy(
         &mut self,
         view: BrokerView<'_>,
         index: u64,
         source: Source,
         message: Arc<Message>,
     ) {
-        let copies = &mut self.copies;
-        if index <= view.state.applied_index() {
-            if copies.skipped.iter().any(|skipped| skipped.contains(&index)) {
-                self.deliver(view, &message, source);
-            }
-        } else if copies.bytes + size(&message) > BYTES_MAX {
-            copies.overflowed += 1;
-        } else {
-            copies.bytes += size(&message);
-            copies.ahead.entry(index).or_default().push((source, message));
+        if index > view.state.applied_index() {
+            self.copies.hold(index, source, message);
+        } else if self.copies.was_skipped(index) {
+            self.deliver(view, &message, source);
         }
     }
 
@@ -100,10 +117,7 @@ impl Broker {
     ///
     /// * `applied`: the index of the last entry that this node had applied before the snapshot.
     pub fn handle_skipped(&mut self, view: BrokerView<'_>, applied: u64) {
-        self.copies.take_up_to(applied);
-        self.relay.dropped += core::mem::take(&mut self.copies.overflowed);
-        self.copies.skipped.truncate(SKIPPED_MAX - 1);
-        self.copies.skipped.push_front(applied + 1..=view.state.applied_index());
+        self.relay.dropped += self.copies.skip(applied, view.state.applied_index());
         for (source, message) in self.copies.take_up_to(view.state.applied_index()) {
             self.deliver(view, &message, source);
         }

@@ -17,22 +17,22 @@ use std::collections::{BTreeSet, VecDeque};
 use mqtt::{Event, PacketId, ReasonCode};
 use store::RequestId;
 
-use super::client::Client;
-use super::encoding::Encoding;
-use super::{Broker, BrokerView, StreamId};
+use crate::connection::client::Client;
+use crate::inbound::encoding::Encoding;
+use crate::{Broker, BrokerView, StreamId};
 
 /// The postponed packets of one client, and what they wait for.
 #[derive(Debug, Default)]
 pub(crate) struct PacketOrder {
-    pub(super) postponed: VecDeque<Event>,
+    pub(crate) postponed: VecDeque<Event>,
     /// Packet ids of the SUBSCRIBE and UNSUBSCRIBE packets that are not acknowledged yet.
-    pub(super) subscribing: BTreeSet<PacketId>,
+    pub(crate) subscribing: BTreeSet<PacketId>,
     /// The proposal that the next SUBSCRIBE or UNSUBSCRIBE waits for, until it succeeds or fails.
-    pub(super) awaits: Option<RequestId>,
+    pub(crate) awaits: Option<RequestId>,
     /// Whether the broker is ending the connection. Nothing waits then, because a new connection
     /// of the client might follow at once.
-    pub(super) is_ending: bool,
-    pub(super) encoding: Option<Encoding>,
+    pub(crate) is_ending: bool,
+    pub(crate) encoding: Option<Encoding>,
 }
 
 /// The client's messages of one QoS that are not acknowledged yet, oldest first. A message that
@@ -41,17 +41,17 @@ pub(crate) struct PacketOrder {
 pub(crate) struct Unacknowledged(VecDeque<(PacketId, Option<ReasonCode>)>);
 
 impl Unacknowledged {
-    pub(super) fn push(&mut self, packet_id: PacketId) {
+    pub(crate) fn push(&mut self, packet_id: PacketId) {
         self.0.push_back((packet_id, None));
     }
 
     /// Whether a message with this packet id has no result yet.
-    pub(super) fn is_pending(&self, packet_id: PacketId) -> bool {
+    pub(crate) fn is_pending(&self, packet_id: PacketId) -> bool {
         self.0.contains(&(packet_id, None))
     }
 
     /// Records the result of a message.
-    pub(super) fn finish(&mut self, packet_id: PacketId, reason: ReasonCode) {
+    pub(crate) fn finish(&mut self, packet_id: PacketId, reason: ReasonCode) {
         match self.0.iter_mut().find(|one| **one == (packet_id, None)) {
             Some((_, result)) => *result = Some(reason),
             None => self.0.push_back((packet_id, Some(reason))),
@@ -59,7 +59,7 @@ impl Unacknowledged {
     }
 
     /// Removes the oldest message if it has a result.
-    pub(super) fn pop(&mut self) -> Option<(PacketId, ReasonCode)> {
+    pub(crate) fn pop(&mut self) -> Option<(PacketId, ReasonCode)> {
         let (packet_id, result) = *self.0.front()?;
         let reason = result?;
         self.0.pop_front();
@@ -89,10 +89,10 @@ fn must_wait(client: &Client, event: &Event) -> bool {
 
 impl Broker {
     /// Returns the client's next event that can take effect now.
-    pub(super) fn next_event(&mut self, view: BrokerView<'_>, stream: StreamId) -> Option<Event> {
+    pub(crate) fn next_event(&mut self, view: BrokerView<'_>, stream: StreamId) -> Option<Event> {
         loop {
             let client = self.clients.get_mut(&stream)?;
-            client.ordering.awaits.take_if(|request| !self.waiting.contains_key(request));
+            client.ordering.awaits.take_if(|request| !self.proposals.contains(*request));
             if client.ordering.postponed.front().is_some_and(|first| !must_wait(client, first)) {
                 return client.ordering.postponed.pop_front();
             }
@@ -101,7 +101,7 @@ impl Broker {
                 if is_first {
                     client.ordering.postponed.shrink_to_fit();
                 } else if let Some(request) = client.ordering.awaits {
-                    self.awaited.insert(request, stream);
+                    self.proposals.block(request, stream);
                 }
                 return None;
             };
@@ -120,8 +120,8 @@ impl Broker {
     }
 
     /// Resumes the client whose packets wait for a proposal that has just succeeded or failed.
-    pub(super) fn resume_after(&mut self, view: BrokerView<'_>, request: RequestId) {
-        let Some(stream) = self.awaited.remove(&request) else { return };
+    pub(crate) fn resume_after(&mut self, view: BrokerView<'_>, request: RequestId) {
+        let Some(stream) = self.proposals.unblock(request) else { return };
         if let Some(client) = self.clients.get_mut(&stream) {
             client.ordering.awaits.take_if(|awaited| *awaited == request);
         }

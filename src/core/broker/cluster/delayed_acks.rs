@@ -9,16 +9,16 @@ use clock::{Duration, Instant};
 use mqtt::Packet;
 use planted_bugs::Bug;
 
-use super::relay::Tickets;
-use super::retained_delivery::PendingRetained;
-use super::{Broker, BrokerView, StreamId};
+use crate::delivery::retained_delivery::PendingRetained;
+use crate::relay::Tickets;
+use crate::{Broker, BrokerView, StreamId};
 
 /// A SUBACK is delayed until the other nodes confirm the new subscription. This constant is the
 /// maximum delay.
 const SUBACK_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The broker stops reading from a client while this many acknowledgements to that client are
 /// pending.
-pub(super) const PENDING_ACKS_MAX: usize = 256;
+pub(crate) const PENDING_ACKS_MAX: usize = 256;
 
 /// An acknowledgement that has not been sent to the MQTT client yet. The broker first waits for the
 /// other nodes to confirm the client's publish, subscribe or unsubscribe operation.
@@ -28,7 +28,7 @@ pub(crate) struct PendingAck {
     tickets: Tickets,
     /// The deadline for sending a SUBACK or UNSUBACK. PUBACK and PUBREC packets have no deadline,
     /// so this is `None` for them.
-    pub(super) until: Option<Instant>,
+    pub(crate) until: Option<Instant>,
     retained: Vec<PendingRetained>,
 }
 
@@ -36,7 +36,7 @@ impl Broker {
     /// Sends a PUBACK or PUBREC as soon as all destination nodes have received the published
     /// message. The acknowledgement also waits until the client's earlier messages have reached
     /// their destination nodes.
-    pub(super) fn ack_publish(&mut self, view: BrokerView<'_>, stream: StreamId, packet: Packet) {
+    pub(crate) fn ack_publish(&mut self, view: BrokerView<'_>, stream: StreamId, packet: Packet) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let tickets = core::mem::take(&mut client.tickets);
         self.delay_ack(
@@ -48,7 +48,7 @@ impl Broker {
 
     /// Sends a SUBACK or UNSUBACK as soon as the other nodes have received this node's latest
     /// subscription changes. Matching retained messages are sent right after the SUBACK.
-    pub(super) fn ack_subscribe(
+    pub(crate) fn ack_subscribe(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -89,7 +89,7 @@ impl Broker {
     /// SUBACK or UNSUBACK reaches its deadline, the broker stops waiting for the other nodes and
     /// sends it anyway. PUBACKs and PUBRECs keep their order, and SUBACKs and UNSUBACKs keep
     /// theirs, but neither group waits for the other.
-    pub(super) fn release_acks(&mut self, view: BrokerView<'_>) {
+    pub(crate) fn release_acks(&mut self, view: BrokerView<'_>) {
         let now = view.now.instant;
         for stream in self.awaiting_acks.iter().copied().collect::<Vec<_>>() {
             let Some(client) = self.clients.get_mut(&stream) else { continue };

@@ -9,7 +9,7 @@ use mqtt::{Event, Publish};
 use store::MqttAction;
 use store::model::Device;
 
-use super::{Broker, BrokerView, Effect, StreamId, Token};
+use crate::{Broker, BrokerView, Effect, StreamId, Token};
 
 /// The state of a client's first postponed packet, if that is such a command.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub(crate) enum Encoding {
 
 impl Broker {
     /// Handles a PUBLISH, unless it must wait for a script.
-    pub(super) fn publish_or_encode(
+    pub(crate) fn publish_or_encode(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -33,7 +33,7 @@ impl Broker {
             None if client.ordering.is_ending => None,
             None => match self.begin_encoding(view, stream, &publish) {
                 Some(Step::Script(job)) => {
-                    let token = self.token();
+                    let token = self.tokens.issue();
                     self.encodings.insert(token, stream);
                     self.effects.push_back(Effect::RunScript { token, job });
                     let Some(client) = self.clients.get_mut(&stream) else { return };
@@ -84,10 +84,11 @@ impl Broker {
 /// Returns the port and the payload for a command with an `object`.
 ///
 /// * `report`: the codec's answer, if the command could wait for it.
-pub(super) fn encoded(
+pub(crate) fn encoded(
     view: BrokerView<'_>,
     device: &Device,
-    (f_port, object): (Option<u8>, Object),
+    f_port: Option<u8>,
+    object: Object,
     report: Option<Report>,
 ) -> Result<(u8, Bytes), String> {
     let task = Task::Encode { object, f_port };

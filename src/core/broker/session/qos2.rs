@@ -19,32 +19,33 @@ use std::collections::BTreeSet;
 use mqtt::{Ack, Inflight, Packet, PacketId, Qos, Queued, ReasonCode, SessionState, Stage};
 use store::{Command, Feature, Qos2Ack, Reply, State};
 
-use super::client::Client;
-use super::deliver::mark_acked;
-use super::message::QueuedMessage;
-use super::{Broker, BrokerView, DEQUEUE_AFTER, StreamId, Waiter};
+use crate::cluster::pending::Waiter;
+use crate::connection::client::Client;
+use crate::delivery::deliver::mark_acked;
+use crate::message::QueuedMessage;
+use crate::{Broker, BrokerView, DEQUEUE_AFTER, StreamId};
 
 /// A client's acknowledgements that the cluster has not committed yet.
 #[derive(Debug, Default)]
 pub(crate) struct Uncommitted {
-    pub(super) pubrels: BTreeSet<PacketId>,
+    pub(crate) pubrels: BTreeSet<PacketId>,
     pubrecs: BTreeSet<PacketId>,
     /// The PUBCOMPs that the client's next proposal carries.
     pubcomps: Vec<Qos2Ack>,
 }
 
 /// Whether the cluster replicates the QoS 2 exchanges that this client begins now.
-pub(super) fn is_replicated(state: &State, client: &Client) -> bool {
+pub(crate) fn is_replicated(state: &State, client: &Client) -> bool {
     client.persistent && client.fence.is_some() && state.supports(Feature::ReplicatedQos2)
 }
 
 /// Whether the cluster has a message of this client that is not released yet.
-pub(super) fn awaits_rel(state: &State, client: &Client, packet_id: PacketId) -> bool {
+pub(crate) fn awaits_rel(state: &State, client: &Client, packet_id: PacketId) -> bool {
     state.client_session(client.name()).is_some_and(|one| one.qos2.awaits_rel(packet_id.get()))
 }
 
 /// Adds the deliveries that need a PUBREL, according to the cluster, to a session that is resumed.
-pub(super) fn resume(session: &mut SessionState<QueuedMessage>, awaiting_comp: &[u16]) {
+pub(crate) fn resume(session: &mut SessionState<QueuedMessage>, awaiting_comp: &[u16]) {
     let has_id = |one: &mut Inflight<QueuedMessage>| awaiting_comp.contains(&one.packet_id.get());
     for replaced in session.inflight.extract_if(.., has_id).collect::<Vec<_>>().into_iter().rev() {
         // Another node has used this packet id meanwhile, so the message needs a new one.
@@ -58,7 +59,7 @@ pub(super) fn resume(session: &mut SessionState<QueuedMessage>, awaiting_comp: &
 }
 
 impl Broker {
-    pub(super) fn handle_pubrel(&mut self, view: BrokerView<'_>, stream: StreamId, id: PacketId) {
+    pub(crate) fn handle_pubrel(&mut self, view: BrokerView<'_>, stream: StreamId, id: PacketId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let is_local = client.session.state().awaiting_rel.contains(&id);
         let is_in_log = !is_local
@@ -72,7 +73,7 @@ impl Broker {
         }
     }
 
-    pub(super) fn handle_pubrec(&mut self, view: BrokerView<'_>, stream: StreamId, ack: &Ack) {
+    pub(crate) fn handle_pubrec(&mut self, view: BrokerView<'_>, stream: StreamId, ack: &Ack) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let id = ack.packet_id;
         if is_replicated(view.state, client) && !ack.reason.is_error() {
@@ -102,7 +103,7 @@ impl Broker {
         self.acked(view, stream, |_| acked.released);
     }
 
-    pub(super) fn handle_pubcomp(&mut self, view: BrokerView<'_>, stream: StreamId, id: PacketId) {
+    pub(crate) fn handle_pubcomp(&mut self, view: BrokerView<'_>, stream: StreamId, id: PacketId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         if client.session.handle_pubcomp(id).is_ok() && is_replicated(view.state, client) {
             client.qos2.pubcomps.push(Qos2Ack::Pubcomp(id.get()));
@@ -114,7 +115,7 @@ impl Broker {
     }
 
     /// Proposes the client's collected PUBCOMPs, and then `ack`, whose answer waits for the commit.
-    pub(super) fn propose_qos2(&mut self, stream: StreamId, ack: Option<Qos2Ack>) {
+    pub(crate) fn propose_qos2(&mut self, stream: StreamId, ack: Option<Qos2Ack>) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let mut acks = core::mem::take(&mut client.qos2.pubcomps);
         acks.extend(ack);
@@ -124,7 +125,7 @@ impl Broker {
     }
 
     /// Answers a client's PUBREL or PUBREC after the cluster has committed it.
-    pub(super) fn qos2_committed(
+    pub(crate) fn qos2_committed(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,

@@ -16,23 +16,25 @@ use rand_chacha::rand_core::Rng;
 use store::model::{ItemState, MqttAccount, QueueItem};
 use store::{Command, Id, MqttAction, Qos2Publish, Refusal, Reply};
 
-use super::client::Identity;
-use super::deliver::wants_queue;
-use super::encoding::encoded;
-use super::message::Message;
-use super::retained::delivered_at_commit;
-use super::{Broker, BrokerView, Incident, StreamId, Waiter, qos2};
+use crate::cluster::pending::Waiter;
+use crate::connection::client::Identity;
+use crate::delivery::deliver::wants_queue;
+use crate::delivery::retained::delivered_at_commit;
+use crate::inbound::encoding::encoded;
+use crate::inbound::gateways::is_of_gateway;
+use crate::message::Message;
+use crate::session::qos2;
+use crate::{Broker, BrokerView, Incident, StreamId};
 
 impl Broker {
-    pub(super) fn handle_publish(
+    pub(crate) fn handle_publish(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
         publish: Publish,
         report: Option<Report>,
     ) {
-        if !self.takes_frames && super::gateways::is_of_gateway(view.state, publish.topic.as_str())
-        {
+        if !self.takes_frames && is_of_gateway(view.state, publish.topic.as_str()) {
             if publish.delivery.qos() != mqtt::Qos::AtMostOnce {
                 return self.end(view, stream, ReasonCode::ServerShuttingDown);
             }
@@ -41,20 +43,16 @@ impl Broker {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let Some(identity) = client.identity.clone() else { return };
         let fence = client.fence.filter(|_| client.persistent);
-        self.stats.received += 1;
+        self.stats.count_received();
         let (qos, packet_id) = (publish.delivery.qos(), publish.delivery.packet_id());
-        let was_refused =
-            packet_id.is_some() && self.refused.get(&identity.name) == packet_id.as_ref();
-        if was_refused {
-            self.refused.remove(&identity.name);
-        }
+        let was_refused = packet_id.is_some_and(|id| self.refused.take(&identity.name, id));
         if let (true, Some(packet_id)) = (publish.delivery.dup() || was_refused, packet_id) {
             client.retransmitted.insert(packet_id);
         }
         let replicated = packet_id.filter(|id| {
             qos == mqtt::Qos::ExactlyOnce
                 && qos2::is_replicated(view.state, client)
-                && !super::gateways::is_of_gateway(view.state, publish.topic.as_str())
+                && !is_of_gateway(view.state, publish.topic.as_str())
                 && !client.session.state().awaiting_rel.contains(id)
         });
         if !self.is_new(view, stream, publish.delivery, replicated.is_some()) {
@@ -66,7 +64,7 @@ impl Broker {
                 .for_each(|id| self.acknowledge(view, stream, id, qos, reason));
         }
         let downlink =
-            match self.check_publish(view, &identity, &publish.topic, (&publish.payload, report)) {
+            match self.check_publish(view, &identity, &publish.topic, &publish.payload, report) {
                 PublishCheck::Refused(reason) => {
                     if let Some(packet_id) = packet_id {
                         self.acknowledge(view, stream, packet_id, qos, reason);
@@ -136,7 +134,7 @@ impl Broker {
         }
         if !is_new && !is_pending {
             let name = client.name().to_owned();
-            if replicated || !self.is_uncommitted(stream, &name, id) {
+            if replicated || !self.proposals.is_uncommitted(stream, &name, id) {
                 self.acknowledge(view, stream, id, qos, ReasonCode::Success);
             }
         }
@@ -145,14 +143,14 @@ impl Broker {
 
     /// Publishes a client's will message, if the client's account is still allowed to publish that
     /// message.
-    pub(super) fn publish_will(
+    pub(crate) fn publish_will(
         &mut self,
         view: BrokerView<'_>,
         identity: &Identity,
         message: Message,
     ) {
         let Message { topic, payload, .. } = &message;
-        let downlink = match self.check_publish(view, identity, topic, (payload, None)) {
+        let downlink = match self.check_publish(view, identity, topic, payload, None) {
             PublishCheck::Refused(_) => return,
             PublishCheck::Plain => None,
             PublishCheck::Downlink(downlink) => Some(enqueue(*downlink)),
@@ -198,7 +196,8 @@ impl Broker {
         view: BrokerView<'_>,
         identity: &Identity,
         topic: &TopicName,
-        (payload, report): (&[u8], Option<Report>),
+        payload: &[u8],
+        report: Option<Report>,
     ) -> PublishCheck {
         if !self.authorize(view, identity, topic) {
             return PublishCheck::Refused(ReasonCode::NotAuthorized);
@@ -206,7 +205,7 @@ impl Broker {
         let Some((application, dev_eui)) = command_down::parse_topic(topic.as_str()) else {
             return PublishCheck::Plain;
         };
-        match self.downlink(view, application, dev_eui, (payload, report)) {
+        match self.downlink(view, application, dev_eui, payload, report) {
             Ok(item) => PublishCheck::Downlink(Box::new((dev_eui, item))),
             Err(error) => {
                 self.incidents
@@ -217,7 +216,7 @@ impl Broker {
     }
 
     /// Returns whether an account may publish on a topic, and notes an incident if not.
-    pub(super) fn authorize(
+    pub(crate) fn authorize(
         &mut self,
         view: BrokerView<'_>,
         identity: &Identity,
@@ -240,7 +239,8 @@ impl Broker {
         view: BrokerView<'_>,
         application: Id,
         dev_eui: DevEui,
-        (payload, report): (&[u8], Option<Report>),
+        payload: &[u8],
+        report: Option<Report>,
     ) -> Result<QueueItem, String> {
         let down = command_down::parse(dev_eui, payload).map_err(|error| error.to_string())?;
         let registered = view.state.device(dev_eui);
@@ -249,12 +249,12 @@ impl Broker {
         };
         let (f_port, data) = match down.payload {
             Payload::Data { f_port, data } => (f_port, data),
-            Payload::Object { f_port, object } => encoded(view, device, (f_port, object), report)
+            Payload::Object { f_port, object } => encoded(view, device, f_port, object, report)
                 .map_err(|why| {
-                let error = format!("object: {why}");
-                self.incidents.push(Incident::NotEncoded { dev_eui, why });
-                error
-            })?,
+                    let error = format!("object: {why}");
+                    self.incidents.push(Incident::NotEncoded { dev_eui, why });
+                    error
+                })?,
         };
         let mut drawn = [0; 16];
         self.rng.fill_bytes(&mut drawn);
@@ -320,7 +320,7 @@ enum PublishCheck {
 }
 
 /// Maps the replicated state machine's reply to an MQTT reason code.
-pub(super) const fn reason_of(reply: &Reply) -> ReasonCode {
+pub(crate) const fn reason_of(reply: &Reply) -> ReasonCode {
     match reply {
         Reply::Refused(Refusal::LimitReached(_)) => ReasonCode::QuotaExceeded,
         Reply::Refused(Refusal::Fenced) => ReasonCode::SessionTakenOver,

@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use mqtt::Qos;
-use store::{Command, MqttMessage, RequestId};
+use store::{Command, MqttMessage, RequestId, State};
 
-use super::deliver::Source;
-use super::message::Message;
-use super::{Broker, BrokerView};
+use crate::delivery::deliver::Source;
+use crate::message::Message;
+use crate::{Broker, BrokerView};
 
 /// Maximum number of buffered messages per topic. To preserve order, the broker buffers a topic's
 /// messages while an earlier retained message is being committed. If a topic exceeds this limit,
@@ -31,40 +31,123 @@ const ABANDONED_MAX: usize = 256;
 
 /// A retained QoS 0 message whose proposal has failed, and which the cluster may still commit.
 #[derive(Debug)]
-pub(super) struct Abandoned {
+struct Abandoned {
     request: RequestId,
     topic: String,
     /// Whether a later message on its topic was delivered. It is then not delivered any more.
     is_overtaken: bool,
 }
 
-/// The abandoned messages, oldest first.
-pub(super) type AbandonedMessages = VecDeque<Abandoned>;
-
 /// The buffered messages of one topic, in order. While a retained message is being committed, later
 /// messages on its topic wait in this buffer. The broker delivers the waiting messages as soon as
 /// the Raft proposal for the retained message succeeds or fails.
 #[derive(Debug, Default)]
-pub(super) struct RetainedQueue {
+struct RetainedQueue {
     /// The request IDs of the pending Raft proposals, oldest first. Each proposal stores a retained
     /// message on this topic.
-    pub(super) ahead: Vec<RequestId>,
+    ahead: Vec<RequestId>,
     /// The topic's buffered messages. Each message is paired with the request ID of the Raft
     /// proposal that it is waiting for.
     behind: Vec<(RequestId, Arc<Message>)>,
 }
 
-/// The message buffers, by topic. A topic's entry is removed as soon as the topic has no
-/// uncommitted retained messages.
-pub(super) type RetainedQueues = BTreeMap<String, RetainedQueue>;
-
 /// Returns the message of a command if subscribers get it only when the command is committed.
-pub(super) fn delivered_at_commit(command: &Command) -> Option<&MqttMessage> {
+pub(crate) fn delivered_at_commit(command: &Command) -> Option<&MqttMessage> {
     if let Command::PublishQos2(publish) = command {
         return Some(&publish.message);
     }
     let Command::PublishMessage(message) = command else { return None };
     message.retain.then_some(message)
+}
+
+/// Keeps the messages of a topic in order while some of them go through the Raft log.
+#[derive(Debug, Default)]
+pub(crate) struct RetainedOrder {
+    /// The message buffers, by topic. A topic's entry is removed as soon as the topic has no
+    /// uncommitted retained messages.
+    queues: BTreeMap<String, RetainedQueue>,
+    /// The abandoned messages, oldest first.
+    abandoned: VecDeque<Abandoned>,
+    /// Raft log index of the newest retained message.
+    retained_at: u64,
+    /// Raft log index of the newest will or QoS 2 message that is not retained.
+    will_at: u64,
+}
+
+impl RetainedOrder {
+    /// Records that the broker has proposed a retained message to the cluster. Until the cluster
+    /// commits or rejects this proposal, the broker buffers later messages on the same topic.
+    pub(crate) fn proposed(&mut self, request: RequestId, command: &Command) {
+        if let Some(message) = delivered_at_commit(command) {
+            self.queues.entry(message.topic.clone()).or_default().ahead.push(request);
+        }
+    }
+
+    /// Returns the log index that another node must apply before it delivers a message on `topic`.
+    pub(crate) fn index_to_follow(&self, state: &State, topic: &str) -> u64 {
+        state.retained(topic).map_or(self.will_at, |_| self.retained_at)
+    }
+
+    /// Returns the newest pending proposal on `topic`.
+    pub(crate) fn last_proposal(&self, topic: &str) -> Option<RequestId> {
+        self.queues.get(topic)?.ahead.last().copied()
+    }
+
+    /// Records the commit of a message. Returns false if a later message has overtaken it.
+    fn committed(&mut self, index: u64, request: RequestId, message: &MqttMessage) -> bool {
+        self.retained_at = index;
+        if !message.retain {
+            self.will_at = index;
+        }
+        let is_overtaken =
+            self.abandoned.iter().any(|failed| failed.request == request && failed.is_overtaken);
+        self.abandoned.retain(|failed| failed.request != request);
+        !is_overtaken
+    }
+
+    /// Remembers a QoS 0 message whose proposal has ended without a commit.
+    fn abandon(&mut self, request: RequestId, message: &MqttMessage) {
+        let queue = self.queues.get(&message.topic);
+        if let Some(queue) =
+            queue.filter(|queue| message.qos == 0 && queue.ahead.contains(&request))
+        {
+            let topic = message.topic.clone();
+            let is_overtaken = queue.behind.iter().any(|(after, _)| *after == request);
+            self.abandoned.push_back(Abandoned { request, topic, is_overtaken });
+            self.abandoned.drain(..self.abandoned.len().saturating_sub(ABANDONED_MAX));
+        }
+    }
+
+    /// Notes that a new message overtakes the abandoned ones on its topic.
+    fn overtake(&mut self, topic: &str) {
+        for failed in self.abandoned.iter_mut().filter(|failed| failed.topic == topic) {
+            failed.is_overtaken = true;
+        }
+    }
+
+    /// Buffers a message behind the pending proposals on its topic, or returns `None` if there are
+    /// none. A buffer that overflows is emptied into the result.
+    fn buffer(&mut self, message: &Arc<Message>) -> Option<Vec<Arc<Message>>> {
+        let RetainedQueue { ahead, behind } = self.queues.get_mut(message.topic.as_str())?;
+        behind.push((*ahead.last()?, Arc::clone(message)));
+        let bytes: usize = behind.iter().map(|(_, message)| message.payload.len()).sum();
+        if behind.len() <= BEHIND_MAX && bytes <= BEHIND_BYTES_MAX {
+            return Some(Vec::new());
+        }
+        Some(behind.drain(..).map(|(_, message)| message).collect())
+    }
+
+    /// Removes a proposal, and returns the messages that have waited for it.
+    fn release(&mut self, request: RequestId, topic: &str) -> Vec<Arc<Message>> {
+        let Some(queue) = self.queues.get_mut(topic) else { return Vec::new() };
+        queue.ahead.retain(|ahead| *ahead != request);
+        let released = queue.behind.extract_if(.., |(after, _)| *after == request);
+        let released = released.map(|(_, message)| message).collect();
+        if queue.ahead.is_empty() {
+            self.queues.remove(topic);
+        }
+        released
+    }
 }
 
 impl Broker {
@@ -76,16 +159,12 @@ impl Broker {
         request: RequestId,
         stored: &MqttMessage,
     ) {
-        self.retained_at = view.state.applied_index();
         if stored.retain {
             self.slices.supersede(&stored.topic);
-        } else {
-            self.will_at = self.retained_at;
         }
-        if !self.abandoned.iter().any(|one| one.request == request && one.is_overtaken) {
+        if self.retained.committed(view.state.applied_index(), request, stored) {
             self.deliver_stored(view, stored);
         }
-        self.abandoned.retain(|one| one.request != request);
         self.forward_copy(view, request, stored);
         self.release_queued(view, request, &stored.topic);
         self.follow_retained(view, request);
@@ -101,7 +180,7 @@ impl Broker {
 
     /// Delivers a message to connected clients. If an earlier retained message on the same topic is
     /// waiting to be committed, the new message is buffered to preserve the order.
-    pub(super) fn deliver_in_order(&mut self, view: BrokerView<'_>, message: Arc<Message>) {
+    pub(crate) fn deliver_in_order(&mut self, view: BrokerView<'_>, message: Arc<Message>) {
         // A retained message is normally delivered after the cluster has committed it. Without a
         // quorum, the proposal to store a retained message fails. At QoS 0, the broker does not
         // retry a failed proposal, so the message would never be committed or delivered. Without a
@@ -110,60 +189,32 @@ impl Broker {
         if message.retain && !is_lost {
             return;
         }
-        for one in self.abandoned.iter_mut().filter(|one| one.topic == message.topic.as_str()) {
-            one.is_overtaken = true;
-        }
+        self.retained.overtake(message.topic.as_str());
         self.forward_to_peers(view, &message);
-        let queue = self.retained_queues.get_mut(message.topic.as_str());
-        let last = queue.and_then(|queue| Some((*queue.ahead.last()?, &mut queue.behind)));
-        let Some((request, behind)) = last else {
+        let Some(overflow) = self.retained.buffer(&message) else {
             return self.deliver(view, &message, Source::Client);
         };
-        behind.push((request, message));
-        let bytes: usize = behind.iter().map(|(_, message)| message.payload.len()).sum();
-        if behind.len() > BEHIND_MAX || bytes > BEHIND_BYTES_MAX {
-            for (_, message) in core::mem::take(behind) {
-                self.deliver(view, &message, Source::Client);
-            }
-        }
-    }
-
-    /// Records that the broker has proposed a retained message to the cluster. Until the cluster
-    /// commits or rejects this proposal, the broker buffers later messages on the same topic.
-    pub(super) fn note_retained_proposal(&mut self, request: RequestId, command: &Command) {
-        if let Some(message) = delivered_at_commit(command) {
-            self.retained_queues.entry(message.topic.clone()).or_default().ahead.push(request);
+        for message in overflow {
+            self.deliver(view, &message, Source::Client);
         }
     }
 
     /// Delivers the messages that have been waiting behind a retained message. Call this when the
     /// proposal to store a retained message is no longer pending, whether it was committed,
     /// rejected or abandoned.
-    pub(super) fn retained_failed(
+    pub(crate) fn retained_failed(
         &mut self,
         view: BrokerView<'_>,
         request: RequestId,
         command: &Command,
     ) {
         let Some(message) = delivered_at_commit(command) else { return };
-        let queue = self.retained_queues.get(&message.topic);
-        if let Some(queue) = queue.filter(|one| message.qos == 0 && one.ahead.contains(&request)) {
-            let topic = message.topic.clone();
-            let is_overtaken = queue.behind.iter().any(|(after, _)| *after == request);
-            self.abandoned.push_back(Abandoned { request, topic, is_overtaken });
-            self.abandoned.drain(..self.abandoned.len().saturating_sub(ABANDONED_MAX));
-        }
+        self.retained.abandon(request, message);
         self.release_queued(view, request, &message.topic);
     }
 
     fn release_queued(&mut self, view: BrokerView<'_>, request: RequestId, topic: &str) {
-        let Some(queue) = self.retained_queues.get_mut(topic) else { return };
-        queue.ahead.retain(|ahead| *ahead != request);
-        let next: Vec<_> = queue.behind.extract_if(.., |(after, _)| *after == request).collect();
-        if queue.ahead.is_empty() {
-            self.retained_queues.remove(topic);
-        }
-        for (_, message) in next {
+        for message in self.retained.release(request, topic) {
             self.deliver(view, &message, Source::Client);
         }
     }
@@ -172,7 +223,7 @@ impl Broker {
     /// but the current subscribers still receive it. Subscribers normally receive a retained
     /// message only after the cluster has committed it. Without this fallback the message would be
     /// lost, because its publisher will not retry.
-    pub(super) fn deliver_unstored(&mut self, view: BrokerView<'_>, command: &Command) {
+    pub(crate) fn deliver_unstored(&mut self, view: BrokerView<'_>, command: &Command) {
         if let Some(message) = delivered_at_commit(command).and_then(Message::from_stored) {
             self.deliver_everywhere(view, &Arc::new(message));
         }

@@ -9,12 +9,13 @@ use mqtt::{
 };
 use store::{Command, Feature, MqttLimit, MqttSubscription, Reply, RetainedScan, is_shared};
 
-use super::client::ClientSubscription;
-use super::deliver::RouteOptions;
-use super::relay::Item;
-use super::retained_delivery::PendingRetained;
-use super::shared::may_share;
-use super::{Broker, BrokerView, Incident, StreamId, Waiter};
+use crate::cluster::pending::Waiter;
+use crate::connection::client::ClientSubscription;
+use crate::delivery::deliver::RouteOptions;
+use crate::delivery::retained_delivery::PendingRetained;
+use crate::relay::Item;
+use crate::session::shared::may_share;
+use crate::{Broker, BrokerView, Incident, StreamId};
 
 /// Maximum number of subscriptions of a transient session without [`Feature::MqttLimits`].
 const TRANSIENT_MAX: usize = 10_000;
@@ -23,7 +24,7 @@ const TRANSIENT_MAX: usize = 10_000;
 const SHARED_MAX: usize = 100;
 
 impl Broker {
-    pub(super) fn subscribe(
+    pub(crate) fn subscribe(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -73,7 +74,7 @@ impl Broker {
         self.change_subscriptions(view, stream, ack, retained, add, Vec::new());
     }
 
-    pub(super) fn unsubscribe(
+    pub(crate) fn unsubscribe(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -130,7 +131,7 @@ impl Broker {
         self.propose(waiting, Command::Subscribe { client_id, fence, add, remove });
     }
 
-    pub(super) fn subscribe_committed(
+    pub(crate) fn subscribe_committed(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -221,7 +222,7 @@ impl Broker {
         client.subscriptions.insert(text.to_owned(), subscribed).is_some()
     }
 
-    pub(super) fn remove_route(
+    pub(crate) fn remove_route(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -235,7 +236,7 @@ impl Broker {
     }
 
     /// Restores one subscription from a client's persistent session.
-    pub(super) fn restore_subscription(
+    pub(crate) fn restore_subscription(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,

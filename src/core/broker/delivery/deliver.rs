@@ -10,12 +10,11 @@ use mqtt::{
 };
 use store::{Change, Command, EventRecord, MessageRef, State};
 
-use super::client::{Client, ClientSubscription, LoginPhase};
-use super::message::{Message, QueuedMessage};
-use super::{
-    Broker, BrokerView, DEQUEUE_AFTER, DEQUEUE_MAX, EVENTS_PER_READ, Effect, Incident, RECENT_MAX,
-    StreamId, Token, Waiter,
-};
+use crate::cluster::pending::Waiter;
+use crate::connection::client::{Client, ClientSubscription, LoginPhase};
+use crate::delivery::events::Lookup;
+use crate::message::{Message, QueuedMessage};
+use crate::{Broker, BrokerView, DEQUEUE_AFTER, DEQUEUE_MAX, Incident, StreamId, Token};
 
 /// Maximum number of messages that the broker loads from one client's replicated queue into memory.
 const LOADED_MAX: usize = 64;
@@ -32,7 +31,7 @@ pub(crate) struct RouteOptions {
     options: SubscribeOptions,
     identifier: Option<u32>,
     /// The time at which the client subscribed.
-    pub(super) since: Instant,
+    pub(crate) since: Instant,
 }
 
 impl RouteOptions {
@@ -42,16 +41,16 @@ impl RouteOptions {
 }
 
 /// The delivery options for one client, merged from all of that client's matching subscriptions.
-pub(super) struct Match {
-    pub(super) stream: StreamId,
-    pub(super) qos: Qos,
-    pub(super) retain_as_published: bool,
-    pub(super) identifiers: Vec<u32>,
+pub(crate) struct Match {
+    pub(crate) stream: StreamId,
+    pub(crate) qos: Qos,
+    pub(crate) retain_as_published: bool,
+    pub(crate) identifiers: Vec<u32>,
 }
 
 /// Describes how a message reached this node's broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(crate) enum Source {
     /// The message was generated from an event in the event log. The value is the event's sequence
     /// number.
     Event(u64),
@@ -92,10 +91,7 @@ impl Broker {
             {
                 self.deliver(view, &Arc::new(message), Source::Event(record.sequence));
             }
-            if self.recent.len() >= RECENT_MAX {
-                self.recent.pop_first();
-            }
-            self.recent.insert(record.sequence, Arc::new(record.clone()));
+            self.events.push(record);
         }
         self.catch_up(view);
     }
@@ -113,19 +109,17 @@ impl Broker {
             // resumes its session, even if the client resumes it on another node.
             Change::ClientOpened { client_id, present: false, .. } => {
                 self.opening.remove(client_id);
-                self.offline.remove(client_id);
+                self.offline.discard(client_id);
                 self.session_resumed(view, client_id, false);
             }
             Change::ClientOpened { client_id, node, .. } => {
                 self.session_resumed(view, client_id, true);
-                if *node != self.config.node
-                    && let Some(offline) = self.offline.get_mut(client_id)
-                {
-                    offline.elsewhere = true;
+                if *node != self.config.node {
+                    self.offline.resumed_elsewhere(client_id);
                 }
             }
             Change::ClientEnded { client_id, fence, .. } => {
-                self.offline.remove(client_id);
+                self.offline.discard(client_id);
                 self.handle_fenced(view, client_id, *fence, ReasonCode::AdministrativeAction);
                 self.session_resumed(view, client_id, false);
             }
@@ -142,7 +136,7 @@ impl Broker {
 
     /// Delivers a message to all connected clients that subscribe to its topic and are allowed to
     /// read that topic.
-    pub(super) fn deliver(&mut self, view: BrokerView<'_>, message: &Arc<Message>, source: Source) {
+    pub(crate) fn deliver(&mut self, view: BrokerView<'_>, message: &Arc<Message>, source: Source) {
         for found in self.matches(message, source) {
             self.deliver_to(view, message, found, source);
         }
@@ -150,7 +144,7 @@ impl Broker {
 
     /// Delivers a message to one client, provided that the client is allowed to read the topic and
     /// is not too slow.
-    pub(super) fn deliver_to(
+    pub(crate) fn deliver_to(
         &mut self,
         view: BrokerView<'_>,
         message: &Arc<Message>,
@@ -183,9 +177,7 @@ impl Broker {
             (unread, full && unread == 0)
         };
         let dropped = unread.max(too_slow.into());
-        self.unread += unread;
-        self.overflowed += dropped - unread;
-        self.stats.dropped += dropped;
+        self.stats.count_too_slow(dropped, unread);
         client.dropped += dropped;
         if too_slow && !client.not_reading {
             self.incidents.push(Incident::NotReading { name: identity.name.clone() });
@@ -235,7 +227,7 @@ impl Broker {
     }
 
     /// Sends queued messages to a client until the connection is no longer writable.
-    pub(super) fn pump(&mut self, view: BrokerView<'_>, stream: StreamId) {
+    pub(crate) fn pump(&mut self, view: BrokerView<'_>, stream: StreamId) {
         while self.send_waiting(view, stream)
             && (self.load_retained(view, stream) || self.load(view, stream))
         {}
@@ -272,7 +264,7 @@ impl Broker {
                         // too large to send.
                         None => Err(SendError::TooLarge { bytes: 0, limit: 0 }),
                     };
-                    self.stats.sent += u64::from(sent.is_ok());
+                    self.stats.count_sent(u64::from(sent.is_ok()));
                     if let (Err(SendError::TooLarge { .. }), Some(id)) =
                         (sent, delivery.packet_id())
                     {
@@ -287,7 +279,7 @@ impl Broker {
 
     /// Loads messages from a persistent session's replicated queue into memory. Returns whether any
     /// messages were loaded.
-    pub(super) fn load(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
+    pub(crate) fn load(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
         if client.fence.is_none() || client.loading || !matches!(client.phase, LoginPhase::Open) {
             return false;
@@ -304,21 +296,16 @@ impl Broker {
                     let stored = view.state.message(number);
                     stored.and_then(|stored| Message::from_stored(&stored.message))
                 }
-                MessageRef::Event(sequence) => match self.recent.get(&sequence) {
-                    Some(record) => Message::from_event(record),
-                    None if self.lost_events.remove(&sequence) => None,
-                    None if self.missing_events.gap_end(sequence).is_some() => {
+                MessageRef::Event(sequence) => match self.events.lookup(stream, sequence) {
+                    Lookup::Cached(record) => Message::from_event(record),
+                    Lookup::Lost => None,
+                    Lookup::Stalled => {
                         client.loading = true;
-                        self.stalled.insert(stream);
                         break;
                     }
-                    None => {
+                    Lookup::OnDisk => {
                         client.loading = true;
-                        self.next_token += 1;
-                        let token = Token(self.next_token);
-                        self.loads.insert(token, (stream, sequence));
-                        let limit = EVENTS_PER_READ;
-                        let read = Effect::ReadEvents { token, from: sequence, limit };
+                        let read = self.events.begin_read(self.tokens.issue(), stream, sequence);
                         self.effects.push_back(read);
                         break;
                     }
@@ -355,27 +342,19 @@ impl Broker {
         if self.backlog_read(view, token, events) {
             return true;
         }
-        let Some((stream, wanted)) = self.loads.remove(&token) else { return false };
+        let Some((stream, wanted)) = self.events.end_read(token) else { return false };
         if events.first().is_none_or(|record| record.sequence != wanted) {
-            self.handle_event_not_found(view, stream, wanted, events);
+            self.events.not_found(view, stream, wanted, events);
             return true;
         }
-        for record in events {
-            self.recent.insert(record.sequence, Arc::new(record.clone()));
-        }
-        if let Some(client) = self.clients.get_mut(&stream) {
-            client.loading = false;
-            self.load(view, stream);
-            self.settle(view, stream);
-        }
-        while self.recent.len() > RECENT_MAX {
-            self.recent.pop_first();
-        }
+        self.events.extend(events);
+        self.resume_loading(view, stream);
+        self.events.trim();
         true
     }
 
     /// Handles a client's acknowledgement of a message.
-    pub(super) fn acked(
+    pub(crate) fn acked(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -395,7 +374,7 @@ impl Broker {
     }
 
     /// Asks the cluster to remove acknowledged messages from the client's replicated queue.
-    pub(super) fn propose_dequeue(&mut self, view: BrokerView<'_>, stream: StreamId) {
+    pub(crate) fn propose_dequeue(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let due = client.dequeue_at.is_some_and(|at| at <= view.now.instant);
         let all = client.acked.len() >= DEQUEUE_MAX || !client.connection.is_open();
@@ -417,7 +396,7 @@ impl Broker {
 /// Returns whether a client's in-memory message queue is full. When the queue is full, the broker
 /// drops new messages. The broker does not make room by evicting the oldest message. Evicting could
 /// lose a message that the cluster has stored for a persistent session.
-pub(super) fn is_full(session: &Session<QueuedMessage>, limit: usize) -> bool {
+pub(crate) fn is_full(session: &Session<QueuedMessage>, limit: usize) -> bool {
     let queue = &session.state().queue;
     let sizes = queue.iter().map(|queued| queued.message.message.payload.len());
     queue.len() >= limit || sizes.sum::<usize>() >= WAITING_BYTES_MAX
@@ -430,17 +409,17 @@ pub(super) fn is_full(session: &Session<QueuedMessage>, limit: usize) -> bool {
 /// is committed. Queueing the message at commit time ensures that this new subscriber receives it.
 ///
 /// * `lags`: whether this node is behind and has not yet applied a committed subscription change.
-pub(super) fn wants_queue(state: &State, message: &Message, lags: bool) -> bool {
+pub(crate) fn wants_queue(state: &State, message: &Message, lags: bool) -> bool {
     let wanted = || state.is_wanted(&message.topic, &message.publisher);
     message.qos > Qos::AtMostOnce && (message.retain || lags || wanted())
 }
 
 /// Returns whether a session's replicated queue still contains the message at the given position.
-pub(super) fn is_queued(state: &State, client_id: &str, position: u64) -> bool {
+pub(crate) fn is_queued(state: &State, client_id: &str, position: u64) -> bool {
     state.client_queue(client_id, position).next().is_some_and(|(at, _)| at == position)
 }
 
-pub(super) fn mark_acked(client: &mut Client, position: Option<u64>, now: Instant) {
+pub(crate) fn mark_acked(client: &mut Client, position: Option<u64>, now: Instant) {
     if let Some(position) = position {
         client.acked.push(position);
         client.dequeue_at.get_or_insert(now + DEQUEUE_AFTER);

@@ -12,9 +12,9 @@ use mqtt::{Delivery, LOOKUP_BUDGET, Packet, Publish, Qos, ReasonCode, TopicName}
 use store::model::{CredentialCheck, MqttAccount, MqttScope, PasswordHash};
 use store::{MqttAction, State};
 
-use super::client::Identity;
-use super::message::Message;
-use super::{Broker, BrokerView, Incident, StreamId};
+use crate::connection::client::Identity;
+use crate::message::Message;
+use crate::{Broker, BrokerView, Incident, StreamId};
 
 /// What the broker has for the node about a gateway.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl<'a> GatewayTopic<'a> {
 }
 
 /// The account of a gateway that has logged in with its token, or of an anonymous client.
-pub(super) fn account_without_rights(name: String) -> Arc<MqttAccount> {
+pub(crate) fn account_without_rights(name: String) -> Arc<MqttAccount> {
     Arc::new(MqttAccount {
         name,
         scope: MqttScope::Nothing,
@@ -84,14 +84,14 @@ pub(super) fn account_without_rights(name: String) -> Arc<MqttAccount> {
 }
 
 /// Returns whether a topic belongs to a registered gateway.
-pub(super) fn is_of_gateway(state: &State, topic: &str) -> bool {
+pub(crate) fn is_of_gateway(state: &State, topic: &str) -> bool {
     GatewayTopic::parse(topic).is_some_and(|topic| state.gateway(topic.gateway).is_some())
 }
 
 impl Identity {
     /// Returns whether a filter names the commands of a gateway that this client may get to speak
     /// for. The forwarder repeats a refused subscription without a pause.
-    pub(super) fn takes_commands(&self, filter: &str) -> bool {
+    pub(crate) fn takes_commands(&self, filter: &str) -> bool {
         GatewayTopic::parse(filter).is_some_and(|topic| {
             topic.is_command
                 && (self.gateway.is_some_and(|(own, _)| own == topic.gateway)
@@ -149,7 +149,7 @@ impl Broker {
         self.takes_frames = takes_frames;
     }
 
-    pub(super) fn tell_gateway(
+    pub(crate) fn tell_gateway(
         &mut self,
         stream: StreamId,
         gateway: GatewayEui,
@@ -159,7 +159,7 @@ impl Broker {
         self.gateway_inputs.extend(peer.map(|peer| GatewayInput { stream, peer, gateway, what }));
     }
 
-    pub(super) fn note_unsubscribed(&mut self, stream: StreamId, filter: &str) {
+    pub(crate) fn note_unsubscribed(&mut self, stream: StreamId, filter: &str) {
         if let Some(topic) = GatewayTopic::parse(filter).filter(|topic| topic.is_command) {
             self.tell_gateway(stream, topic.gateway, GatewayNews::Unsubscribed);
         }
@@ -167,7 +167,7 @@ impl Broker {
 
     /// Handles a message on a topic of a registered gateway, and returns its acknowledgement. Any
     /// other message is an ordinary one, and gives `None`.
-    pub(super) fn publish_for_gateway(
+    pub(crate) fn publish_for_gateway(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
@@ -253,7 +253,7 @@ impl Broker {
             subscription_ids: Vec::new(),
         };
         let is_sent = client.connection.send(view.now.instant, Packet::Publish(publish)).is_ok();
-        self.stats.sent += u64::from(is_sent);
+        self.stats.count_sent(u64::from(is_sent));
         self.flush(stream);
         is_sent
     }

@@ -15,10 +15,12 @@ use clock::{Duration, Instant};
 use mqtt::ReasonCode;
 use store::{EventRecord, MissingEvents};
 
-use super::client::LoginPhase;
-use super::deliver::{Source, is_full};
-use super::message::Message;
-use super::{Broker, BrokerView, EVENTS_PER_READ, Effect, StreamId, Token};
+use crate::connection::client::LoginPhase;
+use crate::connection::connect::anonymous_account;
+use crate::delivery::deliver::{Source, is_full};
+use crate::delivery::events::{EventReader, RETRY_AFTER};
+use crate::message::Message;
+use crate::{Broker, BrokerView, EVENTS_PER_READ, Effect, StreamId, Token};
 
 /// How long to hold back newer events while an older event is missing from this node's disk.
 const GAP_WAIT_MAX: Duration = Duration::from_secs(60);
@@ -30,13 +32,11 @@ const SLOW_PAUSE: Duration = Duration::from_millis(20);
 /// The broker waits at most this long for slow clients before it delivers the next batch of missed
 /// events.
 const SLOW_MAX: Duration = Duration::from_secs(1);
-/// Delay before retrying the read of an event record that should be on the node's disk.
-const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// The broker's progress in delivering the events that its MQTT clients have missed. A node misses
 /// events when it installs a Raft snapshot instead of applying each log entry.
 #[derive(Debug)]
-pub(super) struct Backlog {
+pub(crate) struct Backlog {
     /// Sequence number of the next missed event to deliver.
     next: u64,
     reading: Option<Token>,
@@ -45,7 +45,105 @@ pub(super) struct Backlog {
     gap_wait_until: Instant,
 }
 
+/// What to do next about the missed events.
+enum Step {
+    Wait,
+    Deliver { from: u64 },
+    Done,
+}
+
 impl Backlog {
+    fn new(next: u64, now: Instant) -> Self {
+        Self {
+            next,
+            reading: None,
+            resume_at: None,
+            slow_until: now + SLOW_MAX,
+            gap_wait_until: now + GAP_WAIT_MAX,
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.reading.is_none().then_some(self.resume_at.unwrap_or(self.gap_wait_until))
+    }
+
+    /// Skips the events that are lost, and decides whether the next batch is due.
+    ///
+    /// * `slow`: whether a subscriber has no room for more.
+    fn step(&mut self, view: BrokerView<'_>, reader: &mut EventReader, slow: bool) -> Step {
+        let now = view.now.instant;
+        if self.reading.is_some() || self.resume_at.is_some_and(|at| at > now) {
+            return Step::Wait;
+        }
+        self.resume_at = None;
+        let first = view.state.first_event();
+        if self.next < first {
+            reader.count_missed(first - self.next);
+            self.moved_to(first, now);
+        }
+        if let Some(end) = reader.gap_end(self.next) {
+            if now < self.gap_wait_until {
+                return Step::Wait;
+            }
+            tracing::warn!(from = self.next, to = end, "events not found: clients miss them");
+            reader.count_missed(end - self.next);
+            self.moved_to(end, now);
+            self.resume_at = Some(now + BATCH_PAUSE);
+            return Step::Wait;
+        }
+        if self.next >= view.state.next_event() {
+            return Step::Done;
+        }
+        if slow && now < self.slow_until {
+            self.resume_at = Some(now + SLOW_PAUSE);
+            return Step::Wait;
+        }
+        Step::Deliver { from: self.next }
+    }
+
+    fn begin_read(&mut self, token: Token) -> Effect {
+        self.reading = Some(token);
+        Effect::ReadEvents { token, from: self.next, limit: EVENTS_PER_READ }
+    }
+
+    /// Returns whether `token` belongs to the backlog's read.
+    fn end_read(&mut self, token: Token) -> bool {
+        self.reading.take_if(|reading| *reading == token).is_some()
+    }
+
+    /// Moves past those of `events` that are next in order, and returns them.
+    fn advance<'r>(
+        &mut self,
+        view: BrokerView<'_>,
+        reader: &mut EventReader,
+        events: impl Iterator<Item = &'r EventRecord>,
+    ) -> Vec<&'r EventRecord> {
+        let now = view.now.instant;
+        let mut next = self.next;
+        let mut batch = Vec::new();
+        for record in events.filter(|record| record.sequence >= view.state.first_event()) {
+            // The event with sequence number `next` is lost, because it can no longer be fetched
+            // from any other node. The I/O layer has already logged the loss of this event.
+            if record.sequence > next && reader.gap_end(next).is_none() {
+                reader.count_missed(record.sequence - next);
+                next = record.sequence;
+            }
+            if record.sequence != next {
+                break;
+            }
+            batch.push(record);
+            next = record.sequence + 1;
+        }
+        if batch.is_empty() {
+            self.resume_at = Some(now + RETRY_AFTER);
+        } else {
+            self.moved_to(next, now);
+            self.slow_until = now + SLOW_MAX;
+            self.resume_at = Some(now + BATCH_PAUSE);
+        }
+        batch
+    }
+
     fn moved_to(&mut self, next: u64, now: Instant) {
         self.next = next;
         self.gap_wait_until = now + GAP_WAIT_MAX;
@@ -60,24 +158,12 @@ impl Broker {
     ///
     /// * `before`: the value of `next_event()` just before the snapshot was installed.
     pub fn handle_restored(&mut self, view: BrokerView<'_>, before: u64) {
-        self.password_cache.clear();
-        // The snapshot might hide that a client was connected to another node.
-        self.offline.retain(|name, offline| {
-            let session = view.state.client_session(name);
-            offline.elsewhere |= session.is_some_and(|session| session.fence != offline.fence);
-            session.is_some()
-        });
-        let now = view.now.instant;
+        self.passwords.forget_all();
+        self.offline.restored(view.state);
         if before < view.state.next_event() && !self.routes.is_empty() {
-            self.backlog.get_or_insert(Backlog {
-                next: before,
-                reading: None,
-                resume_at: None,
-                slow_until: now + SLOW_MAX,
-                gap_wait_until: now + GAP_WAIT_MAX,
-            });
+            self.backlog.get_or_insert(Backlog::new(before, view.now.instant));
         }
-        for name in self.names.keys().chain(self.wills.keys()).cloned().collect::<Vec<_>>() {
+        for name in self.names.keys().chain(self.wills.sessions()).cloned().collect::<Vec<_>>() {
             self.will_changed(view, &name);
         }
         let streams: Vec<StreamId> = self.clients.keys().copied().collect();
@@ -95,7 +181,7 @@ impl Broker {
         let Some(client) = self.clients.get(&stream) else { return };
         let (Some(identity), LoginPhase::Open) = (&client.identity, &client.phase) else { return };
         let account = match identity.account.name.as_str() {
-            store::ANONYMOUS => Some(super::connect::anonymous_account(view.state)),
+            store::ANONYMOUS => Some(anonymous_account(view.state)),
             name => view.state.shared_mqtt_account(name),
         };
         if account.as_ref() != Some(&identity.account) {
@@ -113,123 +199,70 @@ impl Broker {
 
     /// Records which event records are missing from this node's disk.
     pub fn handle_missing_events(&mut self, view: BrokerView<'_>, missing: MissingEvents) {
-        self.missing_events = missing;
+        self.events.handle_missing(missing);
         self.resume_stalled(view);
         self.catch_up(view);
     }
 
     /// Retries delivery to clients that are blocked by a missing event. A client's queue holds only
     /// references to events, and a referenced event might not be on this node's disk yet.
-    pub(super) fn resume_stalled(&mut self, view: BrokerView<'_>) {
-        self.stalled_retry_at = None;
-        for stream in core::mem::take(&mut self.stalled) {
-            if let Some(client) = self.clients.get_mut(&stream) {
-                client.loading = false;
-                self.load(view, stream);
-                self.settle(view, stream);
-            }
+    pub(crate) fn resume_stalled(&mut self, view: BrokerView<'_>) {
+        for stream in self.events.take_stalled() {
+            self.resume_loading(view, stream);
         }
     }
 
-    /// Handles the case where an event in a client's queue is missing from this node's disk. Either
-    /// this node has not yet fetched the event from another node, or the event is permanently lost.
-    pub(super) fn handle_event_not_found(
-        &mut self,
-        view: BrokerView<'_>,
-        stream: StreamId,
-        sequence: u64,
-        events: &[EventRecord],
-    ) {
-        self.stalled.insert(stream);
-        if self.missing_events.gap_end(sequence).is_some() {
-            return;
+    /// Goes on with the queue of a client that has waited for an event.
+    pub(crate) fn resume_loading(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        if let Some(client) = self.clients.get_mut(&stream) {
+            client.loading = false;
+            self.load(view, stream);
+            self.settle(view, stream);
         }
-        let passed = events.first().is_some_and(|record| record.sequence > sequence);
-        if passed || sequence < view.state.first_event() {
-            self.lost_events.insert(sequence);
-            self.events_missed += 1;
-        }
-        self.stalled_retry_at.get_or_insert(view.now.instant + RETRY_AFTER);
     }
 
     /// Returns the time at which the broker next tries to deliver events that its clients have
     /// missed. If a client's queued event was missing from disk, this deadline also triggers the
     /// next attempt to read that event.
-    pub(super) fn backlog_deadline(&self) -> Option<Instant> {
-        let backlog = self.backlog.as_ref().filter(|backlog| backlog.reading.is_none());
-        let backlog = backlog.map(|one| one.resume_at.unwrap_or(one.gap_wait_until));
-        backlog.into_iter().chain(self.stalled_retry_at).min()
+    pub(crate) fn backlog_deadline(&self) -> Option<Instant> {
+        let backlog = self.backlog.as_ref().and_then(Backlog::poll_timeout);
+        backlog.into_iter().chain(self.events.poll_timeout()).min()
     }
 
     /// Returns how many lost events the broker has detected since the previous call.
     pub fn take_events_missed(&mut self) -> u64 {
-        core::mem::take(&mut self.events_missed)
+        self.events.take_missed()
     }
 
     /// Reads the next batch of missed events. When all missed events have been delivered, the
     /// broker goes back to delivering new events immediately.
-    pub(super) fn catch_up(&mut self, view: BrokerView<'_>) {
-        let now = view.now.instant;
+    pub(crate) fn catch_up(&mut self, view: BrokerView<'_>) {
         if self.backlog.is_none() {
             return;
         }
         let slow = self.has_slow_client();
         let Some(backlog) = &mut self.backlog else { return };
-        if backlog.reading.is_some() || backlog.resume_at.is_some_and(|at| at > now) {
-            return;
-        }
-        backlog.resume_at = None;
-        let first = view.state.first_event();
-        if backlog.next < first {
-            self.events_missed += first - backlog.next;
-            backlog.moved_to(first, now);
-        }
-        if let Some(end) = self.missing_events.gap_end(backlog.next) {
-            if now < backlog.gap_wait_until {
-                return;
-            }
-            tracing::warn!(from = backlog.next, to = end, "events not found: clients miss them");
-            self.events_missed += end - backlog.next;
-            backlog.moved_to(end, now);
-            backlog.resume_at = Some(now + BATCH_PAUSE);
-            return;
-        }
-        if backlog.next >= view.state.next_event() {
-            self.backlog = None;
-            return;
-        }
-        if slow && now < backlog.slow_until {
-            backlog.resume_at = Some(now + SLOW_PAUSE);
-            return;
-        }
-        let from = backlog.next;
-        if self.recent.contains_key(&from) {
-            let events = self.recent.range(from..).take(EVENTS_PER_READ);
-            let events: Vec<Arc<EventRecord>> =
-                events.map(|(_, record)| Arc::clone(record)).collect();
-            self.deliver_batch(view, events.iter().map(AsRef::as_ref));
-        } else {
-            let token = self.token();
-            if let Some(backlog) = &mut self.backlog {
-                backlog.reading = Some(token);
-            }
-            let limit = EVENTS_PER_READ;
-            self.effects.push_back(Effect::ReadEvents { token, from, limit });
+        match backlog.step(view, &mut self.events, slow) {
+            Step::Wait => {}
+            Step::Done => self.backlog = None,
+            Step::Deliver { from } => match self.events.cached_batch(from) {
+                Some(events) => self.deliver_batch(view, events.iter().map(AsRef::as_ref)),
+                None => self.effects.push_back(backlog.begin_read(self.tokens.issue())),
+            },
         }
     }
 
     /// Handles event records that the I/O layer has read from disk. Returns `false` if `token`
     /// does not match the pending disk read that `catch_up` started.
-    pub(super) fn backlog_read(
+    pub(crate) fn backlog_read(
         &mut self,
         view: BrokerView<'_>,
         token: Token,
         events: &[EventRecord],
     ) -> bool {
-        let Some(backlog) = self.backlog.as_mut().filter(|one| one.reading == Some(token)) else {
+        if !self.backlog.as_mut().is_some_and(|backlog| backlog.end_read(token)) {
             return false;
-        };
-        backlog.reading = None;
+        }
         self.deliver_batch(view, events.iter());
         true
     }
@@ -239,31 +272,11 @@ impl Broker {
         view: BrokerView<'_>,
         events: impl Iterator<Item = &'r EventRecord>,
     ) {
-        let now = view.now.instant;
-        let Some(mut next) = self.backlog.as_ref().map(|backlog| backlog.next) else { return };
-        let mut any = false;
-        for record in events.filter(|record| record.sequence >= view.state.first_event()) {
-            // The event with sequence number `next` is lost, because it can no longer be fetched
-            // from any other node. The I/O layer has already logged the loss of this event.
-            if record.sequence > next && self.missing_events.gap_end(next).is_none() {
-                self.events_missed += record.sequence - next;
-                next = record.sequence;
-            }
-            if record.sequence != next {
-                break;
-            }
+        let Some(backlog) = &mut self.backlog else { return };
+        for record in backlog.advance(view, &mut self.events, events) {
             if let Some(message) = Message::from_event(record) {
                 self.deliver(view, &Arc::new(message), Source::Event(record.sequence));
             }
-            next = record.sequence + 1;
-            any = true;
-        }
-        if let Some(backlog) = &mut self.backlog {
-            if any {
-                backlog.moved_to(next, now);
-                backlog.slow_until = now + SLOW_MAX;
-            }
-            backlog.resume_at = Some(now + if any { BATCH_PAUSE } else { RETRY_AFTER });
         }
     }
 

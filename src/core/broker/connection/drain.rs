@@ -1,13 +1,11 @@
 //! Disconnects MQTT clients when the node is draining, so that they reconnect to another node.
 
-use std::collections::BTreeSet;
-
 use clock::Duration;
 use mqtt::ReasonCode;
 
-use super::client::{Client, LoginPhase};
-use super::deliver::is_queued;
-use super::{Broker, BrokerView, Effect, StreamId, Waiter};
+use crate::connection::client::{Client, LoginPhase};
+use crate::delivery::deliver::is_queued;
+use crate::{Broker, BrokerView, Effect, StreamId};
 
 /// How long a gateway that publishes at QoS 0 has to close its half of the connection.
 const CLOSING_MAX: Duration = Duration::from_secs(2);
@@ -21,7 +19,7 @@ impl Broker {
 
     /// Returns whether the broker has any Raft proposals in flight.
     pub fn is_writing(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.proposals.is_empty()
     }
 
     /// Disconnects clients. MQTT 5.0 clients are notified that the server is shutting down.
@@ -32,8 +30,7 @@ impl Broker {
     /// * `all`: if `true`, every client is disconnected. If `false`, only idle clients are
     ///   disconnected. An idle client has no pending requests and no unacknowledged messages.
     pub fn disconnect_for_drain(&mut self, view: BrokerView<'_>, all: bool) {
-        let waiting: BTreeSet<StreamId> =
-            self.waiting.values().filter_map(|(waiting, _)| waits(waiting)).collect();
+        let waiting = self.proposals.waiting_clients();
         let goes = |stream: &StreamId, client: &Client| {
             all || !waiting.contains(stream) && is_idle(view, client)
         };
@@ -65,7 +62,7 @@ impl Broker {
     }
 
     /// Ends the writing half of a connection, and reads on for at most [`CLOSING_MAX`].
-    pub(super) fn shut_down(&mut self, view: BrokerView<'_>, stream: StreamId) {
+    pub(crate) fn shut_down(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         if client.closes_at.is_none() {
             client.closes_at = Some(view.now.instant + CLOSING_MAX);
@@ -75,7 +72,7 @@ impl Broker {
     }
 
     /// Closes a connection whose client has not closed its own half in time.
-    pub(super) fn close_if_overdue(&mut self, view: BrokerView<'_>, stream: StreamId) {
+    pub(crate) fn close_if_overdue(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         if client.closes_at.take_if(|at| *at <= view.now.instant).is_some() {
             self.end(view, stream, ReasonCode::ServerShuttingDown);
@@ -91,18 +88,4 @@ fn is_idle(view: BrokerView<'_>, client: &Client) -> bool {
         && client.pending_acks.is_empty()
         && client.acked.is_empty()
         && client.dequeuing.iter().all(is_dequeued)
-}
-
-/// Returns the client that is waiting for the result of a Raft proposal, if any.
-const fn waits(waiting: &Waiter) -> Option<StreamId> {
-    match waiting {
-        Waiter::Open(stream)
-        | Waiter::Will(stream)
-        | Waiter::Share(stream)
-        | Waiter::Publish { stream, .. }
-        | Waiter::Subscribe { stream, .. }
-        | Waiter::Qos2 { stream, .. }
-        | Waiter::BesideDownlink { stream, .. } => Some(*stream),
-        Waiter::Left { .. } | Waiter::Nobody => None,
-    }
 }

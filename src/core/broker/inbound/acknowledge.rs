@@ -1,11 +1,36 @@
 //! Acknowledges or rejects the messages that clients publish.
 
-use mqtt::{Packet, ReasonCode, Version};
+use std::collections::BTreeMap;
 
-use super::{Broker, BrokerView, StreamId};
+use mqtt::{Packet, PacketId, ReasonCode, Version};
+
+use crate::{Broker, BrokerView, StreamId};
 
 /// Maximum number of sessions whose refused message the broker remembers.
 const REFUSED_MAX: usize = 10_000;
+
+/// The message for which each session was last disconnected, because it found no room.
+/// Mosquitto's bridge sends such a message again without the DUP flag.
+#[derive(Debug, Default)]
+pub(crate) struct RefusedMessages(BTreeMap<String, PacketId>);
+
+impl RefusedMessages {
+    fn insert(&mut self, name: &str, packet_id: PacketId) {
+        if self.0.len() >= REFUSED_MAX {
+            self.0.pop_first();
+        }
+        self.0.insert(name.to_owned(), packet_id);
+    }
+
+    /// Returns whether this is the session's refused message, and forgets it if so.
+    pub(crate) fn take(&mut self, name: &str, packet_id: PacketId) -> bool {
+        let was_refused = self.0.get(name) == Some(&packet_id);
+        if was_refused {
+            self.0.remove(name);
+        }
+        was_refused
+    }
+}
 
 impl Broker {
     /// Rejects a published message that the cluster could not store, for example because the disk
@@ -14,11 +39,11 @@ impl Broker {
     /// the broker disconnects an MQTT 3.1.1 client instead. After reconnecting, the client resends
     /// the rejected message before any later messages. The client's messages therefore stay in
     /// order. Source: MQTT 3.1.1 §3.3.5.
-    pub(super) fn reject_for_quota(
+    pub(crate) fn reject_for_quota(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
-        packet_id: mqtt::PacketId,
+        packet_id: PacketId,
         qos: mqtt::Qos,
     ) {
         if let Some(client) = self.clients.get_mut(&stream) {
@@ -33,11 +58,11 @@ impl Broker {
     /// resent message either, the broker gives up and drops it. The broker acknowledges the dropped
     /// message so that the client stops retrying. Otherwise, an oversized message would trap the
     /// client in an endless loop of reconnecting and resending.
-    pub(super) fn acknowledge(
+    pub(crate) fn acknowledge(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
-        packet_id: mqtt::PacketId,
+        packet_id: PacketId,
         qos: mqtt::Qos,
         reason: ReasonCode,
     ) {
@@ -46,10 +71,7 @@ impl Broker {
         let is_v311 = client.connection.version() < Version::V5;
         if is_v311 && reason == ReasonCode::QuotaExceeded && !retransmitted {
             client.session.refuse_publish(packet_id);
-            if self.refused.len() >= REFUSED_MAX {
-                self.refused.pop_first();
-            }
-            self.refused.insert(client.name().to_owned(), packet_id);
+            self.refused.insert(client.name(), packet_id);
             return self.end(view, stream, reason);
         }
         let packet = match qos {

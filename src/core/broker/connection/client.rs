@@ -9,14 +9,14 @@ use mqtt::{Connect, Connection, PacketId, Qos, Session, SubscribeOptions, TopicF
 use store::model::MqttAccount;
 use store::{MqttAction, Stamp, State, client_id_in};
 
-use super::Origin;
-use super::delayed_acks::PendingAck;
-use super::message::QueuedMessage;
-use super::order::{PacketOrder, Unacknowledged};
-use super::qos2::Uncommitted;
-use super::relay::Tickets;
-use super::retained_delivery::PendingRetained;
-use super::wills::LastWill;
+use crate::Origin;
+use crate::cluster::delayed_acks::PendingAck;
+use crate::connection::order::{PacketOrder, Unacknowledged};
+use crate::delivery::retained_delivery::PendingRetained;
+use crate::message::QueuedMessage;
+use crate::relay::Tickets;
+use crate::session::qos2::Uncommitted;
+use crate::session::wills::LastWill;
 
 /// Limit on the unsent bytes in a client's socket write buffer. At this limit, the broker stops
 /// passing more data to the I/O layer.
