@@ -20,6 +20,7 @@
 //!   a learner or promoting it to voter.
 //! * [`schema`]: decides whether a voter may give up its vote.
 //! * [`leader_ranking`]: ranks the voters by their suitability as leader.
+//! * [`survey`]: waits for the answers of several members.
 
 pub mod address_book;
 pub mod autoclean;
@@ -35,6 +36,7 @@ pub mod leader_ranking;
 pub mod partition;
 pub mod reconciler;
 pub mod schema;
+pub mod survey;
 pub mod upgrade;
 
 /// The Raft id of a node. The initial members are numbered consecutively from 1, and the replicated

@@ -11,8 +11,6 @@ use store::{EventRecord, Proposal, Reply, RequestId};
 
 use crate::history::HistoryInput;
 use crate::input::Token;
-use crate::machine::Node;
-use crate::peers::PeerMessage;
 
 /// An action that the node asks the I/O layer to perform, such as sending a datagram or writing to
 /// disk.
@@ -125,37 +123,6 @@ pub enum Effect {
         /// The stored password hash, in PHC string format.
         phc: String,
     },
-}
-
-impl Node {
-    pub(crate) fn pass_broker_effect(&mut self, effect: broker::Effect) {
-        let effect = match effect {
-            broker::Effect::Write { stream, bytes } => Effect::Write { stream, bytes },
-            broker::Effect::PauseReading { stream, pause } => {
-                Effect::PauseReading { stream, pause }
-            }
-            broker::Effect::RunScript { token, job } => {
-                Effect::RunScript { token: Token::Broker(token), job }
-            }
-            broker::Effect::Close { stream } => Effect::Close { stream },
-            broker::Effect::Shutdown { stream } => Effect::Shutdown { stream },
-            broker::Effect::Propose(proposal) => Effect::Propose(proposal),
-            broker::Effect::Withdraw(request) => Effect::Withdraw(request),
-            broker::Effect::ReadEvents { token, from, limit } => {
-                Effect::ReadEvents { token, from, limit }
-            }
-            broker::Effect::CheckPassword { token, password, phc } => {
-                Effect::CheckPassword { token, password, phc }
-            }
-            broker::Effect::Send { to, envelope } => {
-                Effect::SendPeer { to: to.0, bytes: PeerMessage::Broker(envelope).encode().into() }
-            }
-            broker::Effect::Reply { call, result } => {
-                return self.broker_queries.answer(call, result);
-            }
-        };
-        self.effects.push_back(effect);
-    }
 }
 
 /// The result of applying Raft log entries. The I/O layer stores the new event records together

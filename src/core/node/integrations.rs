@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use clock::{Now, WallTime};
-use lorawan::DevEui;
+use clock::WallTime;
 use reports::Metric;
 use reports::metrics::{catalog, number};
 use secrets::Vault;
 use store::integrations::Integration;
-use store::{Feature, Id, LogCode, LogLevel, NodeId, State};
+use store::{Feature, NodeId, State};
 
-use crate::machine::Node;
+use crate::context::Context;
 
 /// A node that leads or delivers, at one moment.
 #[derive(Clone, Debug)]
@@ -34,47 +33,30 @@ impl DeliveryView {
     }
 }
 
-impl Node {
-    /// Returns `None` unless this node has integrations to deliver or to give out. A halted cluster
-    /// has a twin that delivers the same events.
-    pub fn delivery_view(&self) -> Option<DeliveryView> {
-        let leader = self.leader.filter(|_| !self.halted)?;
-        let leads = leader == self.node;
-        let is_spread = self.state.supports(Feature::SpreadDelivery);
-        let owns = |one: &Integration| is_spread && one.progress.owner == Some(self.node);
-        if !self.state.integrations().any(|one| leads || owns(one)) {
-            return None;
-        }
-        let serves = |node: &NodeId| match *node == self.node {
-            true => self.peers.is_serving(),
-            false => self.peers.serves(*node),
-        };
-        let members = self.state.live_members().map(|(node, _)| node).filter(|_| is_spread);
-        let mut servers: BTreeSet<_> = members.filter(serves).collect();
-        if is_spread && servers.is_empty() {
-            servers.insert(leader);
-        }
-        let (state, vault) = (self.state.clone(), self.vault.clone());
-        Some(DeliveryView { node: self.node, state, vault, leads, servers })
+pub(crate) fn delivery_view(cx: &Context) -> Option<DeliveryView> {
+    let leader = cx.leader.filter(|_| !cx.halted)?;
+    let leads = leader == cx.node;
+    let is_spread = cx.state.supports(Feature::SpreadDelivery);
+    let owns = |integration: &Integration| is_spread && integration.progress.owner == Some(cx.node);
+    if !cx.state.integrations().any(|integration| leads || owns(integration)) {
+        return None;
     }
-
-    /// Returns the device if it belongs to the application.
-    pub fn device_of(&self, application: Id, dev_eui: DevEui) -> Option<DevEui> {
-        self.state.device(dev_eui).filter(|one| one.application_id == application).map(|_| dev_eui)
+    let serves = |node: &NodeId| match *node == cx.node {
+        true => cx.peers.is_serving(),
+        false => cx.peers.serves(*node),
+    };
+    let members = cx.state.live_members().map(|(node, _)| node).filter(|_| is_spread);
+    let mut servers: BTreeSet<_> = members.filter(serves).collect();
+    if is_spread && servers.is_empty() {
+        servers.insert(leader);
     }
-
-    /// Tells of a downlink from another broker that cannot be queued.
-    pub fn refuse_downlink(&mut self, now: Now, device: Option<DevEui>, why: &str) {
-        self.count_delivery("downlink_refused");
-        if let Some(dev_eui) = device {
-            self.notice(now, dev_eui, (LogLevel::Error, LogCode::Unknown), why);
-        }
-    }
-
-    /// Counts a try to deliver an event.
-    pub fn count_delivery(&mut self, result: &'static str) {
-        self.metrics.integration_events.count(result);
-    }
+    Some(DeliveryView {
+        node: cx.node,
+        state: cx.state.clone(),
+        vault: cx.vault.clone(),
+        leads,
+        servers,
+    })
 }
 
 /// Returns the lag of each integration.

@@ -4,6 +4,7 @@
 pub mod alerts;
 mod calls;
 mod config;
+mod context;
 mod effect;
 mod feeds;
 mod frames;
@@ -19,7 +20,6 @@ mod metrics;
 mod network_settings;
 mod peers;
 mod records;
-mod serving;
 mod status;
 mod views;
 
@@ -28,7 +28,7 @@ pub use calls::{BrokerAnswer, Snapshot, Stopping, WRITES_MAX, WriteError, WriteR
 pub use config::{BootstrapConfig, Config};
 pub use effect::{AppliedEvents, Effect};
 pub use feeds::{AwaitedEvent, EventLogRange, EventSelection, LineSelection};
-pub use frames::no_quorum::{BUFFERED, buffered_name, buffered_uplink};
+pub use frames::local_records::{BUFFERED, buffered_name, buffered_uplink};
 pub use gateway_path::GatewayPath;
 pub use input::{Input, Token};
 pub use machine::Node;

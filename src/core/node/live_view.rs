@@ -15,20 +15,9 @@ use reports::frame_text::{of_not_sent, of_status};
 use reports::{WatchLevel, WatchLine};
 use store::State;
 
-use crate::machine::Node;
-
-impl Node {
-    /// Adds a line to the live view, unless the rate limit drops it.
-    pub(crate) fn show(&mut self, now: Now, mut line: WatchLine) {
-        self.alerts.handle_line(now, &self.state, &line);
-        name(&self.state, &mut line);
-        self.line_feed.offer(now, &self.state, line);
-    }
-}
-
 /// Prefixes a line in the activity feed with the name of the device that the line is about. If the
 /// line is about a gateway rather than a device, the prefix is the gateway's name.
-fn name(state: &State, line: &mut WatchLine) {
+pub(crate) fn name(state: &State, line: &mut WatchLine) {
     let device = line.dev_eui.and_then(|dev_eui| state.device(dev_eui));
     let name = match (device, line.dev_eui) {
         (Some(device), _) => Some(&device.name),
@@ -52,7 +41,7 @@ fn has_word(text: &str, word: &str) -> bool {
 /// Builds the activity feed entry for a frame that this node rejected without consulting the
 /// cluster.
 pub(crate) fn refused_uplink(now: Now, gateway: GatewayEui, error: &UplinkError) -> WatchLine {
-    let kind = if is_join(error) { "join" } else { "uplink" };
+    let kind = kind_of(error);
     let mut line = WatchLine::new(now, kind, refusal_level(error), error.to_string());
     line.gateway_id = Some(gateway);
     line.dev_eui = error.dev_eui();
@@ -70,8 +59,8 @@ pub(crate) fn refusal_level(error: &UplinkError) -> WatchLevel {
     if is_wrong { WatchLevel::Bad } else { WatchLevel::Note }
 }
 
-const fn is_join(error: &UplinkError) -> bool {
-    matches!(
+const fn kind_of(error: &UplinkError) -> &'static str {
+    let is_join = matches!(
         error,
         UplinkError::UnknownDevEui { .. }
             | UplinkError::DevEuiReversed { .. }
@@ -82,7 +71,8 @@ const fn is_join(error: &UplinkError) -> bool {
             | UplinkError::DevNonceUsed { .. }
             | UplinkError::JoinNonceExhausted { .. }
             | UplinkError::JoinOutOfBand { .. }
-    )
+    );
+    if is_join { "join" } else { "uplink" }
 }
 
 /// Returns the kind of line for an outcome, its severity, and what an operator can do about it.
@@ -100,7 +90,7 @@ pub(crate) fn assess(outcome: &FrameOutcome) -> (&'static str, WatchLevel, Optio
         }
         FrameOutcome::Joined { .. } => ("join", WatchLevel::Good, None),
         FrameOutcome::Refused(error) => {
-            let kind = if is_join(error) { "join" } else { "uplink" };
+            let kind = kind_of(error);
             (kind, WatchLevel::Bad, error.remedy())
         }
         FrameOutcome::Repeated { .. } => ("uplink", WatchLevel::Note, None),

@@ -26,6 +26,16 @@ pub(crate) struct StateView<'a> {
     pub(crate) peers: &'a Peers,
 }
 
+pub(crate) fn state_view<'a>(
+    now: Now,
+    state: &'a State,
+    vault: &'a Vault,
+    gateways: &'a Gateways,
+    peers: &'a Peers,
+) -> StateView<'a> {
+    StateView { now, state, vault, gateways, peers }
+}
+
 impl<'a> StateView<'a> {
     /// Returns the connection of downlinks, the time of that report, and the delay to its node.
     fn link(&self, gateway: GatewayEui) -> Option<(LinkEntry, clock::Instant, Duration)> {

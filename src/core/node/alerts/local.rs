@@ -1,22 +1,21 @@
-//! What a node keeps in memory for alerts, and the calls by which the I/O layer reaches it. Each
-//! node tells its own MQTT clients of every change, so a client hears it once, on any node.
+//! What a node keeps in memory for alerts. Each node tells its own MQTT clients of every change,
+//! so a client hears it once, on any node.
 
 use std::collections::BTreeMap;
 
-use broker::BrokerView;
 use clock::Now;
 use imbl::OrdMap;
 use lorawan::{DevEui, GatewayEui};
 use reports::alert_text::{KINDS, channel_name, describe, topic_of};
 use reports::metrics::{catalog, number};
-use reports::{Metric, RefusedJoins};
-use reports::{WatchLevel, WatchLine};
+use reports::{Metric, RefusedJoins, WatchLevel, WatchLine};
 use store::alerts::{AlertChannel, AlertStep, Alerts};
 use store::{Change, Event, EventRecord, State};
 
 use super::joins::JoinRefusals;
-use super::{Fleet, Notification, View};
-use crate::machine::Node;
+use super::{Fleet, View};
+use crate::context::{Advance, Context};
+use crate::status;
 
 /// The MQTT topic of a test.
 pub const TEST_TOPIC: &str = "$SYS/alerts/cluster/test";
@@ -72,15 +71,27 @@ impl LocalAlerts {
             catalog::ALERT_NOTIFICATIONS.export(counts),
         ]
     }
-}
 
-impl Node {
     /// Notes which gateway hears which device, and publishes new changes of the cluster's alerts.
-    pub(crate) fn alerts_applied(&mut self, now: Now, events: &[EventRecord], changes: &[Change]) {
-        let heard_by = &mut self.alerts.heard_by;
+    pub(crate) fn follow(&mut self, cx: &mut Context, now: Now, advance: Advance<'_>) {
+        match advance {
+            Advance::Entry { applied, .. } => {
+                self.note_gateways(cx, &applied.events, &applied.changes)
+            }
+            Advance::Snapshot { .. } => self.heard_by.clear(),
+        }
+        let last = cx.state.last_alert_change();
+        let before = core::mem::replace(&mut self.published, last);
+        if before < last {
+            publish_alerts(cx, now, &cx.state.alerts(), before);
+        }
+    }
+
+    fn note_gateways(&mut self, cx: &Context, events: &[EventRecord], changes: &[Change]) {
+        let heard_by = &mut self.heard_by;
         for record in events {
             if let Event::Up(up) = &record.event
-                && let Some(best) = up.receptions.iter().max_by_key(|one| one.rssi_dbm)
+                && let Some(best) = up.receptions.iter().max_by_key(|reception| reception.rssi_dbm)
                 && heard_by.get(&record.device.dev_eui) != Some(&best.gateway)
             {
                 heard_by.insert(record.device.dev_eui, best.gateway);
@@ -88,82 +99,60 @@ impl Node {
         }
         for change in changes {
             if let Change::Device(dev_eui) = change
-                && self.state.device(*dev_eui).is_none()
+                && cx.state.device(*dev_eui).is_none()
             {
                 heard_by.remove(dev_eui);
             }
         }
-        let last = self.state.last_alert_change();
-        let before = core::mem::replace(&mut self.alerts.published, last);
-        if before < last {
-            self.publish_alerts(now, &self.state.alerts(), before);
-        }
     }
 
-    /// Forgets what a snapshot has outdated, and publishes the changes that it has skipped.
-    pub(crate) fn alerts_restored(&mut self, now: Now) {
-        self.alerts.heard_by.clear();
-        self.alerts_applied(now, &[], &[]);
-    }
-
-    fn publish_alerts(&mut self, now: Now, alerts: &Alerts, after: u64) {
-        for (_, change) in alerts.changes_after(after) {
-            if let Ok(json) = serde_json::to_vec(&describe(&change.alert, change.ended_at)) {
-                let view = BrokerView { now, state: &self.state };
-                self.broker.handle_notice(view, &topic_of(&change.alert.key), json);
-            }
-        }
-    }
-
-    /// Returns what the machines of [`crate::alerts`] read.
-    pub fn alert_view(&self, now: Now) -> View {
+    pub(crate) fn view(&self, cx: &Context, now: Now) -> View {
         View {
             now,
-            node: self.node,
-            name: self.identity.name.clone(),
-            leader: self.leader,
-            is_stopped_by_disk: self.disk_full && !self.quorum,
-            state: self.state.clone(),
-            own: self.alerts.own.clone(),
+            node: cx.node,
+            name: cx.identity.name.clone(),
+            leader: cx.leader,
+            is_stopped_by_disk: cx.disk_full && !cx.quorum,
+            state: cx.state.clone(),
+            own: self.own.clone(),
         }
     }
 
-    /// Returns what the search for problems of gateways and devices reads.
-    pub fn alert_fleet(&self, now: Now) -> Fleet {
-        let paths = self.gateway_paths(now);
-        let ids = self.state.gateways().map(|gateway| gateway.gateway_id);
-        let uses = ids.map(|id| (id, self.mac.airtime_used(now.instant, id)));
+    pub(crate) fn fleet(&self, cx: &Context, now: Now) -> Fleet {
+        let paths = status::gateway_paths(cx, now);
+        let ids = cx.state.gateways().map(|gateway| gateway.gateway_id);
+        let uses = ids.map(|id| (id, cx.mac.airtime_used(now.instant, id)));
         let airtime = uses.filter(|(_, uses)| !uses.is_empty()).collect();
-        Fleet { view: self.alert_view(now), paths, heard_by: self.alerts.heard_by.clone(), airtime }
+        Fleet { view: self.view(cx, now), paths, heard_by: self.heard_by.clone(), airtime }
     }
 
-    /// Ends a search for problems.
-    ///
-    /// * `own`: the steps for the node's own alerts.
-    /// * `left_out`: see [`super::Rules::left_out`].
-    pub fn handle_alert_search(&mut self, now: Now, own: &[AlertStep], left_out: usize) {
-        self.alerts.left_out = left_out;
-        self.alerts.joins.prune(now, &self.state);
-        let before = self.alerts.own.last_change();
+    pub(crate) fn handle_search(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        own: &[AlertStep],
+        left_out: usize,
+    ) {
+        self.left_out = left_out;
+        self.joins.prune(now, &cx.state);
+        let before = self.own.last_change();
         for step in own {
-            self.alerts.own.take(step, now.wall);
+            self.own.take(step, now.wall);
         }
-        self.publish_alerts(now, &self.alerts.own.clone(), before);
-        self.settle(now);
+        publish_alerts(cx, now, &self.own, before);
     }
 
-    /// Publishes a test to this node's MQTT clients.
-    pub fn handle_alert_test(&mut self, now: Now, test: &Notification) {
-        let json = serde_json::json!({"id": test.id, "title": test.subject, "detail": test.text});
-        let view = BrokerView { now, state: &self.state };
-        self.broker.handle_notice(view, TEST_TOPIC, json.to_string().into_bytes());
-        self.settle(now);
-    }
-
-    /// Counts the tries of a channel. A call without any makes the channel appear in the metrics.
-    pub fn count_notifications(&mut self, channel: AlertChannel, sent: u64, failed: u64) {
+    pub(crate) fn count_notifications(&mut self, channel: AlertChannel, sent: u64, failed: u64) {
         for (is_sent, count) in [(true, sent), (false, failed)] {
-            *self.alerts.notifications.entry((channel, is_sent)).or_default() += count;
+            *self.notifications.entry((channel, is_sent)).or_default() += count;
+        }
+    }
+}
+
+fn publish_alerts(cx: &mut Context, now: Now, alerts: &Alerts, after: u64) {
+    for (_, change) in alerts.changes_after(after) {
+        if let Ok(json) = serde_json::to_vec(&describe(&change.alert, change.ended_at)) {
+            cx.publish_notice(now, &topic_of(&change.alert.key), json);
         }
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct BrokerQueries {
 
 impl BrokerQueries {
     /// Returns the number under which the broker knows the query, and where its answer arrives.
-    pub(super) fn open(&mut self) -> (u64, Receiver<BrokerAnswer>) {
+    pub(crate) fn open(&mut self) -> (u64, Receiver<BrokerAnswer>) {
         let (caller, answer) = oneshot::channel();
         self.last_number += 1;
         self.callers.insert(self.last_number, caller);

@@ -50,7 +50,7 @@ impl Writes {
         Self { rng, by_request: BTreeMap::new(), proposals: VecDeque::new() }
     }
 
-    pub(super) fn random_bytes<const N: usize>(&mut self) -> [u8; N] {
+    pub(crate) fn random_bytes<const N: usize>(&mut self) -> [u8; N] {
         let mut bytes = [0; N];
         self.rng.fill_bytes(&mut bytes);
         bytes
@@ -64,7 +64,7 @@ impl Writes {
         self.proposals.pop_front()
     }
 
-    pub(super) fn begin(&mut self, commands: Vec<Command>) -> Receiver<WriteResult> {
+    pub(crate) fn begin(&mut self, commands: Vec<Command>) -> Receiver<WriteResult> {
         let (caller, result) = oneshot::channel();
         if self.by_request.len() >= WRITES_MAX {
             caller.send(Err(WriteError::Busy)).ok();

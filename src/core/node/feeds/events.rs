@@ -61,12 +61,12 @@ pub(crate) struct EventFeed {
 }
 
 impl EventFeed {
-    pub(super) fn range(&self, state: &State) -> EventLogRange {
+    pub(crate) fn range(&self, state: &State) -> EventLogRange {
         let missing = self.missing.clone();
         EventLogRange { first: state.first_event(), next: state.next_event(), missing }
     }
 
-    pub(super) fn wait(
+    pub(crate) fn wait(
         &mut self,
         state: &State,
         from: u64,

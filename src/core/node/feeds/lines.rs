@@ -63,7 +63,7 @@ impl LineFeed {
         }
     }
 
-    pub(super) fn add(&mut self, state: &State, line: WatchLine) {
+    pub(crate) fn add(&mut self, state: &State, line: WatchLine) {
         self.newest += 1;
         let item = WatchItem { sequence: self.newest, line };
         self.watchers.answer(|selection| {
@@ -76,7 +76,7 @@ impl LineFeed {
         self.ring.push_back(item);
     }
 
-    pub(super) fn watch(
+    pub(crate) fn watch(
         &mut self,
         state: &State,
         selection: LineSelection,

@@ -20,7 +20,7 @@ pub(crate) struct MemberFeed {
 }
 
 impl MemberFeed {
-    pub(super) fn watch(&mut self, after: Option<u64>, wait: bool) -> Receiver<MemberEventPage> {
+    pub(crate) fn watch(&mut self, after: Option<u64>, wait: bool) -> Receiver<MemberEventPage> {
         let newest = self.ring.back().map_or(self.forgotten, |event| event.sequence);
         let after = after.unwrap_or(newest);
         let events: Vec<_> =

@@ -6,10 +6,10 @@ use lorawan::{DutyCycle, GatewayEui};
 use mac::{AirtimeReport, NodeId};
 use planted_bugs::Bug;
 
-use super::no_quorum::FORMAT;
+use super::local_records::FORMAT;
+use crate::context::Context;
 use crate::effect::Effect;
 use crate::input::Token;
-use crate::machine::Node;
 use crate::peers::PeerMessage;
 
 /// Key prefix of the storage records, each of which holds the account of one sub-band.
@@ -17,54 +17,50 @@ pub(crate) const AIRTIME: &[u8] = b"airtime:";
 /// Number of accounts in one message. An account has a few hundred bytes.
 const REPORTS_MAX: usize = 100;
 
-impl Node {
-    pub(crate) fn share_airtime(&mut self, to: &[NodeId], reports: &[AirtimeReport]) {
-        if planted_bugs::planted(Bug::AirtimeNotShared) {
-            return;
-        }
-        for node in to {
-            for some in reports.chunks(REPORTS_MAX) {
-                self.peers.send(*node, PeerMessage::Airtime(some.to_vec()));
-            }
+pub(crate) fn share(cx: &mut Context, to: &[NodeId], reports: &[AirtimeReport]) {
+    if planted_bugs::planted(Bug::AirtimeNotShared) {
+        return;
+    }
+    for node in to {
+        for some in reports.chunks(REPORTS_MAX) {
+            cx.peers.send(*node, PeerMessage::Airtime(some.to_vec()));
         }
     }
+}
 
-    pub(crate) fn persist_airtime(&mut self, now: Now, report: &AirtimeReport) {
-        let mut value = vec![FORMAT];
-        minicbor::encode((now.wall, report), &mut value).expect("writing to a vector cannot fail");
-        let key = key_of(report.gateway, report.sub_band);
-        self.effects.push_back(Effect::PersistRecord { token: Token::Airtime, key, value });
-    }
+pub(crate) fn persist(cx: &mut Context, now: Now, report: &AirtimeReport) {
+    let mut value = vec![FORMAT];
+    minicbor::encode((now.wall, report), &mut value).expect("writing to a vector cannot fail");
+    let key = key_of(report.gateway, report.sub_band);
+    cx.effects.push_back(Effect::PersistRecord { token: Token::Airtime, key, value });
+}
 
-    pub(crate) fn delete_airtime(&mut self, gateway: GatewayEui, sub_band: DutyCycle) {
-        self.effects.push_back(Effect::DeleteRecord { key: key_of(gateway, sub_band) });
-    }
+pub(crate) fn delete(cx: &mut Context, gateway: GatewayEui, sub_band: DutyCycle) {
+    cx.effects.push_back(Effect::DeleteRecord { key: key_of(gateway, sub_band) });
+}
 
-    pub(crate) fn restore_airtime(&mut self, now: Now, records: Vec<(WallTime, AirtimeReport)>) {
-        let records =
-            records.into_iter().filter(|_| !planted_bugs::planted(Bug::AirtimeNotRestored));
-        let aged: Vec<_> = records.map(|(at, report)| (report, now.wall.since(at))).collect();
-        self.mac.restore_airtime(now.instant, &aged);
-    }
+pub(super) fn restore(cx: &mut Context, now: Now, records: Vec<(WallTime, AirtimeReport)>) {
+    let records = records.into_iter().filter(|_| !planted_bugs::planted(Bug::AirtimeNotRestored));
+    let aged: Vec<_> = records.map(|(at, report)| (report, now.wall.since(at))).collect();
+    cx.mac.restore_airtime(now.instant, &aged);
+}
 
-    /// Accounts for a gateway that comes from a node which cannot hand on its ledger.
-    ///
-    /// * `known`: time since the gateway's previous PULL_DATA to this node or a connected one.
-    pub(crate) fn take_over_airtime(
-        &mut self,
-        now: Instant,
-        gateway: GatewayEui,
-        known: Option<Duration>,
-    ) {
-        let is_lost = |node| node != self.node && !self.peers.is_connected(node);
-        let lost = self.peers.paths.freshest(now, gateway, is_lost).map(|(_, age)| age);
-        let Some(unknown) = known.into_iter().chain(lost).min() else { return };
-        // A gateway that was away can have been on the other side of a split.
-        let was_away =
-            unknown > PATH_AGE_MAX && self.state.live_members().any(|(node, _)| is_lost(node));
-        if Some(unknown) == lost || was_away {
-            self.mac.handle_unknown_airtime(now, gateway, unknown);
-        }
+/// Accounts for a gateway that comes from a node which cannot hand on its ledger.
+///
+/// * `known`: time since the gateway's previous PULL_DATA to this node or a connected one.
+pub(crate) fn take_over(
+    cx: &mut Context,
+    now: Instant,
+    gateway: GatewayEui,
+    known: Option<Duration>,
+) {
+    let is_lost = |node| node != cx.node && !cx.peers.is_connected(node);
+    let lost = cx.peers.paths.freshest(now, gateway, is_lost).map(|(_, age)| age);
+    let Some(unknown) = known.into_iter().chain(lost).min() else { return };
+    // A gateway that was away can have been on the other side of a split.
+    let was_away = unknown > PATH_AGE_MAX && cx.state.live_members().any(|(node, _)| is_lost(node));
+    if Some(unknown) == lost || was_away {
+        cx.mac.handle_unknown_airtime(now, gateway, unknown);
     }
 }
 

@@ -2,38 +2,36 @@
 
 use clock::Now;
 use store::model::Device;
-use store::{Change, Command, Entry, State, Update};
+use store::{Change, Command, State, Update};
 
-use crate::machine::Node;
+use crate::context::{Advance, Context};
 
-impl Node {
-    /// Wakes the devices whose queue or session an entry has changed.
-    pub(crate) fn wake_class_b_c(&mut self, now: Now, entry: &Entry, changes: &[Change]) {
-        if entry.proposals.iter().any(|proposal| changes_profile(&proposal.command)) {
-            return self.wake_all_class_b_c(now);
-        }
-        let changed = changes.iter().filter_map(|change| {
-            let (Change::Device(dev_eui) | Change::DeviceQueue(dev_eui)) = change else {
-                return None;
-            };
-            Some(*dev_eui)
-        });
-        let heard = entry.proposals.iter().filter_map(|proposal| {
-            let Command::AcceptUplink(uplink) = &proposal.command else { return None };
-            Some(uplink.dev_eui)
-        });
-        let devices = changed.chain(heard).filter_map(|dev_eui| self.state.device(dev_eui));
-        for device in devices.filter(|device| has_class_b_c_items(&self.state, device)) {
-            self.mac.wake_class_b_c(now.instant, device.dev_eui);
-        }
+/// Wakes the devices whose queue or session may have changed.
+pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
+    let Advance::Entry { entry, applied } = advance else { return wake_all(cx, now) };
+    if entry.proposals.iter().any(|proposal| changes_profile(&proposal.command)) {
+        return wake_all(cx, now);
     }
+    let changed = applied.changes.iter().filter_map(|change| {
+        let (Change::Device(dev_eui) | Change::DeviceQueue(dev_eui)) = change else {
+            return None;
+        };
+        Some(*dev_eui)
+    });
+    let heard = entry.proposals.iter().filter_map(|proposal| {
+        let Command::AcceptUplink(uplink) = &proposal.command else { return None };
+        Some(uplink.dev_eui)
+    });
+    let devices = changed.chain(heard).filter_map(|dev_eui| cx.state.device(dev_eui));
+    for device in devices.filter(|device| has_class_b_c_items(&cx.state, device)) {
+        cx.mac.wake_class_b_c(now.instant, device.dev_eui);
+    }
+}
 
-    /// Wakes all devices with queue items.
-    pub(crate) fn wake_all_class_b_c(&mut self, now: Now) {
-        for device in self.state.devices().filter(|device| has_class_b_c_items(&self.state, device))
-        {
-            self.mac.wake_class_b_c(now.instant, device.dev_eui);
-        }
+/// Wakes all devices with queue items.
+fn wake_all(cx: &mut Context, now: Now) {
+    for device in cx.state.devices().filter(|device| has_class_b_c_items(&cx.state, device)) {
+        cx.mac.wake_class_b_c(now.instant, device.dev_eui);
     }
 }
 

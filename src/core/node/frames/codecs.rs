@@ -1,51 +1,33 @@
 //! Passes uplinks to their payload codecs, and the reports of scripts to those who have asked.
 
-use broker::BrokerView;
 use clock::{Now, WallTime};
 use codec::{Report, Task};
 use integration::payload_codec::{self, NO_CODEC, Step};
 use mac::{Decoded, FrameId};
 
+use crate::context::Context;
 use crate::effect::Effect;
 use crate::input::Token;
-use crate::machine::Node;
 
-impl Node {
-    pub(crate) fn decode(&mut self, now: Now, id: FrameId, task: Task, received_at: WallTime) {
-        let device = self.state.device(id.dev_eui);
-        match device.and_then(|one| payload_codec::begin_for(&self.state, one, task, received_at)) {
-            Some(Step::Script(mut job)) => {
-                job.is_urgent = true;
-                self.effects.push_back(Effect::RunScript { token: Token::Decode(id), job })
-            }
-            Some(Step::Done(report)) => self.decoded(now, id, report),
-            None => self.decoded(now, id, Report::failed(NO_CODEC)),
+pub(crate) fn decode(cx: &mut Context, now: Now, id: FrameId, task: Task, received_at: WallTime) {
+    let device = cx.state.device(id.dev_eui);
+    match device.and_then(|device| payload_codec::begin_for(&cx.state, device, task, received_at)) {
+        Some(Step::Script(mut job)) => {
+            job.is_urgent = true;
+            cx.effects.push_back(Effect::RunScript { token: Token::Decode(id), job })
         }
+        Some(Step::Done(report)) => handle_decoded(cx, now, id, report),
+        None => handle_decoded(cx, now, id, Report::failed(NO_CODEC)),
     }
+}
 
-    pub(crate) fn handle_script_ran(&mut self, now: Now, token: Token, report: Report) {
-        match token {
-            Token::Decode(id) => self.decoded(now, id, report),
-            Token::HeldEvent(key) => self.handle_held_decoded(now, key, report),
-            Token::Broker(token) => {
-                self.broker.handle_script_ran(
-                    BrokerView { now, state: &self.state },
-                    token,
-                    report,
-                );
-            }
-            Token::Mac(_) | Token::Buffer(_) | Token::Airtime => {}
-        }
+pub(crate) fn handle_decoded(cx: &mut Context, now: Now, id: FrameId, report: Report) {
+    if report.is_busy {
+        return cx.metrics.decodes.count("too_late");
     }
-
-    fn decoded(&mut self, now: Now, id: FrameId, report: Report) {
-        if report.is_busy {
-            return self.metrics.decodes.count("too_late");
-        }
-        let (decoded, result) = decoded_of(report);
-        let is_in_time = self.mac.handle_decoded(now, id, decoded);
-        self.metrics.decodes.count(if is_in_time { result } else { "too_late" });
-    }
+    let (decoded, result) = decoded_of(report);
+    let is_in_time = cx.mac.handle_decoded(now, id, decoded);
+    cx.metrics.decodes.count(if is_in_time { result } else { "too_late" });
 }
 
 /// Returns what an event takes of a report, and its label in metrics.

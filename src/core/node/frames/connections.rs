@@ -1,36 +1,95 @@
 //! Joins the connections of gateways to the broker, the registry and the other nodes.
 
-use crate::NetworkSettings;
 use broker::{BrokerView, GatewayInput, GatewayNews, StreamId};
 use clock::{Now, WallTime};
 use gateway::{Admission, Connections, Failure, Proof, RadioPlan, Registry};
 use lorawan::{GatewayEui, Region};
-use rand_chacha::rand_core::Rng as _;
 use secrets::Vault;
 use store::model::{CredentialChange, CredentialCheck};
-use store::{Command, Entry, Proposal, RequestId, State};
+use store::{Command, Proposal, State};
 
-use crate::effect::Effect;
+use crate::NetworkSettings;
+use crate::context::{Advance, Context};
 use crate::input::Input;
-use crate::machine::Node;
+use crate::metrics::drops;
 
-/// What the registry is made from that does not change while a node runs.
+/// Drives the stations' connections. It holds the part of their registry that never changes.
 #[derive(Debug)]
-pub(crate) struct StationConfig {
+pub(crate) struct Stations {
     settings: NetworkSettings,
     trust: Option<Vec<u8>>,
 }
 
-impl StationConfig {
+impl Stations {
     pub(crate) fn new(settings: &NetworkSettings, vault: &Vault) -> Self {
         Self { settings: settings.clone(), trust: crate::station_trust(settings, vault) }
+    }
+
+    pub(crate) fn with_connections(
+        &self,
+        cx: &mut Context,
+        call: impl FnOnce(&mut Connections, &dyn Registry),
+    ) {
+        let registry = Registered { state: &cx.state, vault: &cx.vault, config: self };
+        call(&mut cx.gateways.connections, &registry);
+    }
+
+    /// Handles an input of a station's connection. Gives any other input back.
+    pub(crate) fn handle_input(&self, cx: &mut Context, now: Now, input: Input) -> Option<Input> {
+        let connections = &mut cx.gateways.connections;
+        if let Input::StreamOpened { stream, origin } = &input
+            && stream.is_of_station()
+        {
+            connections.handle_opened(now.instant, stream.0, origin.peer);
+        } else if let Input::StreamBytes { stream, bytes } = &input
+            && stream.is_of_station()
+        {
+            self.with_connections(cx, |connections, registry| {
+                connections.handle_bytes(now, stream.0, bytes, registry)
+            });
+        } else if let Input::StreamDrained { stream, bytes } = input
+            && stream.is_of_station()
+        {
+            connections.handle_drained(stream.0, bytes);
+        } else {
+            if let Input::StreamClosed { stream } = input {
+                connections.handle_closed(now.instant, stream.0);
+            }
+            return Some(input);
+        }
+        None
+    }
+
+    /// Checks the connections of the gateways that an entry has named. Other changes reach a
+    /// connection with its next review.
+    pub(crate) fn follow(&self, cx: &mut Context, now: Now, advance: Advance<'_>) {
+        let Advance::Entry { entry, .. } = advance else { return };
+        for Proposal { command, .. } in &entry.proposals {
+            let gateway = if let Command::SetGatewayCredentials(id, _)
+            | Command::DeleteGateway(id) = command
+            {
+                *id
+            } else if let Command::PutGateway(put) = command {
+                put.value.gateway_id
+            } else if let Command::UpdateIfUnchanged { update, .. } = command
+                && let store::Update::Gateway(put) = &**update
+            {
+                put.value.gateway_id
+            } else {
+                continue;
+            };
+            self.with_connections(cx, |connections, registry| {
+                connections.review(now, gateway, registry)
+            });
+            cx.broker.handle_gateway_changed(BrokerView { now, state: &cx.state }, gateway);
+        }
     }
 }
 
 struct Registered<'a> {
     state: &'a State,
     vault: &'a Vault,
-    config: &'a StationConfig,
+    config: &'a Stations,
 }
 
 const fn admission(check: CredentialCheck) -> Result<Admission, Failure> {
@@ -78,146 +137,86 @@ impl Registry for Registered<'_> {
     }
 }
 
-impl Node {
-    pub(crate) fn with_connections(&mut self, call: impl FnOnce(&mut Connections, &dyn Registry)) {
-        let registry =
-            Registered { state: &self.state, vault: &self.vault, config: &self.stations };
-        call(&mut self.gateways.connections, &registry);
-    }
-
-    /// Handles an input of a station's connection. Gives any other input back.
-    pub(crate) fn handle_station(&mut self, now: Now, input: Input) -> Option<Input> {
-        let connections = &mut self.gateways.connections;
-        if let Input::StreamOpened { stream, origin } = &input
-            && stream.is_of_station()
-        {
-            connections.handle_opened(now.instant, stream.0, origin.peer);
-        } else if let Input::StreamBytes { stream, bytes } = &input
-            && stream.is_of_station()
-        {
-            self.with_connections(|all, registry| all.handle_bytes(now, stream.0, bytes, registry));
-        } else if let Input::StreamDrained { stream, bytes } = input
-            && stream.is_of_station()
-        {
-            connections.handle_drained(stream.0, bytes);
-        } else {
-            if let Input::StreamClosed { stream } = input {
-                connections.handle_closed(now.instant, stream.0);
+/// Passes on what MQTT clients have said of gateways.
+pub(crate) fn take_gateway_inputs(cx: &mut Context, now: Now) {
+    for GatewayInput { stream: StreamId(stream), peer: from, gateway, what } in
+        cx.broker.take_gateway_inputs()
+    {
+        let connections = &mut cx.gateways.connections;
+        match what {
+            GatewayNews::Message { kind, .. } if cx.halted => {
+                if kind == "up" && cx.state.gateway(gateway).is_some() {
+                    drops::count_unserved_uplink(cx, now, gateway);
+                }
             }
-            return Some(input);
-        }
-        None
-    }
-
-    /// Passes on what MQTT clients have said of gateways.
-    pub(crate) fn take_gateway_inputs(&mut self, now: Now) {
-        for GatewayInput { stream: StreamId(stream), peer: from, gateway, what } in
-            self.broker.take_gateway_inputs()
-        {
-            let connections = &mut self.gateways.connections;
-            match what {
-                GatewayNews::Message { kind, .. } if self.halted => {
-                    if kind == "up" && self.state.gateway(gateway).is_some() {
-                        self.count_unserved_uplink(now, gateway);
-                    }
-                }
-                GatewayNews::Message { kind, command_topic, is_subscribed, payload } => {
-                    let (kind, command_topic, payload) = (&*kind, &*command_topic, &*payload);
-                    let event = gateway::mqtt::Event {
-                        stream,
-                        from,
-                        gateway,
-                        kind,
-                        command_topic,
-                        is_subscribed,
-                        payload,
-                    };
-                    connections.handle_event(
-                        now.instant,
-                        &event,
-                        self.state.gateway(gateway).is_some(),
-                    );
-                }
-                GatewayNews::Unsubscribed => {
-                    connections.handle_unsubscribed(now.instant, stream, gateway)
-                }
-                GatewayNews::Refused(check) => {
-                    connections.handle_unsubscribed(now.instant, stream, gateway);
-                    let failure = match admission(check) {
-                        Ok(Admission::Open) => Failure::NoToken,
-                        Ok(Admission::Current | Admission::Next) => Failure::WrongCredentials,
-                        Err(failure) => failure,
-                    };
-                    connections.fail(now.instant, from, Some(gateway), failure);
-                }
+            GatewayNews::Message { kind, command_topic, is_subscribed, payload } => {
+                let event = gateway::mqtt::Event {
+                    stream,
+                    from,
+                    gateway,
+                    kind: &kind,
+                    command_topic: &command_topic,
+                    is_subscribed,
+                    payload: &payload,
+                };
+                connections.handle_event(now.instant, &event, cx.state.gateway(gateway).is_some());
+            }
+            GatewayNews::Unsubscribed => {
+                connections.handle_unsubscribed(now.instant, stream, gateway)
+            }
+            GatewayNews::Refused(check) => {
+                connections.handle_unsubscribed(now.instant, stream, gateway);
+                let failure = match admission(check) {
+                    Ok(Admission::Open) => Failure::NoToken,
+                    Ok(Admission::Current | Admission::Next) => Failure::WrongCredentials,
+                    Err(failure) => failure,
+                };
+                connections.fail(now.instant, from, Some(gateway), failure);
             }
         }
     }
+}
 
-    pub(crate) fn publish_command(
-        &mut self,
-        now: Now,
-        (stream, gateway): (u64, GatewayEui),
-        topic: &str,
-        payload: Vec<u8>,
-    ) {
-        let view = BrokerView { now, state: &self.state };
-        if !self.broker.send_command(view, (StreamId(stream), gateway), topic, payload) {
-            self.metrics.downlinks.count("no_path");
-            self.gateways.connections.handle_unsubscribed(now.instant, stream, gateway);
-        }
+pub(crate) fn publish_command(
+    cx: &mut Context,
+    now: Now,
+    stream: u64,
+    gateway: GatewayEui,
+    topic: &str,
+    payload: Vec<u8>,
+) {
+    let view = BrokerView { now, state: &cx.state };
+    if !cx.broker.send_command(view, (StreamId(stream), gateway), topic, payload) {
+        cx.metrics.downlinks.count("no_path");
+        cx.gateways.connections.handle_unsubscribed(now.instant, stream, gateway);
     }
+}
 
-    /// Refuses a datagram that names a gateway with credentials, and returns whether it has.
-    pub(crate) fn refuses_datagram(
-        &mut self,
-        now: Now,
-        from: std::net::SocketAddr,
-        datagram: &[u8],
-    ) -> bool {
-        let named = datagram
-            .get(4..)
-            .and_then(<[u8]>::first_chunk)
-            .map(|it| GatewayEui::from_be_bytes(*it));
-        let named =
-            named.filter(|id| self.state.gateway(*id).is_some_and(|one| one.credentials.is_some()));
-        if let Some(gateway) = named {
-            self.gateways.refuse_datagram(now.instant, from, gateway);
-        }
-        named.is_some()
+/// Refuses a datagram that names a gateway with credentials, and returns whether it has.
+pub(crate) fn refuses_datagram(
+    cx: &mut Context,
+    now: Now,
+    from: std::net::SocketAddr,
+    datagram: &[u8],
+) -> bool {
+    let named = datagram
+        .get(4..)
+        .and_then(<[u8]>::first_chunk)
+        .map(|bytes| GatewayEui::from_be_bytes(*bytes));
+    let named = named
+        .filter(|id| cx.state.gateway(*id).is_some_and(|gateway| gateway.credentials.is_some()));
+    if let Some(gateway) = named {
+        cx.gateways.refuse_datagram(now.instant, from, gateway);
     }
+    named.is_some()
+}
 
-    /// Ends the old credential of a station that has used the new one. If the proposal is lost, the
-    /// station's next review repeats it.
-    pub(crate) fn confirm_credential(&mut self, gateway: GatewayEui) {
-        let credentials = self.state.gateway(gateway).and_then(|one| one.credentials.as_ref());
-        let Some((next, _)) = credentials.and_then(|all| all.next.as_ref()) else { return };
-        let command =
-            Command::SetGatewayCredentials(gateway, Box::new(CredentialChange::Confirm(*next)));
-        let mut request = RequestId([0; 16]);
-        self.rng.fill_bytes(&mut request.0);
-        self.effects.push_back(Effect::Propose(Proposal { request, command }));
-    }
-
-    /// Checks the connections of the gateways that an entry has named. Other changes reach a
-    /// connection with its next review.
-    pub(crate) fn review_connections(&mut self, now: Now, entry: &Entry) {
-        for Proposal { command, .. } in &entry.proposals {
-            let gateway = if let Command::SetGatewayCredentials(id, _)
-            | Command::DeleteGateway(id) = command
-            {
-                *id
-            } else if let Command::PutGateway(put) = command {
-                put.value.gateway_id
-            } else if let Command::UpdateIfUnchanged { update, .. } = command
-                && let store::Update::Gateway(put) = &**update
-            {
-                put.value.gateway_id
-            } else {
-                continue;
-            };
-            self.with_connections(|all, registry| all.review(now, gateway, registry));
-            self.broker.handle_gateway_changed(BrokerView { now, state: &self.state }, gateway);
-        }
-    }
+/// Ends the old credential of a station that has used the new one. If the proposal is lost, the
+/// station's next review repeats it.
+pub(crate) fn confirm_credential(cx: &mut Context, gateway: GatewayEui) {
+    let credentials = cx.state.gateway(gateway).and_then(|gateway| gateway.credentials.as_ref());
+    let Some((next, _)) = credentials.and_then(|all| all.next.as_ref()) else { return };
+    let command =
+        Command::SetGatewayCredentials(gateway, Box::new(CredentialChange::Confirm(*next)));
+    cx.propose(command);
 }

@@ -8,12 +8,10 @@ use std::collections::BTreeMap;
 use clock::{Duration, Instant, Now};
 use gateway::semtech::Stat;
 use lorawan::{GatewayEui, Location, bounded_metadata};
-use rand_chacha::rand_core::Rng as _;
 use store::model::{Gateway, GatewayReport};
-use store::{Command, Feature, Proposal, RequestId};
+use store::{Command, Feature};
 
-use crate::effect::Effect;
-use crate::machine::Node;
+use crate::context::Context;
 
 const MOVED_METRES: f64 = 25.0;
 const METRES_PER_DEGREE: f64 = 111_320.0;
@@ -49,6 +47,15 @@ impl ProposedReports {
         }
         Some(GatewayReport { location, metadata })
     }
+
+    /// If the proposal is lost, a later report repeats it.
+    pub(crate) fn propose(&mut self, cx: &mut Context, now: Now, id: GatewayEui, stat: &Stat) {
+        let can_propose = cx.quorum && cx.state.supports(Feature::GatewayReports);
+        let Some(gateway) = cx.state.gateway(id).filter(|_| can_propose) else { return };
+        let Some(report) = self.news(now.instant, gateway, stat) else { return };
+        let command = Command::ReportGateway(id, Box::new(report));
+        cx.propose(command);
+    }
 }
 
 fn location_of(stat: &Stat) -> Option<Location> {
@@ -60,17 +67,4 @@ fn location_of(stat: &Stat) -> Option<Location> {
 fn metres_between(one: Location, other: Location) -> f64 {
     let east = (one.longitude - other.longitude) * one.latitude.to_radians().cos();
     (one.latitude - other.latitude).hypot(east) * METRES_PER_DEGREE
-}
-
-impl Node {
-    /// If the proposal is lost, a later report repeats it.
-    pub(super) fn propose_report(&mut self, now: Now, id: GatewayEui, stat: &Stat) {
-        let can_propose = self.quorum && self.state.supports(Feature::GatewayReports);
-        let Some(gateway) = self.state.gateway(id).filter(|_| can_propose) else { return };
-        let Some(report) = self.proposed_reports.news(now.instant, gateway, stat) else { return };
-        let mut request = RequestId([0; 16]);
-        self.rng.fill_bytes(&mut request.0);
-        let command = Command::ReportGateway(id, Box::new(report));
-        self.effects.push_back(Effect::Propose(Proposal { request, command }));
-    }
 }

@@ -9,14 +9,13 @@ use clock::{Duration, Instant, Now};
 use codec::Report;
 use integration::payload_codec::{self, Step};
 use mac::Decoded;
-use rand_chacha::rand_core::Rng as _;
 use store::held_events::{HeldKey, LateDecode, keys_of};
-use store::{Command, Id, Proposal, RequestId, State};
+use store::{Command, Id, RequestId, State};
 
 use super::codecs::decoded_of;
+use crate::context::Context;
 use crate::effect::Effect;
 use crate::input::Token;
-use crate::machine::Node;
 
 /// Time between two looks at the events, while any waits.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -97,69 +96,70 @@ impl HeldDecoder {
         };
         self.answers.values().take_while(fits).cloned().collect()
     }
+
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
+        if self.due.take_if(|at| *at <= now.instant).is_none() {
+            return;
+        }
+        let has_events = cx.state.held_event_count() > 0;
+        self.due = has_events.then(|| now.instant + CHECK_EVERY);
+        if !has_events || !cx.is_leader() {
+            (self.answers, self.cursors) = Default::default();
+            return;
+        }
+        self.proposed.take_if(|(_, at)| now.instant.since(*at) >= PROPOSAL_TIMEOUT);
+        self.answers.retain(|_, answer| is_awaited(&cx.state, answer));
+        let mut from = Bound::Unbounded;
+        loop {
+            let first = cx.state.held_events(from).next().map(|(key, _)| key);
+            let Some((tenant, ..)) = first.filter(|_| self.answers.len() < ANSWERS_MAX) else {
+                break;
+            };
+            from = Bound::Excluded(*keys_of(tenant).end());
+            for (key, step) in self.begin(&cx.state, tenant) {
+                self.run(cx, now, key, step);
+            }
+        }
+        self.propose_decodes(cx, now);
+    }
+
+    fn run(&mut self, cx: &mut Context, now: Now, key: HeldKey, step: Option<Step>) {
+        match step {
+            Some(Step::Script(job)) => {
+                cx.effects.push_back(Effect::RunScript { token: Token::HeldEvent(key), job });
+            }
+            Some(Step::Done(report)) => self.handle_decoded(cx, now, key, report),
+            None => self.handle_decoded(cx, now, key, Report::failed(CODEC_REMOVED)),
+        }
+    }
+
+    /// An event whose script has found no turn is visited again.
+    pub(crate) fn handle_decoded(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        key: HeldKey,
+        report: Report,
+    ) {
+        let Some(id) = self.running.remove(&key).filter(|_| !report.is_busy) else { return };
+        let (decoded, result) = decoded_of(report);
+        cx.metrics.decodes.count(result);
+        self.answers.insert(key, LateDecode { key, id, decoded });
+        if self.running.range(keys_of(key.0)).next().is_none() {
+            self.due = Some(now.instant);
+        }
+    }
+
+    fn propose_decodes(&mut self, cx: &mut Context, now: Now) {
+        if self.proposed.is_some() || self.answers.is_empty() {
+            return;
+        }
+        let request = cx.propose(Command::FinishDecodes(self.next_batch()));
+        self.proposed = Some((request, now.instant));
+    }
 }
 
 fn is_awaited(state: &State, answer: &LateDecode) -> bool {
     let found = state.held_events(Bound::Included(answer.key)).next();
     found.is_some_and(|(_, event)| event.awaits_codec && event.record.id == answer.id)
-}
-
-impl Node {
-    pub(crate) fn handle_held_timeout(&mut self, now: Now) {
-        if self.held.due.take_if(|at| *at <= now.instant).is_none() {
-            return;
-        }
-        let has_events = self.state.held_event_count() > 0;
-        self.held.due = has_events.then(|| now.instant + CHECK_EVERY);
-        if !has_events || self.leader != Some(self.node) {
-            (self.held.answers, self.held.cursors) = Default::default();
-            return;
-        }
-        self.held.proposed.take_if(|(_, at)| now.instant.since(*at) >= PROPOSAL_TIMEOUT);
-        self.held.answers.retain(|_, answer| is_awaited(&self.state, answer));
-        let mut from = Bound::Unbounded;
-        loop {
-            let first = self.state.held_events(from).next().map(|(key, _)| key);
-            let Some((tenant, ..)) = first.filter(|_| self.held.answers.len() < ANSWERS_MAX) else {
-                break;
-            };
-            from = Bound::Excluded(*keys_of(tenant).end());
-            for (key, step) in self.held.begin(&self.state, tenant) {
-                self.run_held(now, key, step);
-            }
-        }
-        self.propose_decodes(now);
-    }
-
-    fn run_held(&mut self, now: Now, key: HeldKey, step: Option<Step>) {
-        match step {
-            Some(Step::Script(job)) => {
-                self.effects.push_back(Effect::RunScript { token: Token::HeldEvent(key), job });
-            }
-            Some(Step::Done(report)) => self.handle_held_decoded(now, key, report),
-            None => self.handle_held_decoded(now, key, Report::failed(CODEC_REMOVED)),
-        }
-    }
-
-    /// An event whose script has found no turn is visited again.
-    pub(super) fn handle_held_decoded(&mut self, now: Now, key: HeldKey, report: Report) {
-        let Some(id) = self.held.running.remove(&key).filter(|_| !report.is_busy) else { return };
-        let (decoded, result) = decoded_of(report);
-        self.metrics.decodes.count(result);
-        self.held.answers.insert(key, LateDecode { key, id, decoded });
-        if self.held.running.range(keys_of(key.0)).next().is_none() {
-            self.held.due = Some(now.instant);
-        }
-    }
-
-    fn propose_decodes(&mut self, now: Now) {
-        if self.held.proposed.is_some() || self.held.answers.is_empty() {
-            return;
-        }
-        let mut request = RequestId([0; 16]);
-        self.rng.fill_bytes(&mut request.0);
-        self.held.proposed = Some((request, now.instant));
-        let command = Command::FinishDecodes(self.held.next_batch());
-        self.effects.push_back(Effect::Propose(Proposal { request, command }));
-    }
 }

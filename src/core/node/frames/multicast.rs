@@ -9,12 +9,11 @@ use clock::{Duration, Instant, Now};
 use lorawan::{GatewayEui, TxStatus};
 use mac::multicast::MulticastKeys;
 use mac::{MulticastRequest, MulticastTurn, NotSent, TurnGateway};
-use rand_chacha::rand_core::Rng as _;
 use store::multicast::{Coverage, ItemEnd, MulticastCommand, MulticastGroup, NextStep, Step};
-use store::{Command, Id, Proposal, RequestId};
+use store::{Command, Id, RequestId};
 
-use crate::effect::Effect;
-use crate::machine::{Node, Phase, state_view};
+use crate::context::{Advance, Context, Phase};
+use crate::views::state_view;
 
 /// How often a node looks at a group that it cannot serve.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -92,8 +91,7 @@ impl Senders {
         self.deadlines.first().map(|(at, _)| (*at, "multicast"))
     }
 
-    /// Call this for groups that have changed.
-    pub(crate) fn wake(&mut self, now: Instant, groups: impl IntoIterator<Item = Id>) {
+    fn wake(&mut self, now: Instant, groups: impl IntoIterator<Item = Id>) {
         for id in groups {
             let sender = self.take(id);
             let at =
@@ -114,63 +112,51 @@ impl Senders {
         self.deadlines.extend(deadline.map(|at| (at, id)));
         self.groups.insert(id, Sender { deadline, ..sender });
     }
-}
 
-impl Node {
-    pub(crate) fn handle_multicast_timeout(&mut self, now: Now) {
-        for _ in 0..BATCH_MAX {
-            let due = self.multicast.deadlines.first().filter(|(at, _)| *at <= now.instant);
-            let Some(&(_, id)) = due else { return };
-            let mut sender = self.multicast.take(id);
-            match core::mem::take(&mut sender.stage) {
-                Stage::Waiting => {}
-                Stage::Proposed(request, _) => {
-                    self.multicast.requests.remove(&request);
-                }
-                Stage::Sending(gateway, request) => {
-                    self.end_turn(now.instant, &mut sender, gateway, request)
-                }
+    /// Looks at the groups that may have changed.
+    pub(crate) fn follow(&mut self, cx: &Context, now: Now, advance: Advance<'_>) {
+        match advance {
+            Advance::Entry { applied, .. } => {
+                self.wake(now.instant, applied.multicast_groups.iter().copied())
             }
-            if self.state.multicast_group(id).is_some() {
-                let deadline = self.serve_group(now, id, &mut sender);
-                self.multicast.put(id, sender, deadline);
+            Advance::Snapshot { .. } => {
+                self.wake(now.instant, cx.state.multicast_groups().map(|group| group.id))
             }
         }
     }
 
-    fn end_turn(
-        &mut self,
-        now: Instant,
-        sender: &mut Sender,
-        gateway: GatewayEui,
-        request: MulticastRequest,
-    ) {
-        let status = self.mac.end_multicast(request);
-        let is_sent = status == Some(TxStatus::Ok);
-        self.metrics.downlinks.count(if is_sent { "multicast_sent" } else { "multicast_failed" });
-        if is_sent {
-            sender.item.sent_by = Some(gateway);
-            sender.failing_since.remove(&gateway);
-        } else if !matches!(
-            status,
-            Some(
-                TxStatus::CollisionPacket
-                    | TxStatus::CollisionBeacon
-                    | TxStatus::DutyCycleOverflow
-                    | TxStatus::QueueFull
-            )
-        ) {
-            sender.item.failures.insert(gateway, (now, status));
-            sender.failing_since.entry(gateway).or_insert(now);
-            sender.gps_paused_until.insert(gateway, now + GPS_PAUSE);
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
+        for _ in 0..BATCH_MAX {
+            let due = self.deadlines.first().filter(|(at, _)| *at <= now.instant);
+            let Some(&(_, id)) = due else { return };
+            let mut sender = self.take(id);
+            match core::mem::take(&mut sender.stage) {
+                Stage::Waiting => {}
+                Stage::Proposed(request, _) => {
+                    self.requests.remove(&request);
+                }
+                Stage::Sending(gateway, request) => {
+                    end_turn(cx, now.instant, &mut sender, gateway, request)
+                }
+            }
+            if cx.state.multicast_group(id).is_some() {
+                let deadline = self.serve_group(cx, now, id, &mut sender);
+                self.put(id, sender, deadline);
+            }
         }
     }
 
     /// Proposes the step that is due. Returns when to look at the group again.
-    fn serve_group(&mut self, now: Now, id: Id, sender: &mut Sender) -> Option<Instant> {
-        let group = self.state.multicast_group(id)?;
-        let (f_cnt, item) = self.state.multicast_queue(id).next()?;
-        if self.leader != Some(self.node) || self.phase == Phase::Starting || self.halted {
+    fn serve_group(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        id: Id,
+        sender: &mut Sender,
+    ) -> Option<Instant> {
+        let group = cx.state.multicast_group(id)?;
+        let (f_cnt, item) = cx.state.multicast_queue(id).next()?;
+        if !cx.is_leader() || cx.phase == Phase::Starting || cx.halted {
             *sender = Sender::default();
             return Some(now.instant + LOOK_AGAIN);
         }
@@ -179,14 +165,12 @@ impl Node {
             sender.item = ItemProgress { f_cnt, step: after, ..ItemProgress::default() };
         }
         let is_expired = item.expires_at.is_some_and(|at| at <= now.wall);
-        let (next, turn) = match self.choose(now, group, item.data.len(), sender) {
+        let (next, turn) = match choose(cx, now, group, item.data.len(), sender) {
             Choice::End(end) => (NextStep::End(end), None),
             Choice::Turn(..) | Choice::Wait(_) if is_expired => {
                 (NextStep::End(ItemEnd::Missed("it has expired".into())), None)
             }
-            Choice::Turn(..)
-                if item.data.len() > self.state.multicast_payload_max(group).into() =>
-            {
+            Choice::Turn(..) if item.data.len() > cx.state.multicast_payload_max(group).into() => {
                 let why = "it is too long for the dwell time that a member has now";
                 (NextStep::End(ItemEnd::Missed(why.into())), None)
             }
@@ -199,87 +183,30 @@ impl Node {
             Choice::Wait(_) => (NextStep::Wait, None),
         };
         let step = Step { after, f_cnt, sent_by: sender.item.sent_by, next };
-        let mut request = RequestId([0; 16]);
-        self.rng.fill_bytes(&mut request.0);
         let command = Command::Multicast(Box::new(MulticastCommand::Step(id, step)));
-        self.effects.push_back(Effect::Propose(Proposal { request, command }));
-        self.multicast.requests.insert(request, id);
+        let request = cx.propose(command);
+        self.requests.insert(request, id);
         sender.stage = Stage::Proposed(request, turn);
         Some(now.instant + REPLY_WITHIN)
     }
 
-    /// Chooses the gateway that sends the first item next.
-    fn choose(&self, time: Now, group: &MulticastGroup, len: usize, sender: &mut Sender) -> Choice {
-        let (now, Sender { item, failing_since, gps_paused_until, .. }) = (time.instant, sender);
-        gps_paused_until.retain(|_, until| *until > now);
-        let devices = state_view(time, &self.state, &self.vault, &self.gateways, &self.peers);
-        item.coverage.take_if(|(at, _)| now.since(*at) >= COVERAGE_AGE_MAX);
-        let (_, coverage) =
-            item.coverage.get_or_insert_with(|| (now, self.state.multicast_coverage(group)));
-        let sent_by: BTreeSet<_> =
-            group.queue.sent_by.iter().copied().chain(item.sent_by).collect();
-        let mut candidates = coverage.candidates(&sent_by);
-        candidates.sort_by_key(|(gateway, _)| item.failures.contains_key(gateway));
-        let free_at = now + self.mac.time_until(now, group.queue.busy_until);
-        let mut missed =
-            coverage.unreached.first().map(|(one, why)| format!("device {one}: {why}"));
-        let (mut waits, mut is_tried) = (false, !sent_by.is_empty());
-        let mut soonest: Option<Instant> = None;
-        for (gateway, _) in candidates {
-            let has_gps_time = coverage.with_gps_time.contains(&gateway);
-            let uses_gps_time = group.gps_time_scheduling
-                && has_gps_time
-                && !gps_paused_until.contains_key(&gateway);
-            let plan = self.mac.plan_multicast(
-                time,
-                &devices,
-                TurnGateway { gateway, has_gps_time, uses_gps_time },
-                (group.mc_addr, &group.channel),
-                len,
-            );
-            if plan.as_ref().is_err_and(|why| *why != NotSent::DutyCycle) {
-                failing_since.entry(gateway).or_insert(now);
-            }
-            let given_up_at = failing_since.get(&gateway).map_or(now, |since| *since) + GRACE;
-            match (plan, item.failures.get(&gateway)) {
-                (Err(why), _) if why == NotSent::DutyCycle || now < given_up_at => waits = true,
-                (Err(why), _) => missed = Some(format!("gateway {gateway}: {why}")),
-                (Ok(_), Some(&(at, status))) if at >= given_up_at => {
-                    let why = mac::FrameOutcome::GatewayRefused { window: 2, status };
-                    (missed, is_tried) = (Some(format!("{gateway}: {why}")), true);
-                }
-                (Ok(turn), failure) => {
-                    let due =
-                        turn.due.max(free_at).max(failure.map_or(now, |(at, _)| *at + TRY_AGAIN));
-                    if due <= now {
-                        return Choice::Turn(gateway, Box::new(turn));
-                    }
-                    soonest = Some(soonest.map_or(due, |other| other.min(due)));
-                    // A short wait is better than a gateway that the cover does not need.
-                    if failure.is_none() && due < now + GRACE {
-                        break;
-                    }
-                }
-            }
-        }
-        match soonest {
-            Some(due) => Choice::Wait(due),
-            None if waits || !is_tried => Choice::Wait(now + LOOK_AGAIN),
-            None => Choice::End(missed.map_or(ItemEnd::Sent, ItemEnd::Missed)),
-        }
-    }
-
     /// Sends the frame, if `request` was a turn of this node and `is_done`.
-    pub(crate) fn handle_multicast_reply(&mut self, now: Now, request: RequestId, is_done: bool) {
-        let Some(id) = self.multicast.requests.remove(&request) else { return };
-        let mut sender = self.multicast.take(id);
+    pub(crate) fn handle_reply(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        request: RequestId,
+        is_done: bool,
+    ) {
+        let Some(id) = self.requests.remove(&request) else { return };
+        let mut sender = self.take(id);
         let mut deadline = now.instant + RETRY_AFTER;
         if let (Stage::Proposed(_, turn), true) = (core::mem::take(&mut sender.stage), is_done) {
             (deadline, sender.item.sent_by) = (now.instant, None);
             sender.item.step += 1;
             if let Some((gateway, turn)) = turn {
-                let frame = self.multicast_frame(id, sender.item.f_cnt).ok_or(NotSent::NoKey);
-                match frame.and_then(|frame| self.mac.send_multicast(now.instant, *turn, &frame)) {
+                let frame = multicast_frame(cx, id, sender.item.f_cnt).ok_or(NotSent::NoKey);
+                match frame.and_then(|frame| cx.mac.send_multicast(now.instant, *turn, &frame)) {
                     Ok(request) => {
                         (deadline, sender.stage) =
                             (request.ends_at, Stage::Sending(gateway, request))
@@ -288,18 +215,112 @@ impl Node {
                         if why == NotSent::TooLate {
                             sender.gps_paused_until.insert(gateway, now.instant + GPS_PAUSE);
                         }
-                        self.metrics.downlinks.count("multicast_failed");
+                        cx.metrics.downlinks.count("multicast_failed");
                     }
                 }
             }
         }
-        self.multicast.put(id, sender, Some(deadline));
+        self.put(id, sender, Some(deadline));
     }
+}
 
-    fn multicast_frame(&self, id: Id, f_cnt: u32) -> Option<bytes::Bytes> {
-        let group = self.state.multicast_group(id)?;
-        let (_, item) = self.state.multicast_queue(id).next().filter(|first| first.0 == f_cnt)?;
-        let keys = self.vault.open(&secrets::aad_multicast(id.0), &group.keys)?;
-        MulticastKeys::from_bytes(&keys)?.frame(group.mc_addr, f_cnt, item.f_port, &item.data).ok()
+fn end_turn(
+    cx: &mut Context,
+    now: Instant,
+    sender: &mut Sender,
+    gateway: GatewayEui,
+    request: MulticastRequest,
+) {
+    let status = cx.mac.end_multicast(request);
+    let is_sent = status == Some(TxStatus::Ok);
+    cx.metrics.downlinks.count(if is_sent { "multicast_sent" } else { "multicast_failed" });
+    if is_sent {
+        sender.item.sent_by = Some(gateway);
+        sender.failing_since.remove(&gateway);
+    } else if !matches!(
+        status,
+        Some(
+            TxStatus::CollisionPacket
+                | TxStatus::CollisionBeacon
+                | TxStatus::DutyCycleOverflow
+                | TxStatus::QueueFull
+        )
+    ) {
+        sender.item.failures.insert(gateway, (now, status));
+        sender.failing_since.entry(gateway).or_insert(now);
+        sender.gps_paused_until.insert(gateway, now + GPS_PAUSE);
     }
+}
+
+/// Chooses the gateway that sends the first item next.
+fn choose(
+    cx: &Context,
+    time: Now,
+    group: &MulticastGroup,
+    len: usize,
+    sender: &mut Sender,
+) -> Choice {
+    let now = time.instant;
+    let Sender { item, failing_since, gps_paused_until, .. } = sender;
+    gps_paused_until.retain(|_, until| *until > now);
+    let devices = state_view(time, &cx.state, &cx.vault, &cx.gateways, &cx.peers);
+    item.coverage.take_if(|(at, _)| now.since(*at) >= COVERAGE_AGE_MAX);
+    let (_, coverage) =
+        item.coverage.get_or_insert_with(|| (now, cx.state.multicast_coverage(group)));
+    let sent_by: BTreeSet<_> = group.queue.sent_by.iter().copied().chain(item.sent_by).collect();
+    let mut candidates = coverage.candidates(&sent_by);
+    candidates.sort_by_key(|(gateway, _)| item.failures.contains_key(gateway));
+    let free_at = now + cx.mac.time_until(now, group.queue.busy_until);
+    let mut missed =
+        coverage.unreached.first().map(|(dev_eui, why)| format!("device {dev_eui}: {why}"));
+    let mut waits = false;
+    let mut is_tried = !sent_by.is_empty();
+    let mut soonest: Option<Instant> = None;
+    for (gateway, _) in candidates {
+        let has_gps_time = coverage.with_gps_time.contains(&gateway);
+        let uses_gps_time =
+            group.gps_time_scheduling && has_gps_time && !gps_paused_until.contains_key(&gateway);
+        let plan = cx.mac.plan_multicast(
+            time,
+            &devices,
+            TurnGateway { gateway, has_gps_time, uses_gps_time },
+            (group.mc_addr, &group.channel),
+            len,
+        );
+        if plan.as_ref().is_err_and(|why| *why != NotSent::DutyCycle) {
+            failing_since.entry(gateway).or_insert(now);
+        }
+        let given_up_at = failing_since.get(&gateway).map_or(now, |since| *since) + GRACE;
+        match (plan, item.failures.get(&gateway)) {
+            (Err(why), _) if why == NotSent::DutyCycle || now < given_up_at => waits = true,
+            (Err(why), _) => missed = Some(format!("gateway {gateway}: {why}")),
+            (Ok(_), Some(&(at, status))) if at >= given_up_at => {
+                let why = mac::FrameOutcome::GatewayRefused { window: 2, status };
+                (missed, is_tried) = (Some(format!("{gateway}: {why}")), true);
+            }
+            (Ok(turn), failure) => {
+                let due = turn.due.max(free_at).max(failure.map_or(now, |(at, _)| *at + TRY_AGAIN));
+                if due <= now {
+                    return Choice::Turn(gateway, Box::new(turn));
+                }
+                soonest = Some(soonest.map_or(due, |other| other.min(due)));
+                // A short wait is better than a gateway that the cover does not need.
+                if failure.is_none() && due < now + GRACE {
+                    break;
+                }
+            }
+        }
+    }
+    match soonest {
+        Some(due) => Choice::Wait(due),
+        None if waits || !is_tried => Choice::Wait(now + LOOK_AGAIN),
+        None => Choice::End(missed.map_or(ItemEnd::Sent, ItemEnd::Missed)),
+    }
+}
+
+fn multicast_frame(cx: &Context, id: Id, f_cnt: u32) -> Option<bytes::Bytes> {
+    let group = cx.state.multicast_group(id)?;
+    let (_, item) = cx.state.multicast_queue(id).next().filter(|first| first.0 == f_cnt)?;
+    let keys = cx.vault.open(&secrets::aad_multicast(id.0), &group.keys)?;
+    MulticastKeys::from_bytes(&keys)?.frame(group.mc_addr, f_cnt, item.f_port, &item.data).ok()
 }

@@ -9,82 +9,78 @@
 
 use std::sync::Arc;
 
-use broker::BrokerView;
 use clock::Now;
 use integration::event_json;
 use mac::{AcceptUplink, EventKind, EventSource, FrameId, event_id};
 use serde_json::{Value, json};
 use store::{Event, EventRecord, Id, UpEvent};
 
-use crate::machine::Node;
+use crate::context::Context;
 
-impl Node {
-    pub(super) fn event_of(&self, name: &FrameId) -> Id {
-        let cluster = self.state.cluster().map_or([0; 16], |cluster| cluster.id.0);
-        let FrameId { dev_eui, session_epoch, f_cnt, digest } = *name;
-        let source = EventSource::Uplink { session_epoch, f_cnt, digest };
-        Id(event_id(cluster, dev_eui, EventKind::Up, &source))
-    }
+pub(super) fn event_of(cx: &Context, name: &FrameId) -> Id {
+    let cluster = cx.state.cluster().map_or([0; 16], |cluster| cluster.id.0);
+    let FrameId { dev_eui, session_epoch, f_cnt, digest } = *name;
+    let source = EventSource::Uplink { session_epoch, f_cnt, digest };
+    Id(event_id(cluster, dev_eui, EventKind::Up, &source))
+}
 
-    /// Publishes an uplink over MQTT before the cluster has committed it, and marks the event as
-    /// provisional.
-    pub(crate) fn publish_provisional(&mut self, now: Now, accept: &AcceptUplink) {
-        let Some(device) = self.state.device(accept.dev_eui).filter(|_| self.rules.provisional)
-        else {
-            return;
-        };
-        let session = device.sessions().find(|one| one.epoch == accept.session_epoch);
-        let up = UpEvent {
-            dev_addr: session.map(|session| session.dev_addr).unwrap_or_default(),
-            adr: accept.adr,
-            dr: accept.dr,
-            f_cnt: accept.f_cnt,
-            f_port: accept.f_port,
-            confirmed: accept.confirmed,
-            data: accept.data.clone(),
-            receptions: accept.receptions.clone(),
-            frequency_hz: accept.frequency_hz,
-            modulation: accept.modulation,
-            late: true,
-            object: accept.decoded.as_ref().and_then(mac::Decoded::object).map(str::to_owned),
-            locations: self.state.locations_of(&accept.receptions),
-        };
-        let record = EventRecord {
-            sequence: 0,
-            id: self.event_of(&FrameId::of(accept)),
-            time: accept.received_at,
-            device: Arc::new(self.state.device_info(device)),
-            event: Event::Up(Box::new(up)),
-            history: None,
-        };
-        let mut body = event_json::body(&record);
-        body["provisional"] = json!(true);
-        self.publish_locally(now, &event_json::topic(&record), &body);
-    }
+/// Publishes an uplink over MQTT before the cluster has committed it, and marks the event as
+/// provisional.
+pub(crate) fn publish(cx: &mut Context, now: Now, accept: &AcceptUplink) {
+    let Some(device) = cx.state.device(accept.dev_eui).filter(|_| cx.rules.provisional) else {
+        return;
+    };
+    let session = device.sessions().find(|session| session.epoch == accept.session_epoch);
+    let up = UpEvent {
+        dev_addr: session.map(|session| session.dev_addr).unwrap_or_default(),
+        adr: accept.adr,
+        dr: accept.dr,
+        f_cnt: accept.f_cnt,
+        f_port: accept.f_port,
+        confirmed: accept.confirmed,
+        data: accept.data.clone(),
+        receptions: accept.receptions.clone(),
+        frequency_hz: accept.frequency_hz,
+        modulation: accept.modulation,
+        late: true,
+        object: accept.decoded.as_ref().and_then(mac::Decoded::object).map(str::to_owned),
+        locations: cx.state.locations_of(&accept.receptions),
+    };
+    let record = EventRecord {
+        sequence: 0,
+        id: event_of(cx, &FrameId::of(accept)),
+        time: accept.received_at,
+        device: Arc::new(cx.state.device_info(device)),
+        event: Event::Up(Box::new(up)),
+        history: None,
+    };
+    let mut body = event_json::body(&record);
+    body["provisional"] = json!(true);
+    publish_locally(cx, now, &event_json::topic(&record), &body);
+}
 
-    /// Publishes a `confirmed` or `withdrawn` event for an uplink that this node published before
-    /// it was committed.
-    ///
-    /// * `outcome`: `Some(true)` if the cluster accepted the uplink, and `Some(false)` if the
-    ///   cluster rejected it. `None` means that this node did not publish the uplink ahead of its
-    ///   commit, so there is nothing to confirm or withdraw.
-    pub(crate) fn publish_outcome(&mut self, now: Now, name: &FrameId, outcome: Option<bool>) {
-        let device = self.state.device(name.dev_eui).filter(|_| self.rules.provisional);
-        let (Some(device), Some(accepted)) = (device, outcome) else { return };
-        let kind = if accepted { "confirmed" } else { "withdrawn" };
-        let application = device.application_id;
-        let topic = format!("application/{application}/device/{}/event/{kind}", name.dev_eui);
-        let body = json!({
-            "deduplicationId": self.event_of(name).to_string(),
-            "time": now.wall,
-            "devEui": name.dev_eui.to_string(),
-            "fCnt": name.f_cnt,
-        });
-        self.publish_locally(now, &topic, &body);
-    }
+/// Publishes a `confirmed` or `withdrawn` event for an uplink that this node published before
+/// it was committed.
+///
+/// * `outcome`: `Some(true)` if the cluster accepted the uplink, and `Some(false)` if the
+///   cluster rejected it. `None` means that this node did not publish the uplink ahead of its
+///   commit, so there is nothing to confirm or withdraw.
+pub(crate) fn publish_outcome(cx: &mut Context, now: Now, name: &FrameId, outcome: Option<bool>) {
+    let device = cx.state.device(name.dev_eui).filter(|_| cx.rules.provisional);
+    let (Some(device), Some(accepted)) = (device, outcome) else { return };
+    let kind = if accepted { "confirmed" } else { "withdrawn" };
+    let application = device.application_id;
+    let topic = format!("application/{application}/device/{}/event/{kind}", name.dev_eui);
+    let body = json!({
+        "deduplicationId": event_of(cx, name).to_string(),
+        "time": now.wall,
+        "devEui": name.dev_eui.to_string(),
+        "fCnt": name.f_cnt,
+    });
+    publish_locally(cx, now, &topic, &body);
+}
 
-    fn publish_locally(&mut self, now: Now, topic: &str, body: &Value) {
-        let json = body.to_string().into_bytes();
-        self.broker.handle_notice(BrokerView { now, state: &self.state }, topic, json);
-    }
+fn publish_locally(cx: &mut Context, now: Now, topic: &str, body: &Value) {
+    let json = body.to_string().into_bytes();
+    cx.publish_notice(now, topic, json);
 }

@@ -111,7 +111,8 @@ impl Frames {
     pub(super) fn convert(
         &mut self,
         now: Instant,
-        (node, boot): (NodeId, u64),
+        node: NodeId,
+        boot: u64,
         state: &State,
         record: &Record,
     ) -> Result<Option<history::Record>, DropReason> {

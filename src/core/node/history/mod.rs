@@ -12,14 +12,15 @@ use std::collections::BTreeSet;
 
 use clock::{Duration, Instant, Now, WallTime};
 use history::{Owner, tables};
-use store::{Entry, EventRecord, HistoryRegistry, NodeId};
+use store::{Applied, Entry, HistoryRegistry, NodeId};
 
 use self::counts::Counters;
 use self::frames::Frames;
 pub use self::input::HistoryInput;
+use crate::context::{Advance, Context, Phase};
 use crate::effect::Effect;
-use crate::machine::{Node, Phase};
-use crate::metrics::drops::DropReason;
+use crate::membership::liveness::Liveness;
+use crate::records::Records;
 
 /// Longest time between two reports of counts.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
@@ -84,148 +85,137 @@ impl History {
         let left = Duration::from_micros(60_000_000 - into_minute);
         self.report = Some((now.instant + left.min(REPORT_EVERY), now.wall));
     }
-}
 
-impl Node {
-    /// Returns how many committed frames wait for their traces; `None` until the history begins.
-    pub fn awaited_traces(&self) -> Option<usize> {
-        self.history.has_begun().then(|| self.history.frames.awaited())
-    }
-
-    /// Counts records and counts that the history's task had no room for.
-    pub fn count_history_dropped(&mut self, now: Now, count: u64) {
-        self.metrics.drops.add(now, DropReason::HistoryOverload, count, "");
-    }
-
-    fn report(&mut self, input: HistoryInput) {
-        self.effects.push_back(Effect::History(input));
+    pub(crate) fn awaited_traces(&self) -> Option<usize> {
+        self.has_begun().then(|| self.frames.awaited())
     }
 
     /// Reports the layout and the registry, if they have changed. Returns whether the history runs.
-    fn report_state(&mut self, now: Now) -> bool {
-        let epoch = self.state.history_epoch();
-        if self.history.config.is_none() || epoch == 0 {
+    fn report_state(&mut self, cx: &mut Context, now: Now) -> bool {
+        let epoch = cx.state.history_epoch();
+        if self.config.is_none() || epoch == 0 {
             return false;
         }
-        if !self.history.has_begun() {
-            self.history.begin_period(now);
+        if !self.has_begun() {
+            self.begin_period(now);
         }
-        if core::mem::replace(&mut self.history.epoch, epoch) != epoch {
-            self.report(HistoryInput::Layout(self.state.history_layout()));
-            self.history.applied_at = None;
+        if core::mem::replace(&mut self.epoch, epoch) != epoch {
+            report(cx, HistoryInput::Layout(cx.state.history_layout()));
+            self.applied_at = None;
         }
-        if !self.history.registry.is_of(&self.state) {
-            self.history.registry = self.state.history_registry();
-            self.report(HistoryInput::Registry(self.history.registry.clone()));
+        if !self.registry.is_of(&cx.state) {
+            self.registry = cx.state.history_registry();
+            report(cx, HistoryInput::Registry(self.registry.clone()));
         }
         true
     }
 
-    /// Reports a log entry that the state has just applied.
-    pub(crate) fn report_applied(
-        &mut self,
-        now: Now,
-        entry: &Entry,
-        events: &[EventRecord],
-        deleted: Vec<Owner>,
-    ) {
-        if !self.report_state(now) {
+    /// Reports what has just changed the state.
+    pub(crate) fn follow(&mut self, cx: &mut Context, now: Now, advance: Advance<'_>) {
+        if !self.report_state(cx, now) {
             return;
         }
-        if !deleted.is_empty() {
-            self.report(HistoryInput::Deleted(deleted));
+        match advance {
+            Advance::Entry { entry, applied } => self.report_applied(cx, now, entry, applied),
+            Advance::Snapshot { .. } => report_restored(cx),
         }
-        let is_recent = |at| now.instant.since(at) < TIME_EVERY;
-        if events.is_empty() && self.history.applied_at.is_some_and(is_recent) {
-            return;
-        }
-        self.history.applied_at = Some(now.instant);
-        let logged: Vec<_> =
-            events.iter().filter_map(|event| self.history.registry.logged(event)).collect();
-        // The log that is replayed at a start has frames whose traces will never come.
-        if self.phase != Phase::Starting {
-            self.history.frames.await_traces(now.instant, self.node, entry, &logged);
-        }
-        let (index, time, end) =
-            (self.state.applied_index(), self.state.now(), self.state.next_event());
-        let events = events.first().map_or(end, |first| first.sequence)..end;
-        self.report(HistoryInput::Applied { index, time, events, logged });
     }
 
-    /// Reports that a snapshot has just replaced the state.
-    pub(crate) fn report_restored(&mut self, now: Now) {
-        if self.report_state(now) {
-            let (index, time, end) =
-                (self.state.applied_index(), self.state.now(), self.state.next_event());
-            self.report(HistoryInput::Restored);
-            self.report(HistoryInput::Applied {
-                index,
-                time,
-                events: end..end,
-                logged: Vec::new(),
-            });
+    fn report_applied(&mut self, cx: &mut Context, now: Now, entry: &Entry, applied: &Applied) {
+        let Applied { events, deleted, .. } = applied;
+        if !deleted.is_empty() {
+            report(cx, HistoryInput::Deleted(deleted.clone()));
         }
+        let is_recent = |at| now.instant.since(at) < TIME_EVERY;
+        if events.is_empty() && self.applied_at.is_some_and(is_recent) {
+            return;
+        }
+        self.applied_at = Some(now.instant);
+        let logged: Vec<_> =
+            events.iter().filter_map(|event| self.registry.logged(event)).collect();
+        // The log that is replayed at a start has frames whose traces will never come.
+        if cx.phase != Phase::Starting {
+            self.frames.await_traces(now.instant, cx.node, entry, &logged);
+        }
+        let index = cx.state.applied_index();
+        let time = cx.state.now();
+        let end = cx.state.next_event();
+        let events = events.first().map_or(end, |first| first.sequence)..end;
+        report(cx, HistoryInput::Applied { index, time, events, logged });
     }
 
     /// Reports and counts the frame records that are new.
-    pub(crate) fn report_records(&mut self, now: Now) {
-        let new = self.records.take_new();
-        if !self.history.has_begun() {
+    pub(crate) fn report_records(&mut self, cx: &mut Context, records: &mut Records, now: Now) {
+        let new = records.take_new();
+        if !self.has_begun() {
             return;
         }
         for record in new {
-            self.history.counters.count_record(&self.state, record);
-            match self.history.frames.convert(
-                now.instant,
-                (self.node, self.boot),
-                &self.state,
-                record,
-            ) {
-                Ok(Some(row)) => self.effects.push_back(Effect::History(HistoryInput::Record(row))),
+            self.counters.count_record(&cx.state, record);
+            match self.frames.convert(now.instant, cx.node, cx.boot, &cx.state, record) {
+                Ok(Some(row)) => cx.effects.push_back(Effect::History(HistoryInput::Record(row))),
                 Ok(None) => {}
-                Err(reason) => self.metrics.drops.add(now, reason, 1, ""),
+                Err(reason) => cx.metrics.drops.add(now, reason, 1, ""),
             }
         }
     }
 
     /// Reports the members that can be reached now and could not before, and the reverse.
-    pub(crate) fn report_links(&mut self) {
-        if !self.history.has_begun() {
+    pub(crate) fn report_links(&mut self, cx: &mut Context, liveness: &Liveness) {
+        if !self.has_begun() {
             return;
         }
-        let is_up = |id: &NodeId| self.peers.is_connected(*id) && self.liveness.hears(*id);
-        let links = &mut self.history.links;
+        let is_up = |id: &NodeId| cx.peers.is_connected(*id) && liveness.hears(*id);
+        let links = &mut self.links;
         let lost = links.iter().filter(|id| !is_up(id)).map(|id| (*id, false));
-        let new = self.peers.links().filter(|id| !links.contains(id) && is_up(id));
+        let new = cx.peers.links().filter(|id| !links.contains(id) && is_up(id));
         for (id, is_up) in lost.chain(new.map(|id| (id, true))).collect::<Vec<_>>() {
             if is_up {
                 links.insert(id);
             } else {
                 links.remove(&id);
             }
-            self.effects.push_back(Effect::History(HistoryInput::Link { member: id.0, is_up }));
+            cx.effects.push_back(Effect::History(HistoryInput::Link { member: id.0, is_up }));
         }
     }
 
     /// Reports the counts, and proposes what the layout lacks, if that is due.
-    pub(crate) fn handle_history_timeout(&mut self, now: Now) {
-        if self.history.report.is_some_and(|(at, _)| at <= now.instant) {
-            self.flush_history(now);
-            self.history.frames.forget_old(now.instant);
-            self.propose_layout_updates();
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, records: &mut Records, now: Now) {
+        if self.report.is_some_and(|(at, _)| at <= now.instant) {
+            self.flush(cx, records, now);
+            self.frames.forget_old(now.instant);
+            self.propose_layout_updates(cx);
         }
     }
 
-    /// Reports all counts now. Call it before the history's task stops.
-    pub fn flush_history(&mut self, now: Now) {
-        let Some((_, since)) = self.history.report else { return };
-        self.records.flush(now);
-        self.report_records(now);
-        let own = Owner::node(&self.state.member_name(self.node));
-        let counts = self.history.counters.take(now.instant, own);
+    pub(crate) fn flush(&mut self, cx: &mut Context, records: &mut Records, now: Now) {
+        let Some((_, since)) = self.report else { return };
+        records.flush(now);
+        self.report_records(cx, records, now);
+        let own = Owner::node(&cx.state.member_name(cx.node));
+        let counts = self.counters.take(now.instant, own);
         if !counts.is_empty() {
-            self.report(HistoryInput::Counts(since, counts));
+            report(cx, HistoryInput::Counts(since, counts));
         }
-        self.history.begin_period(now);
+        self.begin_period(now);
     }
+}
+
+fn report(cx: &mut Context, input: HistoryInput) {
+    cx.effects.push_back(Effect::History(input));
+}
+
+/// Reports that a snapshot has just replaced the state.
+fn report_restored(cx: &mut Context) {
+    report(cx, HistoryInput::Restored);
+    let end = cx.state.next_event();
+    report(
+        cx,
+        HistoryInput::Applied {
+            index: cx.state.applied_index(),
+            time: cx.state.now(),
+            events: end..end,
+            logged: Vec::new(),
+        },
+    );
 }

@@ -10,17 +10,18 @@
 
 use std::collections::BTreeMap;
 
-use broker::BrokerView;
 use clock::{Duration, Instant, Now};
 use cluster::failure_detector::{Effect, FailureDetector, PeerState};
+use futures_channel::oneshot::Receiver;
 use mac::NodeId;
 use planted_bugs::Bug;
-use reports::{MemberEvent, MemberEventKind};
+use reports::{MemberEvent, MemberEventKind, MemberEventPage};
 use serde_json::Value;
-use store::{Member, MemberStatus};
+use store::{Change, Member, MemberStatus};
 
-use crate::machine::{Node, Phase};
-use crate::membership::proposals::Housekeeping;
+use crate::context::{Advance, Context, Phase};
+use crate::feeds::MemberFeed;
+use crate::membership::housekeeper::{Housekeeper, Housekeeping};
 use crate::peers::PeerMessage;
 
 /// Minimum time between two proposals to change the same member's status.
@@ -83,6 +84,7 @@ pub(crate) struct Liveness {
     /// counts the membership events caused by the log entry at that index. The tuple's third field
     /// counts the membership events that this node has detected locally.
     sequences: (u64, u64, u64),
+    feed: MemberFeed,
 }
 
 impl Liveness {
@@ -96,10 +98,11 @@ impl Liveness {
             check_at: None,
             known: BTreeMap::new(),
             sequences: (0, 0, 0),
+            feed: MemberFeed::default(),
         }
     }
 
-    /// Returns the time at which [`Node::poll_detector`] must next be called, and a short string
+    /// Returns the time at which [`Self::poll_detector`] must next be called, and a short string
     /// that describes the reason.
     pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let check = self.check_at.map(|at| (at, "status of members"));
@@ -241,116 +244,142 @@ impl Liveness {
         let known = self.known.get_mut(&id);
         known.is_some_and(|known| !core::mem::replace(&mut known.reported, true))
     }
-}
 
-impl Node {
+    pub(crate) fn member_events(
+        &mut self,
+        after: Option<u64>,
+        wait: bool,
+    ) -> Receiver<MemberEventPage> {
+        self.feed.watch(after, wait)
+    }
+
+    /// Emits the events of the members that have changed. Returns whether any may have.
+    pub(crate) fn follow(&mut self, cx: &mut Context, now: Now, advance: Advance<'_>) -> bool {
+        let Advance::Entry { applied, .. } = advance else {
+            self.members_restored(cx, now);
+            return true;
+        };
+        let mut has_changed = false;
+        for change in &applied.changes {
+            if let Change::Member(id) = change {
+                self.member_changed(cx, now, *id);
+                has_changed = true;
+            }
+        }
+        has_changed
+    }
+
     /// Emits a `PartitionOccurred` event for a node that has stopped responding without closing its
     /// connection. The event might be a false alarm, because a peer that has lost power looks the
     /// same as a peer behind a network partition.
-    pub(crate) fn handle_peer_silent(&mut self, now: Now, node: NodeId) {
-        if self.liveness.mark_reported(node) {
-            self.seen(now, node, MemberEventKind::PartitionOccurred);
+    pub(crate) fn handle_peer_silent(&mut self, cx: &mut Context, now: Now, node: NodeId) {
+        if self.mark_reported(node) {
+            self.seen(cx, now, node, MemberEventKind::PartitionOccurred);
         }
     }
 
     /// Records that another node is alive.
-    pub(crate) fn handle_alive(&mut self, now: Now, node: NodeId) {
-        self.liveness.detector.handle_received(now.instant, node.0);
-        let confirmed = self.liveness.probes.extract_if(.., |(_, target, _)| *target == node);
+    pub(crate) fn handle_alive(&mut self, cx: &mut Context, now: Now, node: NodeId) {
+        self.detector.handle_received(now.instant, node.0);
+        let confirmed = self.probes.extract_if(.., |(_, target, _)| *target == node);
         for (requester, target, until) in confirmed {
             if now.instant <= until {
-                self.peers.send(requester, PeerMessage::Probed { target });
+                cx.peers.send(requester, PeerMessage::Probed { target });
             }
         }
     }
 
     /// Notifies the failure detector that the link to another node has gone down.
     pub(crate) fn handle_link_down(&mut self, now: Now, node: NodeId) {
-        self.liveness.detector.handle_lost(now.instant, node.0);
-    }
-
-    /// Responds to a ping from another node.
-    pub(crate) fn handle_ping(&mut self, now: Now, node: NodeId) {
-        let (applied, boot) = (self.state.applied_index(), self.boot);
-        let buffered = u64::try_from(self.mac.backlog(now.instant)).ok();
-        self.peers.send(node, PeerMessage::Pong { applied, boot, buffered });
+        self.detector.handle_lost(now.instant, node.0);
     }
 
     pub(crate) fn handle_pong(&mut self, node: NodeId, report: PeerReport) {
-        self.liveness.reports.insert(node, report);
+        self.reports.insert(node, report);
     }
 
     /// Handles an indirect probe: pings the node `target` on behalf of the node `requester`.
-    pub(crate) fn handle_probe(&mut self, now: Now, requester: NodeId, target: NodeId) {
-        if self.liveness.probes.len() < PROBES_MAX {
-            let until = now.instant + self.liveness.probe_timeout;
-            self.liveness.probes.push((requester, target, until));
-            self.peers.send(target, PeerMessage::Ping);
+    pub(crate) fn handle_probe(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        requester: NodeId,
+        target: NodeId,
+    ) {
+        if self.probes.len() < PROBES_MAX {
+            let until = now.instant + self.probe_timeout;
+            self.probes.push((requester, target, until));
+            cx.peers.send(target, PeerMessage::Ping);
         }
     }
 
     pub(crate) fn handle_probed(&mut self, now: Now, via: NodeId, target: NodeId) {
-        self.liveness.detector.handle_probe_response(now.instant, target.0, via.0, true);
+        self.detector.handle_probe_response(now.instant, target.0, via.0, true);
     }
 
     /// Passes the current list of cluster members to the failure detector.
-    pub(crate) fn watch_members(&mut self, now: Now) {
-        let live = self.state.live_members().map(|(id, _)| id.0).collect();
-        self.liveness.detector.set_members(now.instant, &live);
-        self.liveness.reports.retain(|id, _| live.contains(&id.0));
-        self.liveness.changed_at.retain(|id, _| live.contains(&id.0));
+    pub(crate) fn watch_members(&mut self, cx: &Context, now: Now) {
+        let live = cx.state.live_members().map(|(id, _)| id.0).collect();
+        self.detector.set_members(now.instant, &live);
+        self.reports.retain(|id, _| live.contains(&id.0));
+        self.changed_at.retain(|id, _| live.contains(&id.0));
     }
 
     /// Lets the failure detector handle its timeouts, and discards indirect probes that have
     /// expired.
-    pub(crate) fn handle_silence(&mut self, now: Now) {
-        self.liveness.detector.handle_timeout(now.instant);
-        self.liveness.probes.retain(|(_, _, until)| now.instant <= *until);
+    pub(crate) fn handle_timeout(&mut self, now: Now) {
+        self.detector.handle_timeout(now.instant);
+        self.probes.retain(|(_, _, until)| now.instant <= *until);
     }
 
     /// Sends the failure detector's pings and indirect probes to other nodes, and publishes the
     /// detector's findings as events. On the Raft leader, this function also proposes any necessary
     /// changes to member statuses.
-    pub(crate) fn poll_detector(&mut self, now: Now) {
-        while let Some(effect) = self.liveness.detector.poll_effect() {
+    pub(crate) fn poll_detector(
+        &mut self,
+        cx: &mut Context,
+        housekeeper: &mut Housekeeper,
+        now: Now,
+    ) {
+        while let Some(effect) = self.detector.poll_effect() {
             match effect {
-                Effect::Ping { to } => self.peers.send(NodeId(to), PeerMessage::Ping),
+                Effect::Ping { to } => cx.peers.send(NodeId(to), PeerMessage::Ping),
                 Effect::ProbeVia { via, target } => {
                     let target = NodeId(target);
-                    self.peers.send(NodeId(via), PeerMessage::Probe { target });
+                    cx.peers.send(NodeId(via), PeerMessage::Probe { target });
                 }
                 Effect::Suspected { node } => {
-                    self.seen(now, NodeId(node), MemberEventKind::Suspected)
+                    self.seen(cx, now, NodeId(node), MemberEventKind::Suspected)
                 }
                 Effect::Down { node } => {
-                    self.liveness.reports.remove(&NodeId(node));
-                    self.seen(now, NodeId(node), MemberEventKind::Unheard);
+                    self.reports.remove(&NodeId(node));
+                    self.seen(cx, now, NodeId(node), MemberEventKind::Unheard);
                 }
                 Effect::Up { node } => {
-                    self.seen(now, NodeId(node), MemberEventKind::Heard);
-                    self.short_partition_ended(now, NodeId(node));
+                    self.seen(cx, now, NodeId(node), MemberEventKind::Heard);
+                    self.short_partition_ended(cx, now, NodeId(node));
                 }
             }
         }
-        if self.liveness.check_at.is_some_and(|at| at <= now.instant) {
-            self.liveness.check_at = None;
+        if self.check_at.is_some_and(|at| at <= now.instant) {
+            self.check_at = None;
         }
-        self.write_statuses(now);
+        self.write_statuses(cx, housekeeper, now);
     }
 
     /// Emits `PartitionHealed` after a brief network partition. This handles the case where the
     /// partition ended before the cluster could mark the member as down.
-    fn short_partition_ended(&mut self, now: Now, node: NodeId) {
-        let Some(known) = self.liveness.known.get_mut(&node) else { return };
+    fn short_partition_ended(&mut self, cx: &mut Context, now: Now, node: NodeId) {
+        let Some(known) = self.known.get_mut(&node) else { return };
         if known.status == MemberStatus::Up && core::mem::take(&mut known.reported) {
-            self.seen(now, node, MemberEventKind::PartitionHealed);
+            self.seen(cx, now, node, MemberEventKind::PartitionHealed);
         }
     }
 
     /// Publishes a membership event that this node detected locally, such as a member falling
     /// silent. This method also counts the event in the `tern_members_total` metric.
-    fn seen(&mut self, now: Now, node: NodeId, event: MemberEventKind) {
-        self.metrics.members.count(match event {
+    fn seen(&mut self, cx: &mut Context, now: Now, node: NodeId, event: MemberEventKind) {
+        cx.metrics.members.count(match event {
             MemberEventKind::Suspected => "suspected",
             MemberEventKind::Unheard => "unheard",
             MemberEventKind::Heard => "heard",
@@ -364,120 +393,135 @@ impl Node {
             | MemberEventKind::Cleaned
             | MemberEventKind::Left => return,
         });
-        let index = self.state.applied_index();
-        let name = self.state.member_name(node);
-        if let Some(sequence) = self.liveness.next_sequence(index, false) {
-            let (node_id, time) = (node.0, now.wall);
-            self.publish(now, MemberEvent { sequence, event, name, node_id, time });
+        let index = cx.state.applied_index();
+        let name = cx.state.member_name(node);
+        if let Some(sequence) = self.next_sequence(index, false) {
+            self.publish(
+                cx,
+                now,
+                MemberEvent { sequence, event, name, node_id: node.0, time: now.wall },
+            );
         }
     }
 
     /// Publishes a membership event to API clients and on this node's `$SYS` topics. Only MQTT
     /// clients with server-wide access receive the event.
-    fn publish(&mut self, now: Now, event: MemberEvent) {
-        let own = self.state.member_name(self.node);
+    fn publish(&mut self, cx: &mut Context, now: Now, event: MemberEvent) {
+        let own = cx.state.member_name(cx.node);
         if let Ok(json) = serde_json::to_vec(&event)
             && let Ok(Value::String(kind)) = serde_json::to_value(event.event)
         {
             let topic = format!("$SYS/brokers/{own}/cluster/{kind}");
-            self.broker.handle_notice(BrokerView { now, state: &self.state }, &topic, json);
+            cx.publish_notice(now, &topic, json);
         }
-        self.member_feed.add(event);
+        self.feed.add(event);
     }
 
     /// Emits events after the cluster has committed a change to a member's status.
-    pub(crate) fn member_changed(&mut self, now: Now, id: NodeId) {
-        let Some(member) = self.state.member(id).cloned() else { return };
-        for event in self.liveness.transitions(id, &member) {
-            let Some(sequence) = self.liveness.next_sequence(self.state.applied_index(), true)
-            else {
+    fn member_changed(&mut self, cx: &mut Context, now: Now, id: NodeId) {
+        let Some(member) = cx.state.member(id).cloned() else { return };
+        for event in self.transitions(id, &member) {
+            let Some(sequence) = self.next_sequence(cx.state.applied_index(), true) else {
                 return;
             };
-            let (name, time) = (member.identity.name.clone(), self.state.now());
+            let name = member.identity.name.clone();
             // A booting node replays old Raft entries, and must not write log messages about those
             // past changes a second time.
-            if matches!(event, MemberEventKind::Down)
-                && self.phase == Phase::Serving
-                && id != self.node
+            if matches!(event, MemberEventKind::Down) && cx.phase == Phase::Serving && id != cx.node
             {
                 tracing::info!(node = name, "the cluster counts a member as down");
             }
-            let event = MemberEvent { sequence, event, name, node_id: id.0, time };
-            self.publish(now, event);
+            let event = MemberEvent { sequence, event, name, node_id: id.0, time: cx.state.now() };
+            self.publish(cx, now, event);
         }
     }
 
     /// Emits events for the members whose status changed when this node installed a Raft snapshot.
     /// If this node knew of no members before the snapshot, the method records each member's status
     /// without emitting events.
-    pub(crate) fn members_restored(&mut self, now: Now) {
-        let first = self.liveness.known.is_empty();
-        let ids: Vec<NodeId> = self.state.members().map(|(id, _)| id).collect();
+    fn members_restored(&mut self, cx: &mut Context, now: Now) {
+        let first = self.known.is_empty();
+        let ids: Vec<NodeId> = cx.state.members().map(|(id, _)| id).collect();
         for id in ids {
             if first {
-                let Some(member) = self.state.member(id) else { continue };
+                let Some(member) = cx.state.member(id) else { continue };
                 let down_boot = (member.status == MemberStatus::Down).then_some(member.boot);
-                let (status, partitioned, reported) = (member.status, false, false);
-                let known = KnownStatus { status, down_boot, partitioned, reported };
-                self.liveness.known.insert(id, known);
+                let known = KnownStatus {
+                    status: member.status,
+                    down_boot,
+                    partitioned: false,
+                    reported: false,
+                };
+                self.known.insert(id, known);
             } else {
-                self.member_changed(now, id);
+                self.member_changed(cx, now, id);
             }
         }
     }
 
     /// Proposes a status change for each member whose status in the replicated state is out of
     /// date. Only the Raft leader does this, based on its failure detector.
-    fn write_statuses(&mut self, now: Now) {
-        let leads = self.leader == Some(self.node) && self.quorum;
-        if !leads || self.phase != Phase::Serving || self.state.cluster().is_none() {
+    fn write_statuses(&mut self, cx: &mut Context, housekeeper: &mut Housekeeper, now: Now) {
+        let leads = cx.is_leader() && cx.quorum;
+        if !leads || cx.phase != Phase::Serving || cx.state.cluster().is_none() {
             return;
         }
-        let applied = self.state.applied_index();
+        let applied = cx.state.applied_index();
         let mut changes = Vec::new();
         let mut proposed = false;
-        for (id, member) in self.state.live_members() {
-            let own = id == self.node;
-            let life =
-                if own { Some(PeerState::Alive) } else { self.liveness.detector.state(id.0) };
+        for (id, member) in cx.state.live_members() {
+            let own = id == cx.node;
+            let life = if own { Some(PeerState::Alive) } else { self.detector.state(id.0) };
             let report = match own {
                 true => Some(PeerReport { applied, boot: member.boot, buffered: 0 }),
-                false => self.liveness.reports.get(&id).copied(),
+                false => self.reports.get(&id).copied(),
             };
             let Some(life) = life else { continue };
             use MemberStatus::{Cleaned, Down, Healing};
             let returns = matches!(member.status, Down | Healing | Cleaned);
             match wanted(member, life, report, applied) {
                 Some(status) => changes.push((id, status)),
-                None if returns && life == PeerState::Alive && self.liveness.check_at.is_none() => {
-                    self.peers.send(id, PeerMessage::Ping);
+                None if returns && life == PeerState::Alive && self.check_at.is_none() => {
+                    cx.peers.send(id, PeerMessage::Ping);
                     proposed = true;
                 }
                 None => {}
             }
         }
         if proposed {
-            self.liveness.check_at(now.instant + PING_EVERY);
+            self.check_at(now.instant + PING_EVERY);
         }
         for (id, status) in changes {
-            self.write_status(now.instant, id, status);
+            self.write_status(cx, housekeeper, now.instant, id, status);
         }
     }
 
-    fn write_status(&mut self, now: Instant, id: NodeId, status: MemberStatus) {
-        let is_pending =
-            |own: &Housekeeping| matches!(own, Housekeeping::Status(of, _) if *of == id);
-        if self.housekeeping.values().any(is_pending) {
+    fn write_status(
+        &mut self,
+        cx: &mut Context,
+        housekeeper: &mut Housekeeper,
+        now: Instant,
+        id: NodeId,
+        status: MemberStatus,
+    ) {
+        if housekeeper.status_changes().any(|member| member == id) {
             return;
         }
-        if let Some(at) = self.liveness.changed_at.get(&id)
+        if let Some(at) = self.changed_at.get(&id)
             && now < *at + CHANGE_EVERY
         {
-            return self.liveness.check_at(*at + CHANGE_EVERY);
+            return self.check_at(*at + CHANGE_EVERY);
         }
-        self.liveness.changed_at.insert(id, now);
-        self.start_housekeeping(Housekeeping::Status(id, status));
+        self.changed_at.insert(id, now);
+        housekeeper.start(cx, Housekeeping::Status(id, status));
     }
+}
+
+/// Responds to a ping from another node.
+pub(crate) fn handle_ping(cx: &mut Context, now: Now, node: NodeId) {
+    let applied = cx.state.applied_index();
+    let buffered = u64::try_from(cx.mac.backlog(now.instant)).ok();
+    cx.peers.send(node, PeerMessage::Pong { applied, boot: cx.boot, buffered });
 }
 
 #[cfg(test)]

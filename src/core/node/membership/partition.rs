@@ -7,12 +7,11 @@ use clock::{Now, WallTime};
 use cluster::partition::{Partitions, Views, partitions};
 use mac::NodeId;
 use reports::{Autoheal, PartitionInfo, PartitionView};
-use store::State;
 use store::limits::MEMBERS_MAX;
 
-use crate::machine::Node;
-use crate::membership::rules::{HealMode, MemberSettings};
-use crate::peers::{PeerMessage, Peers};
+use crate::context::Context;
+use crate::membership::rules::HealMode;
+use crate::peers::PeerMessage;
 
 /// Tracks the connectivity between cluster members, in order to detect network partitions.
 #[derive(Debug, Default)]
@@ -31,19 +30,15 @@ pub(crate) struct Partition {
 /// This node's view of the network connectivity between the cluster's members.
 #[derive(Clone, Copy)]
 pub(crate) struct Connectivity<'a> {
-    pub(crate) node: NodeId,
-    pub(crate) state: &'a State,
-    pub(crate) peers: &'a Peers,
-    pub(crate) partition: &'a Partition,
-    pub(crate) leader: Option<NodeId>,
-    pub(crate) rules: MemberSettings,
+    cx: &'a Context,
+    partition: &'a Partition,
 }
 
 impl Connectivity<'_> {
     /// Returns the members that this node can reach, including itself.
     fn reachable(&self) -> BTreeSet<NodeId> {
-        let live = self.state.live_members().map(|(id, _)| id);
-        live.filter(|id| *id == self.node || self.peers.is_connected(*id)).collect()
+        let live = self.cx.state.live_members().map(|(id, _)| id);
+        live.filter(|id| *id == self.cx.node || self.cx.peers.is_connected(*id)).collect()
     }
 
     fn views(&self) -> Views {
@@ -51,23 +46,23 @@ impl Connectivity<'_> {
         let reachable = self.reachable();
         let others = self.partition.others.iter().filter(|(id, _)| reachable.contains(id));
         let others = others.map(|(id, reachable)| (id.0, ids(reachable)));
-        others.chain([(self.node.0, ids(&reachable))]).collect()
+        others.chain([(self.cx.node.0, ids(&reachable))]).collect()
     }
 
     fn sides(&self) -> Partitions {
-        let members = self.state.live_members().map(|(id, _)| id.0).collect();
+        let members = self.cx.state.live_members().map(|(id, _)| id.0).collect();
         partitions(&members, &self.views())
     }
 
     /// Returns a description of the cluster's network connectivity, for display to operators.
     pub(crate) fn info(&self) -> PartitionInfo {
         let name = |id: &u64| {
-            let member = self.state.member(NodeId(*id));
+            let member = self.cx.state.member(NodeId(*id));
             member.map_or_else(|| id.to_string(), |member| member.identity.name.clone())
         };
         let names = |ids: &BTreeSet<u64>| ids.iter().map(name).collect::<Vec<_>>();
         let Partitions { cliques, unreachable } = self.sides();
-        let leader = self.leader.map(|id| id.0);
+        let leader = self.cx.leader.map(|id| id.0);
         let majority = cliques.iter().find(|one| leader.is_some_and(|id| one.contains(&id)));
         let view = |(id, reachable): (&u64, &BTreeSet<u64>)| PartitionView {
             name: name(id),
@@ -77,13 +72,13 @@ impl Connectivity<'_> {
         PartitionInfo {
             partitioned: self.partition.since.is_some(),
             since: self.partition.since,
-            reporter: name(&self.node.0),
+            reporter: name(&self.cx.node.0),
             views: self.views().iter().map(view).collect(),
             cliques: cliques.iter().map(names).collect(),
             unheard: names(&unreachable),
             majority: majority.map(names).unwrap_or_default(),
             coordinator: leader.as_ref().map(name),
-            autoheal: match (self.rules.autoheal, self.rules.heal_mode) {
+            autoheal: match (self.cx.rules.autoheal, self.cx.rules.heal_mode) {
                 (None, _) => Autoheal::Off,
                 (Some(_), HealMode::Merge) => Autoheal::Merge,
                 (Some(_), HealMode::Reboot) => Autoheal::Reboot,
@@ -92,37 +87,41 @@ impl Connectivity<'_> {
     }
 }
 
-impl Node {
-    fn connectivity(&self) -> Connectivity<'_> {
-        let Self { node, state, peers, partition, leader, rules, .. } = self;
-        Connectivity { node: *node, state, peers, partition, leader: *leader, rules: *rules }
+impl Partition {
+    pub(crate) fn connectivity<'a>(&'a self, cx: &'a Context) -> Connectivity<'a> {
+        Connectivity { cx, partition: self }
     }
 
     /// Sends this node's list of reachable members to the other nodes, if the list has changed.
-    pub(crate) fn report_reachable(&mut self, now: Now) {
-        let reachable = self.connectivity().reachable();
-        if reachable != self.partition.reported {
-            self.partition.reported.clone_from(&reachable);
-            self.peers
-                .broadcast(&PeerMessage::Reachable { nodes: reachable.into_iter().collect() });
+    pub(crate) fn report_reachable(&mut self, cx: &mut Context, now: Now) {
+        let reachable = self.connectivity(cx).reachable();
+        if reachable != self.reported {
+            self.reported.clone_from(&reachable);
+            cx.peers.broadcast(&PeerMessage::Reachable { nodes: reachable.into_iter().collect() });
         }
-        let is_whole = self.connectivity().sides().are_whole();
-        let since = self.partition.since.unwrap_or(now.wall);
-        self.partition.since = (!is_whole).then_some(since);
+        let is_whole = self.connectivity(cx).sides().are_whole();
+        let since = self.since.unwrap_or(now.wall);
+        self.since = (!is_whole).then_some(since);
     }
 
     /// Sends this node's list of reachable members to a node that has just connected.
-    pub(crate) fn report_reachable_to(&mut self, node: NodeId) {
-        let nodes = self.connectivity().reachable().into_iter().collect();
-        self.peers.send(node, PeerMessage::Reachable { nodes });
+    pub(crate) fn report_reachable_to(&self, cx: &mut Context, node: NodeId) {
+        let nodes = self.connectivity(cx).reachable().into_iter().collect();
+        cx.peers.send(node, PeerMessage::Reachable { nodes });
     }
 
-    pub(crate) fn handle_reachable(&mut self, now: Now, from: NodeId, nodes: Vec<NodeId>) {
-        if self.partition.others.len() >= MEMBERS_MAX {
-            let reachable = self.connectivity().reachable();
-            self.partition.others.retain(|id, _| reachable.contains(id));
+    pub(crate) fn handle_reachable(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        from: NodeId,
+        nodes: Vec<NodeId>,
+    ) {
+        if self.others.len() >= MEMBERS_MAX {
+            let reachable = self.connectivity(cx).reachable();
+            self.others.retain(|id, _| reachable.contains(id));
         }
-        self.partition.others.insert(from, nodes.into_iter().collect());
-        self.report_reachable(now);
+        self.others.insert(from, nodes.into_iter().collect());
+        self.report_reachable(cx, now);
     }
 }

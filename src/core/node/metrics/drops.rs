@@ -9,11 +9,12 @@ use lorawan::{GatewayEui, Uplink};
 use mac::transition::{GAP_DEPTH, gap_of};
 use mac::{FrameOutcome, FrameReport, UplinkError};
 use reports::metrics::catalog;
-use reports::{DropInfo, Metric};
-use store::{Dropped, Event, EventRecord};
+use reports::{DropInfo, Metric, WatchLine};
+use store::{Dropped, Event};
 
+use crate::context::{Advance, Context, Phase};
+use crate::frames::notices;
 use crate::live_view;
-use crate::machine::{Node, Phase};
 
 /// Drops of one reason are logged again only after they have paused for this long.
 const LOG_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
@@ -236,137 +237,117 @@ impl Drops {
     }
 }
 
-impl Node {
-    /// Counts datagrams that the I/O layer has dropped unread, and the frames in them.
-    pub fn count_overload(&mut self, now: Now, (datagrams, frames): (u64, u64)) {
-        if datagrams > 0 {
-            self.metrics.gateway_refused.add("overloaded", datagrams);
-        }
-        if frames > 0 {
-            self.metrics.uplinks_refused.add("overloaded", frames);
-            self.metrics.drops.add(now, DropReason::UplinkOverload, frames, "");
-        }
+/// Counts what a log entry has dropped. A starting node replays entries that it has counted
+/// before.
+pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
+    let Advance::Entry { applied, .. } = advance else { return };
+    if cx.phase == Phase::Starting {
+        return;
     }
-
-    /// Counts what a log entry has dropped. A starting node replays entries that it has counted
-    /// before.
-    pub(crate) fn count_applied_drops(
-        &mut self,
-        now: Now,
-        dropped: &[Dropped],
-        events: &[EventRecord],
-    ) {
-        if self.phase == Phase::Starting {
-            return;
-        }
-        for one in dropped {
-            let (reason, count, subject) = match one {
-                Dropped::QueueFull { client_id } => (DropReason::SessionQueueFull, 1, client_id),
-                Dropped::SessionExpired { client_id, messages } => {
-                    (DropReason::SessionExpired, *messages, client_id)
-                }
-                Dropped::MulticastItem { group } => (DropReason::MulticastMissed, 1, group),
-                Dropped::MulticastFCnt => {
-                    (DropReason::MulticastFCntForgotten, 1, &"a deleted group".to_owned())
-                }
-                Dropped::NotRetained { topic } => (DropReason::RetainedFull, 1, topic),
-                Dropped::Will { client_id } => (DropReason::WillNotStored, 1, client_id),
-            };
-            self.metrics.drops.add(now, reason, count, subject);
-            if matches!(reason, DropReason::SessionQueueFull | DropReason::SessionExpired) {
-                self.broker.count_dropped(count);
+    for dropped in &applied.dropped {
+        let (reason, count, subject) = match dropped {
+            Dropped::QueueFull { client_id } => (DropReason::SessionQueueFull, 1, client_id),
+            Dropped::SessionExpired { client_id, messages } => {
+                (DropReason::SessionExpired, *messages, client_id)
             }
-        }
-        for record in events {
-            if let Event::Log { context, .. } = &record.event
-                && context.contains_key("queue_item_id")
-            {
-                let device = record.device.dev_eui.to_string();
-                self.metrics.drops.add(now, DropReason::DownlinkDiscarded, 1, &device);
+            Dropped::MulticastItem { group } => (DropReason::MulticastMissed, 1, group),
+            Dropped::MulticastFCnt => {
+                (DropReason::MulticastFCntForgotten, 1, &"a deleted group".to_owned())
             }
-        }
-    }
-
-    /// Counts a frame that a halted node cannot take, and that its gateway does not send again.
-    pub(crate) fn count_unserved_uplink(&mut self, now: Now, gateway: GatewayEui) {
-        self.metrics.uplinks_refused.count("not_serving");
-        self.metrics.drops.add(now, DropReason::UplinkNotServing, 1, &gateway.to_string());
-    }
-
-    /// Counts a refused frame as dropped, if its reading may be lost.
-    pub(crate) fn count_refused_uplink(&mut self, now: Now, rx: &Uplink, error: &UplinkError) {
-        if matches!(error, UplinkError::Overloaded { .. }) {
-            self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
-        }
-        if let UplinkError::FCntGap { dev_eui, .. } = error {
-            self.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());
-        }
-        let UplinkError::FCntTooLow { dev_eui, f_cnt, last } = *error else { return };
-        let late_max = Duration::from_secs(self.state.late_max_s().into());
-        if late_max.is_zero() {
-            return;
-        }
-        let heard = rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time);
-        let age = heard.map_or(Duration::ZERO, |heard| now.wall.since(heard));
-        let is_too_deep = last.saturating_sub(f_cnt) > GAP_DEPTH && age > LIVE_WITHIN;
-        let session = self.state.device(dev_eui).and_then(|device| device.session.as_ref());
-        let was_skipped = session.is_some_and(|one| gap_of(one.gaps.as_deref(), f_cnt).is_some());
-        if age > late_max || is_too_deep {
-            self.metrics.drops.add(now, DropReason::UplinkTooOld, 1, &dev_eui.to_string());
-        } else if was_skipped {
-            self.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());
-        }
-    }
-
-    /// Counts a verified uplink that does not become an event, if the verdict reports one.
-    pub(crate) fn count_dropped_uplink(&mut self, now: Now, verdict: &FrameReport) {
-        let reason = if matches!(verdict.outcome, FrameOutcome::Dropped { .. }) {
-            DropReason::UplinkBufferFull
-        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
-            // A restart of the device ends its session, too, and no operator knows of that.
-            let may_restart = self.state.device(verdict.dev_eui).is_some_and(|device| {
-                device.skip_f_cnt_check && device.session.is_some() && !device.is_disabled
-            });
-            if may_restart { DropReason::UplinkFCnt } else { DropReason::UplinkDeviceGone }
-        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::FCntGap { .. })) {
-            DropReason::UplinkFCnt
-        } else {
-            return;
+            Dropped::NotRetained { topic } => (DropReason::RetainedFull, 1, topic),
+            Dropped::Will { client_id } => (DropReason::WillNotStored, 1, client_id),
         };
-        self.metrics.drops.add(now, reason, 1, &verdict.dev_eui.to_string());
+        cx.metrics.drops.add(now, reason, count, subject);
+        if matches!(reason, DropReason::SessionQueueFull | DropReason::SessionExpired) {
+            cx.broker.count_dropped(count);
+        }
     }
+    for record in &applied.events {
+        if let Event::Log { context, .. } = &record.event
+            && context.contains_key("queue_item_id")
+        {
+            let device = record.device.dev_eui.to_string();
+            cx.metrics.drops.add(now, DropReason::DownlinkDiscarded, 1, &device);
+        }
+    }
+}
 
-    /// Counts what the broker has dropped or refused since the last call, and shows its notes.
-    pub(crate) fn count_broker_drops(&mut self, now: Now) {
-        for (label, reason, count) in [
-            ("not_forwarded", DropReason::MessageNotForwarded, self.broker.take_unforwarded()),
-            ("slow_reader_qos0", DropReason::SlowReader, self.broker.take_unread()),
-            ("slow_reader_queue", DropReason::SlowReader, self.broker.take_overflowed()),
-            ("event_not_found", DropReason::EventNotFound, self.broker.take_events_missed()),
-        ] {
-            self.metrics.mqtt_refused.add(label, count);
-            self.metrics.drops.add(now, reason, count, "");
-        }
-        for note in self.broker.take_incidents() {
-            self.metrics.count_incident(&note);
-            if let Incident::NotEncoded { dev_eui, why } = &note {
-                self.notice(
-                    now,
-                    *dev_eui,
-                    (store::LogLevel::Error, store::LogCode::DownlinkCodec),
-                    why,
-                );
-            }
-            if let Incident::NotAllowed { name, .. } = &note {
-                self.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);
-            } else if let Incident::QuotaExceeded { name, .. }
-            | Incident::BadCommand { topic: name, .. } = &note
-            {
-                self.metrics.drops.add(now, DropReason::MessageRefused, 1, name);
-            }
-            if let Some(line) = live_view::broker(now, &note) {
-                self.show(now, line);
-            }
-        }
+/// Counts a frame that a halted node cannot take, and that its gateway does not send again.
+pub(crate) fn count_unserved_uplink(cx: &mut Context, now: Now, gateway: GatewayEui) {
+    cx.metrics.uplinks_refused.count("not_serving");
+    cx.metrics.drops.add(now, DropReason::UplinkNotServing, 1, &gateway.to_string());
+}
+
+/// Counts a refused frame as dropped, if its reading may be lost.
+pub(crate) fn count_refused_uplink(cx: &mut Context, now: Now, rx: &Uplink, error: &UplinkError) {
+    if matches!(error, UplinkError::Overloaded { .. }) {
+        cx.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
     }
+    if let UplinkError::FCntGap { dev_eui, .. } = error {
+        cx.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());
+    }
+    let UplinkError::FCntTooLow { dev_eui, f_cnt, last } = *error else { return };
+    let late_max = Duration::from_secs(cx.state.late_max_s().into());
+    if late_max.is_zero() {
+        return;
+    }
+    let heard = rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time);
+    let age = heard.map_or(Duration::ZERO, |heard| now.wall.since(heard));
+    let is_too_deep = last.saturating_sub(f_cnt) > GAP_DEPTH && age > LIVE_WITHIN;
+    let session = cx.state.device(dev_eui).and_then(|device| device.session.as_ref());
+    let was_skipped =
+        session.is_some_and(|session| gap_of(session.gaps.as_deref(), f_cnt).is_some());
+    if age > late_max || is_too_deep {
+        cx.metrics.drops.add(now, DropReason::UplinkTooOld, 1, &dev_eui.to_string());
+    } else if was_skipped {
+        cx.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());
+    }
+}
+
+/// Counts a verified uplink that does not become an event, if the verdict reports one.
+pub(crate) fn count_dropped_uplink(cx: &mut Context, now: Now, verdict: &FrameReport) {
+    let reason = if matches!(verdict.outcome, FrameOutcome::Dropped { .. }) {
+        DropReason::UplinkBufferFull
+    } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
+        // A restart of the device ends its session, too, and no operator knows of that.
+        let may_restart = cx.state.device(verdict.dev_eui).is_some_and(|device| {
+            device.skip_f_cnt_check && device.session.is_some() && !device.is_disabled
+        });
+        if may_restart { DropReason::UplinkFCnt } else { DropReason::UplinkDeviceGone }
+    } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::FCntGap { .. })) {
+        DropReason::UplinkFCnt
+    } else {
+        return;
+    };
+    cx.metrics.drops.add(now, reason, 1, &verdict.dev_eui.to_string());
+}
+
+/// Counts what the broker has dropped or refused since the last call, and returns the lines
+/// for the live view.
+pub(crate) fn count_broker_drops(cx: &mut Context, now: Now) -> Vec<WatchLine> {
+    for (label, reason, count) in [
+        ("not_forwarded", DropReason::MessageNotForwarded, cx.broker.take_unforwarded()),
+        ("slow_reader_qos0", DropReason::SlowReader, cx.broker.take_unread()),
+        ("slow_reader_queue", DropReason::SlowReader, cx.broker.take_overflowed()),
+        ("event_not_found", DropReason::EventNotFound, cx.broker.take_events_missed()),
+    ] {
+        cx.metrics.mqtt_refused.add(label, count);
+        cx.metrics.drops.add(now, reason, count, "");
+    }
+    let mut lines = Vec::new();
+    for note in cx.broker.take_incidents() {
+        cx.metrics.count_incident(&note);
+        if let Incident::NotEncoded { dev_eui, why } = &note {
+            notices::publish_error(cx, now, *dev_eui, store::LogCode::DownlinkCodec, why);
+        }
+        if let Incident::NotAllowed { name, .. } = &note {
+            cx.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);
+        } else if let Incident::QuotaExceeded { name, .. }
+        | Incident::BadCommand { topic: name, .. } = &note
+        {
+            cx.metrics.drops.add(now, DropReason::MessageRefused, 1, name);
+        }
+        lines.extend(live_view::broker(now, &note));
+    }
+    lines
 }

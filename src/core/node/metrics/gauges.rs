@@ -4,12 +4,12 @@
 
 use clock::Now;
 use gateway::Protocol;
-use reports::metrics::catalog;
-use reports::metrics::number;
+use reports::metrics::{catalog, number};
 use reports::{Metric, NodeState};
 use store::MemberStatus;
 
-use crate::machine::Node;
+use crate::context::Context;
+use crate::status;
 
 /// The member statuses, in the order in which the `tern_cluster_members` gauge lists them. Nodes
 /// with the status `Revoked` are no longer members, so the gauge does not count them.
@@ -22,63 +22,61 @@ const STATUSES: [MemberStatus; 6] = [
     MemberStatus::Cleaned,
 ];
 
-impl Node {
-    /// Returns all gauges of the node.
-    pub(crate) fn gauges(&self, now: Now) -> Vec<Metric> {
-        let state = &self.state;
-        let buffer = self.mac.buffer_stats();
-        let uptime_s = number(now.instant.as_micros()) / 1e6;
-        vec![
-            catalog::UPTIME_SECONDS.single(uptime_s),
-            catalog::READY.single(f64::from(self.node_state() == NodeState::Ready)),
-            catalog::QUORUM.single(f64::from(self.leader.is_some())),
-            catalog::LEADER.single(f64::from(self.leader == Some(self.node))),
-            self.members_by_status(),
-            catalog::LOG_APPLIED_INDEX.single(number(state.applied_index())),
-            catalog::DEVICES.single(number(state.device_count())),
-            self.gateways_by_state(now),
-            catalog::GATEWAY_CONNECTIONS.export(
-                [("station", Protocol::Station), ("mqtt", Protocol::Mqtt)].map(|(name, it)| {
-                    ([name.to_owned()], number(self.gateways.connections.count(it)))
-                }),
-            ),
-            catalog::DUTY_CYCLE_USED.single(self.mac.highest_airtime_share(now.instant)),
-            catalog::MQTT_CLIENTS.single(number(self.broker.client_count())),
-            catalog::MQTT_SESSIONS.single(number(state.client_session_count())),
-            catalog::FRAMES_IN_HAND.single(number(self.mac.frames_in_progress())),
-            catalog::FRAMES_KEPT.single(number(buffer.frames)),
-            catalog::FRAMES_KEPT_BYTES.single(number(buffer.bytes)),
-        ]
-    }
+/// Returns all gauges of the node.
+pub(crate) fn export(cx: &Context, now: Now) -> Vec<Metric> {
+    let state = &cx.state;
+    let buffer = cx.mac.buffer_stats();
+    let uptime_s = number(now.instant.as_micros()) / 1e6;
+    vec![
+        catalog::UPTIME_SECONDS.single(uptime_s),
+        catalog::READY.single(f64::from(cx.node_state() == NodeState::Ready)),
+        catalog::QUORUM.single(f64::from(cx.leader.is_some())),
+        catalog::LEADER.single(f64::from(cx.is_leader())),
+        members_by_status(cx),
+        catalog::LOG_APPLIED_INDEX.single(number(state.applied_index())),
+        catalog::DEVICES.single(number(state.device_count())),
+        gateways_by_state(cx, now),
+        catalog::GATEWAY_CONNECTIONS.export(
+            [("station", Protocol::Station), ("mqtt", Protocol::Mqtt)].map(|(name, protocol)| {
+                ([name.to_owned()], number(cx.gateways.connections.count(protocol)))
+            }),
+        ),
+        catalog::DUTY_CYCLE_USED.single(cx.mac.highest_airtime_share(now.instant)),
+        catalog::MQTT_CLIENTS.single(number(cx.broker.client_count())),
+        catalog::MQTT_SESSIONS.single(number(state.client_session_count())),
+        catalog::FRAMES_IN_HAND.single(number(cx.mac.frames_in_progress())),
+        catalog::FRAMES_KEPT.single(number(buffer.frames)),
+        catalog::FRAMES_KEPT_BYTES.single(number(buffer.bytes)),
+    ]
+}
 
-    /// Returns a gauge that counts the cluster members by status. The gauge has a sample for every
-    /// status, even if the count is 0, so that alert rules can refer to any status.
-    fn members_by_status(&self) -> Metric {
-        let members = |status: MemberStatus| {
-            let of_status = self.state.members().filter(|(_, one)| one.status == status);
-            ([status.name().to_owned()], number(of_status.count()))
-        };
-        catalog::CLUSTER_MEMBERS.export(STATUSES.map(members))
-    }
+/// Returns a gauge that counts the cluster members by status. The gauge has a sample for every
+/// status, even if the count is 0, so that alert rules can refer to any status.
+fn members_by_status(cx: &Context) -> Metric {
+    let members = |status: MemberStatus| {
+        let of_status = cx.state.members().filter(|(_, member)| member.status == status);
+        ([status.name().to_owned()], number(of_status.count()))
+    };
+    catalog::CLUSTER_MEMBERS.export(STATUSES.map(members))
+}
 
-    /// Returns a gauge that counts the registered gateways by state. A gateway is online if any
-    /// node in the cluster is receiving messages from it. If no node has received anything from a
-    /// registered gateway since booting, the gateway's state is `never_seen` rather than `offline`.
-    /// As a result, an alert on offline gateways does not fire for a gateway that has never
-    /// connected.
-    fn gateways_by_state(&self, now: Now) -> Metric {
-        let (mut online, mut offline, mut never_seen) = (0_u64, 0_u64, 0_u64);
-        for gateway in self.state.gateways() {
-            match self.gateway_path(now, gateway.gateway_id) {
-                Some(path) if path.is_present(gateway.stats_interval_s) => online += 1,
-                Some(_) => offline += 1,
-                None => never_seen += 1,
-            }
+/// Returns a gauge that counts the registered gateways by state. A gateway is online if any
+/// node in the cluster is receiving messages from it. If no node has received anything from a
+/// registered gateway since booting, the gateway's state is `never_seen` rather than `offline`.
+/// As a result, an alert on offline gateways does not fire for a gateway that has never
+/// connected.
+fn gateways_by_state(cx: &Context, now: Now) -> Metric {
+    let (mut online, mut offline, mut never_seen) = (0_u64, 0_u64, 0_u64);
+    for gateway in cx.state.gateways() {
+        match status::gateway_path(cx, now, gateway.gateway_id) {
+            Some(path) if path.is_present(gateway.stats_interval_s) => online += 1,
+            Some(_) => offline += 1,
+            None => never_seen += 1,
         }
-        let states = [("online", online), ("offline", offline), ("never_seen", never_seen)];
-        let states = states.map(|(state, count)| ([state.to_owned()], number(count)));
-        catalog::GATEWAYS.export(states)
     }
+    let states = [("online", online), ("offline", offline), ("never_seen", never_seen)];
+    let states = states.map(|(state, count)| ([state.to_owned()], number(count)));
+    catalog::GATEWAYS.export(states)
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 //! own status directly to its peers.
 
 mod cbor_context;
-mod dispatch;
 pub(crate) mod link;
 mod message;
 mod paths;

@@ -11,66 +11,64 @@ use reports::{Frame, FrameAnswer, FrameAttempt, FrameReception};
 use store::{Id, State};
 
 use super::record::Record;
+use crate::context::Context;
 use crate::live_view;
-use crate::machine::Node;
 
-impl Node {
-    /// Describes the record with this sequence number for a caller who may see it.
-    pub(super) fn describe(&self, scope: &TenantScope, sequence: u64, record: &Record) -> Frame {
-        let trace = &record.trace;
-        let parsed = lorawan::Frame::parse(&trace.phy_payload).ok();
-        let on_air = parsed.as_ref().and_then(data_of);
-        let content = trace.content.as_ref();
-        let airtime = |best: &ReceptionTrace| airtime_ms(best.modulation, &trace.phy_payload);
-        let frame = Frame {
-            id: Position { boot: self.boot, sequence }.id(self.node.0),
-            time: trace.received_at,
-            node: self.identity.name.clone(),
-            kind: record.kind,
-            outcome: record.result,
-            level: record.level,
-            reason: trace.outcome.reason().to_owned(),
-            verdict: trace.outcome.to_string(),
-            remedy: live_view::assess(&trace.outcome).2,
-            decided_after_ms: trace.decided_after.map(millis),
-            dev_eui: trace.dev_eui,
-            device_name: device_name(&self.state, trace.dev_eui, record.tenant),
-            application_id: record.application.map(|id| id.to_string()),
-            dev_addr: record.dev_addr,
-            gateway_id: record.gateway(),
-            f_cnt: content.map(|one| one.f_cnt).or(on_air.map(|one| u32::from(one.fcnt))),
-            f_port: on_air.map_or(content.and_then(|one| one.f_port), |one| one.f_port),
-            data: content.map(|one| STANDARD.encode(&one.data)),
-            phy_payload: STANDARD.encode(&trace.phy_payload),
-            fields: parsed
-                .as_ref()
-                .map(|one| fields(one, content.map(|one| &one.mac_commands[..]))),
-            airtime_ms: trace.receptions.first().and_then(airtime),
-            receptions: trace.receptions.iter().map(|one| self.reception(scope, one)).collect(),
-            answer: trace.answer.as_deref().map(answer),
-        };
-        super::decrypt_f_opts(&self.state, &self.vault, frame)
-    }
+/// Describes the record with this sequence number for a caller who may see it.
+pub(super) fn describe(cx: &Context, scope: &TenantScope, sequence: u64, record: &Record) -> Frame {
+    let trace = &record.trace;
+    let parsed = lorawan::Frame::parse(&trace.phy_payload).ok();
+    let on_air = parsed.as_ref().and_then(data_of);
+    let content = trace.content.as_ref();
+    let airtime = |best: &ReceptionTrace| airtime_ms(best.modulation, &trace.phy_payload);
+    let frame = Frame {
+        id: Position { boot: cx.boot, sequence }.id(cx.node.0),
+        time: trace.received_at,
+        node: cx.identity.name.clone(),
+        kind: record.kind,
+        outcome: record.result,
+        level: record.level,
+        reason: trace.outcome.reason().to_owned(),
+        verdict: trace.outcome.to_string(),
+        remedy: live_view::assess(&trace.outcome).2,
+        decided_after_ms: trace.decided_after.map(millis),
+        dev_eui: trace.dev_eui,
+        device_name: device_name(&cx.state, trace.dev_eui, record.tenant),
+        application_id: record.application.map(|id| id.to_string()),
+        dev_addr: record.dev_addr,
+        gateway_id: record.gateway(),
+        f_cnt: content.map(|content| content.f_cnt).or(on_air.map(|data| u32::from(data.fcnt))),
+        f_port: on_air.map_or(content.and_then(|content| content.f_port), |data| data.f_port),
+        data: content.map(|content| STANDARD.encode(&content.data)),
+        phy_payload: STANDARD.encode(&trace.phy_payload),
+        fields: parsed
+            .as_ref()
+            .map(|frame| fields(frame, content.map(|content| &content.mac_commands[..]))),
+        airtime_ms: trace.receptions.first().and_then(airtime),
+        receptions: trace.receptions.iter().map(|trace| reception(cx, scope, trace)).collect(),
+        answer: trace.answer.as_deref().map(answer),
+    };
+    super::decrypt_f_opts(&cx.state, &cx.vault, frame)
+}
 
-    fn reception(&self, scope: &TenantScope, one: &ReceptionTrace) -> FrameReception {
-        let gateway = self.state.gateway(one.gateway);
-        let gateway = gateway.filter(|gateway| scope.covers(Some(gateway.tenant_id)));
-        FrameReception {
-            gateway_id: one.gateway,
-            gateway_name: gateway.map(|gateway| gateway.name.clone()),
-            node: one.via.map_or_else(|| self.identity.name.clone(), |via| self.peer_name(via)),
-            frequency: one.frequency_hz,
-            data_rate: data_rate(one.modulation),
-            rssi: one.rssi_dbm.map(i32::from),
-            snr: one.snr_ddb.map(|ddb| f64::from(ddb) / 10.0),
-            after_ms: millis(one.after),
-        }
+fn reception(cx: &Context, scope: &TenantScope, trace: &ReceptionTrace) -> FrameReception {
+    let gateway = cx.state.gateway(trace.gateway);
+    let gateway = gateway.filter(|gateway| scope.covers(Some(gateway.tenant_id)));
+    FrameReception {
+        gateway_id: trace.gateway,
+        gateway_name: gateway.map(|gateway| gateway.name.clone()),
+        node: trace.via.map_or_else(|| cx.identity.name.clone(), |via| peer_name(cx, via)),
+        frequency: trace.frequency_hz,
+        data_rate: data_rate(trace.modulation),
+        rssi: trace.rssi_dbm.map(i32::from),
+        snr: trace.snr_ddb.map(|ddb| f64::from(ddb) / 10.0),
+        after_ms: millis(trace.after),
     }
+}
 
-    fn peer_name(&self, node: NodeId) -> String {
-        let member = self.state.member(node);
-        member.map_or_else(|| node.0.to_string(), |member| member.identity.name.clone())
-    }
+fn peer_name(cx: &Context, node: NodeId) -> String {
+    let member = cx.state.member(node);
+    member.map_or_else(|| node.0.to_string(), |member| member.identity.name.clone())
 }
 
 /// Returns the name of a device, if the device still belongs to `tenant`.

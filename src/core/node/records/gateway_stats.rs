@@ -10,7 +10,7 @@ use reports::question::REPORTS_MAX;
 use reports::{GatewayFailure, GatewayNode, GatewayProtocol, GatewayStat, GatewayStats};
 
 use super::Records;
-use crate::machine::Node;
+use crate::context::Context;
 use crate::status::wall_time;
 
 /// Maximum number of reports of all gateways, about 15 MB. With more than 1,000 gateways on one
@@ -24,49 +24,23 @@ const FAILURES_KEPT: Duration = Duration::from_secs(3_600);
 #[derive(Debug, Default)]
 pub(super) struct GatewayReports(BTreeMap<GatewayEui, VecDeque<GatewayStat>>);
 
-impl Node {
-    /// Returns what this node knows of a gateway.
-    pub(super) fn gateway_stats(&self, now: Now, gateway: GatewayEui) -> GatewayStats {
-        let reports = self.records.reports.0.get(&gateway).into_iter().flatten().copied().collect();
-        let own = self.gateways.known(gateway).map(|known| GatewayNode {
-            node: self.identity.name.clone(),
-            address: known.last_address.to_string(),
-            last_seen_at: wall_time(now, known.last_seen),
-            pull_age: known.path_at.map(|at| now.instant.since(at).as_secs_f64()),
-            protocol: match known.link.map(|link| link.protocol) {
-                None => GatewayProtocol::Udp,
-                Some(Protocol::Station) => GatewayProtocol::Station,
-                Some(Protocol::Mqtt) => GatewayProtocol::Mqtt,
-            },
-            connected_at: known
-                .link
-                .filter(|link| link.is_open)
-                .map(|link| wall_time(now, link.since)),
-            round_trip: known.link.and_then(|link| Some(link.round_trip?.as_secs_f64())),
-            software: self.gateways.connections.software(gateway).unwrap_or_default().to_owned(),
-        });
-        let (nodes, failures) = (own.into_iter().collect(), self.failures(now, gateway));
-        GatewayStats { reports, nodes, failures, unreachable: Vec::new() }
-    }
-
-    /// TLS fails before a station has named itself, so such a failure is told without its address.
-    fn failures(&self, now: Now, gateway: GatewayEui) -> Vec<GatewayFailure> {
-        let connections = &self.gateways.connections;
-        let own = connections.failures(Some(gateway)).map(|one| (one, one.from.to_string()));
-        let of_tls = connections
-            .failures(None)
-            .filter(|one| matches!(one.failure, Failure::Trust | Failure::Name));
-        let all = own.chain(of_tls.map(|one| (one, String::new())));
-        let recent = all.filter(|(one, _)| now.instant.since(one.at) < FAILURES_KEPT);
-        let told = recent.map(|(one, address)| GatewayFailure {
-            time: wall_time(now, one.at),
-            address,
-            reason: one.failure.reason().to_owned(),
-            cause: one.failure.to_string(),
-            remedy: one.failure.remedy().unwrap_or_default().to_owned(),
-        });
-        told.collect()
-    }
+/// TLS fails before a station has named itself, so such a failure is told without its address.
+fn failures(cx: &Context, now: Now, gateway: GatewayEui) -> Vec<GatewayFailure> {
+    let connections = &cx.gateways.connections;
+    let own = connections.failures(Some(gateway)).map(|failed| (failed, failed.from.to_string()));
+    let of_tls = connections
+        .failures(None)
+        .filter(|failed| matches!(failed.failure, Failure::Trust | Failure::Name));
+    let all = own.chain(of_tls.map(|failed| (failed, String::new())));
+    let recent = all.filter(|(failed, _)| now.instant.since(failed.at) < FAILURES_KEPT);
+    let told = recent.map(|(failed, address)| GatewayFailure {
+        time: wall_time(now, failed.at),
+        address,
+        reason: failed.failure.reason().to_owned(),
+        cause: failed.failure.to_string(),
+        remedy: failed.failure.remedy().unwrap_or_default().to_owned(),
+    });
+    told.collect()
 }
 
 impl Records {
@@ -93,5 +67,35 @@ impl Records {
             longitude: stat.longitude_deg,
             altitude: stat.altitude_m,
         });
+    }
+
+    /// Returns what this node knows of a gateway.
+    pub(super) fn gateway_stats(
+        &self,
+        cx: &Context,
+        now: Now,
+        gateway: GatewayEui,
+    ) -> GatewayStats {
+        let reports = self.reports.0.get(&gateway).into_iter().flatten().copied().collect();
+        let own = cx.gateways.known(gateway).map(|known| GatewayNode {
+            node: cx.identity.name.clone(),
+            address: known.last_address.to_string(),
+            last_seen_at: wall_time(now, known.last_seen),
+            pull_age: known.path_at.map(|at| now.instant.since(at).as_secs_f64()),
+            protocol: match known.link.map(|link| link.protocol) {
+                None => GatewayProtocol::Udp,
+                Some(Protocol::Station) => GatewayProtocol::Station,
+                Some(Protocol::Mqtt) => GatewayProtocol::Mqtt,
+            },
+            connected_at: known
+                .link
+                .filter(|link| link.is_open)
+                .map(|link| wall_time(now, link.since)),
+            round_trip: known.link.and_then(|link| Some(link.round_trip?.as_secs_f64())),
+            software: cx.gateways.connections.software(gateway).unwrap_or_default().to_owned(),
+        });
+        let nodes = own.into_iter().collect();
+        let failures = failures(cx, now, gateway);
+        GatewayStats { reports, nodes, failures, unreachable: Vec::new() }
     }
 }

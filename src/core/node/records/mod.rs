@@ -2,13 +2,13 @@
 //! devices that were refused, and the status reports of gateways.
 //!
 //! All of it lives in this node's memory, and no decision depends on it. Writing stores plain
-//! values; text is made only for a reader (`describe`). `gather` lets a caller read from all nodes.
+//! values; text is made only for a reader (`describe`). `questions` reads from all nodes.
 
 mod describe;
 mod f_opts;
 mod gateway_stats;
-mod gather;
 mod heard;
+mod questions;
 mod record;
 mod traffic;
 
@@ -22,9 +22,9 @@ use store::State;
 
 pub use self::f_opts::decrypt_f_opts;
 use self::gateway_stats::GatewayReports;
-use self::gather::OpenCalls;
-pub use self::gather::{Answers, QUESTIONS_MAX};
 use self::heard::HeardDevices;
+pub use self::questions::{Answers, QUESTIONS_MAX};
+pub(crate) use self::questions::{Envelope, Questions};
 pub(crate) use self::record::Record;
 use self::traffic::TrafficCounts;
 
@@ -50,7 +50,6 @@ pub(crate) struct Records {
     traffic: TrafficCounts,
     pub(crate) heard: HeardDevices,
     reports: GatewayReports,
-    pub(crate) calls: OpenCalls,
     /// The samples of `tern_records_total`.
     pub(crate) counts: ReasonCounts,
 }

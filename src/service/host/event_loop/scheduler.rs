@@ -251,7 +251,8 @@ impl<W: World> EventLoop<W> {
             now.instant.since(begun),
             self.datagrams.queue.has_backlog(),
         );
-        self.node.count_overload(now, self.datagrams.queue.take_dropped());
+        let (datagrams, frames) = self.datagrams.queue.take_dropped();
+        self.node.count_overload(now, datagrams, frames);
     }
 
     fn take_streams(&mut self) {

@@ -30,8 +30,9 @@ use gateway::{Acknowledging, KnownGateway};
 use lorawan::GatewayEui;
 use planted_bugs::Bug;
 
+use super::Node;
+use crate::context::Phase;
 use crate::effect::Effect;
-use crate::machine::{Node, Phase};
 
 /// Time limit for the gateways to switch to another node. A load balancer needs a few seconds to
 /// notice that a node is out of service. A packet forwarder sends a PULL_DATA every 5 to 10 s.
@@ -171,16 +172,16 @@ impl Node {
     ///
     /// * `ends`: whether the process exits when the drain is complete. The node emits
     ///   [`Effect::Drained`] when it is safe for the process to exit.
-    pub(crate) fn drain(&mut self, now: Now, ends: bool) {
-        let mut drain = match self.phase {
+    pub(super) fn drain(&mut self, now: Now, ends: bool) {
+        let mut drain = match self.cx.phase {
             Phase::Draining(drain) => drain,
             Phase::Starting | Phase::Serving => {
-                let has_served = self.phase == Phase::Serving && !self.halted;
+                let has_served = self.cx.phase == Phase::Serving && !self.cx.halted;
                 tracing::info!("this node drains: it takes over nothing new");
-                self.peers.set_serving(false);
+                self.cx.peers.set_serving(false);
                 let frames =
                     if has_served { Acknowledging::Frames } else { Acknowledging::Nothing };
-                self.gateways.set_acknowledging(frames);
+                self.cx.gateways.set_acknowledging(frames);
                 Drain::new(now.instant, has_served)
             }
         };
@@ -188,44 +189,44 @@ impl Node {
         // A request to stop wins over a pending restart.
         drain.restarts &= !ends;
         if drain.step == DrainStep::Done {
-            self.effects.push_back(Effect::Drained);
+            self.cx.effects.push_back(Effect::Drained);
         }
-        self.phase = Phase::Draining(drain);
+        self.cx.phase = Phase::Draining(drain);
         self.continue_drain(now);
     }
 
     /// Drains this node as for a shutdown, and then emits [`Effect::Restart`].
-    pub(crate) fn drain_and_restart(&mut self, now: Now) {
+    pub(super) fn drain_and_restart(&mut self, now: Now) {
         self.drain(now, false);
-        let Phase::Draining(drain) = &mut self.phase else { return };
+        let Phase::Draining(drain) = &mut self.cx.phase else { return };
         (drain.ends, drain.restarts) = (true, true);
         if planted_bugs::planted(Bug::RestartUndrained) {
             drain.step = DrainStep::Done;
-            self.effects.push_back(Effect::Restart);
+            self.cx.effects.push_back(Effect::Restart);
         }
     }
 
     /// Stops taking frames at once, and buffers those that are not committed yet. This is for a
     /// node that must restart without a drain, because it changes its cluster.
-    pub(crate) fn buffer_frames(&mut self, now: Now) {
-        if !matches!(self.phase, Phase::Draining(Drain { step: DrainStep::Done, .. })) {
-            self.halt(now, true);
-            self.mac.buffer_uncommitted(now);
+    pub(super) fn buffer_frames(&mut self, now: Now) {
+        if !matches!(self.cx.phase, Phase::Draining(Drain { step: DrainStep::Done, .. })) {
+            self.cx.halt(now, true);
+            self.cx.mac.buffer_uncommitted(now);
         }
     }
 
     /// Cancels a drain that an operator requested, and puts the node back into service. Does
     /// nothing if the node is draining in order to shut down.
-    pub(crate) fn end_drain(&mut self) {
-        if let Phase::Draining(Drain { ends: false, .. }) = self.phase {
+    pub(super) fn end_drain(&mut self) {
+        if let Phase::Draining(Drain { ends: false, .. }) = self.cx.phase {
             tracing::info!("this node serves again");
-            self.serve();
+            self.cx.serve();
         }
     }
 
     /// Handles the periodic timer that runs while the node is being taken out of service.
-    pub(crate) fn handle_drain_due(&mut self, now: Now) {
-        if let Phase::Draining(drain) = self.phase
+    pub(super) fn handle_drain_due(&mut self, now: Now) {
+        if let Phase::Draining(drain) = self.cx.phase
             && drain.poll_timeout().is_some_and(|at| at <= now.instant)
         {
             self.continue_drain(now);
@@ -233,55 +234,55 @@ impl Node {
     }
 
     fn continue_drain(&mut self, now: Now) {
-        let Phase::Draining(mut drain) = self.phase else { return };
+        let Phase::Draining(mut drain) = self.cx.phase else { return };
         self.disconnect_clients(now, &mut drain);
         // A station that finds no server waits ten seconds, so the balancer must notice first.
-        if self.peers.has_server() && now.instant.since(drain.began) >= BALANCER_NOTICES {
-            self.gateways.connections.close_stations(now.instant, false);
+        if self.cx.peers.has_server() && now.instant.since(drain.began) >= BALANCER_NOTICES {
+            self.cx.gateways.connections.close_stations(now.instant, false);
         }
         loop {
             let is_blocked = self.is_blocked(now.instant, &drain);
             let Some(step) = drain.advance(now.instant, is_blocked) else { break };
             match step {
                 DrainStep::Finishing => {
-                    self.gateways.set_acknowledging(Acknowledging::Nothing);
+                    self.cx.gateways.set_acknowledging(Acknowledging::Nothing);
                     if is_blocked {
                         tracing::info!("not all gateways have turned to another node in time");
                     }
                 }
                 DrainStep::Disconnecting => {
-                    self.gateways.connections.close_stations(now.instant, true);
-                    let downlinks = self.gateways.scheduled();
+                    self.cx.gateways.connections.close_stations(now.instant, true);
+                    let downlinks = self.cx.gateways.scheduled();
                     if downlinks > 0 {
                         tracing::warn!(downlinks, "downlinks are due after the stop: not sent");
                     }
                     if is_blocked {
-                        let frames = self.mac.frames_in_progress();
+                        let frames = self.cx.mac.frames_in_progress();
                         tracing::warn!(frames, "not all frames were committed in time");
-                        self.mac.buffer_uncommitted(now);
+                        self.cx.mac.buffer_uncommitted(now);
                     }
                     self.disconnect_clients(now, &mut drain);
                 }
                 DrainStep::Done => {
-                    self.broker.set_taking_frames(false);
+                    self.cx.broker.set_taking_frames(false);
                     let end = if drain.restarts { Effect::Restart } else { Effect::Drained };
-                    self.effects.push_back(end);
+                    self.cx.effects.push_back(end);
                 }
                 DrainStep::MovingGateways => {}
             }
         }
         drain.schedule_check(now.instant);
-        self.phase = Phase::Draining(drain);
+        self.cx.phase = Phase::Draining(drain);
     }
 
     /// Disconnects the draining node's MQTT clients if it is time to do so. Clients with messages
     /// in flight get a short grace period. If no other node is in service, the clients stay
     /// connected until the final step of the shutdown.
     fn disconnect_clients(&mut self, now: Now, drain: &mut Drain) {
-        let should_disconnect = drain.should_disconnect(now.instant, self.peers.has_server());
-        self.broker.set_serving(should_disconnect.is_none() && !drain.ends);
+        let should_disconnect = drain.should_disconnect(now.instant, self.cx.peers.has_server());
+        self.cx.broker.set_serving(should_disconnect.is_none() && !drain.ends);
         if let Some(all) = should_disconnect {
-            self.broker.disconnect_for_drain(BrokerView { now, state: &self.state }, all);
+            self.cx.broker.disconnect_for_drain(BrokerView { now, state: &self.cx.state }, all);
         }
     }
 
@@ -298,26 +299,31 @@ impl Node {
                     let is_used = is_recent(&now.since(known.last_seen));
                     is_used && draining < BALANCER_NOTICES
                         || own.filter(is_recent).is_some_and(|own| {
-                            self.peers.is_awaited_elsewhere(now, gateway, own, draining)
+                            self.cx.peers.is_awaited_elsewhere(now, gateway, own, draining)
                         })
                 };
-                let waits = self.gateways.connections.has_stations()
-                    || self.gateways.registered().filter(|(_, it)| it.link.is_none()).any(stays);
-                drain.ends && self.peers.has_server() && waits
+                let waits = self.cx.gateways.connections.has_stations()
+                    || self
+                        .cx
+                        .gateways
+                        .registered()
+                        .filter(|(_, known)| known.link.is_none())
+                        .any(stays);
+                drain.ends && self.cx.peers.has_server() && waits
             }
             DrainStep::Finishing if planted_bugs::planted(Bug::FramesDroppedAtStop) => false,
             DrainStep::Finishing => {
-                let sends = !self.peer_downlinks.is_empty() || self.gateways.scheduled() > 0;
-                self.mac.is_busy(now) || sends || !self.writes.is_empty()
+                let sends = !self.peer_downlinks.is_empty() || self.cx.gateways.scheduled() > 0;
+                self.cx.mac.is_busy(now) || sends || !self.writes.is_empty()
             }
             // Without a quorum, the clients' disconnections cannot be committed, so the node does
             // not wait for those commits. The cluster marks the node's MQTT clients as disconnected
             // when it learns that the node has rebooted.
             DrainStep::Disconnecting => {
-                let writes = self.broker.is_writing() || self.mac.buffer_stats().frames > 0;
+                let writes = self.cx.broker.is_writing() || self.cx.mac.buffer_stats().frames > 0;
                 let reads =
-                    self.broker.has_connections() || self.gateways.connections.has_stations();
-                reads || self.quorum && writes
+                    self.cx.broker.has_connections() || self.cx.gateways.connections.has_stations();
+                reads || self.cx.quorum && writes
             }
             DrainStep::Done => false,
         }

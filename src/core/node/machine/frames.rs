@@ -8,86 +8,95 @@ use broker::StreamId;
 use clock::Now;
 use gateway::{Failure, GatewaySettings, Output, Refusal, SendError, semtech};
 use lorawan::{Downlink, GatewayEui, TxAck, TxStatus, Uplink};
-use mac::FrameTrace;
+use mac::{FrameTrace, NodeId, UplinkError};
 use store::{Command, Proposal};
 
+use super::Node;
+use crate::context::Phase;
 use crate::effect::Effect;
+use crate::frames::{airtime, codecs, connections, local_records, notices, provisional};
 use crate::live_view;
-use crate::machine::{Node, Phase, state_view};
+use crate::metrics::drops;
 use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
 
 impl Node {
-    /// Returns how many frames this node has refused because their gateway is not registered.
-    pub const fn unregistered_frames(&self) -> u64 {
-        self.unregistered_frames
-    }
-
     fn handle_uplink(&mut self, now: Now, uplink: Uplink) {
-        let takes_frames = match &self.phase {
+        let takes_frames = match &self.cx.phase {
             Phase::Starting => false,
-            Phase::Serving => !self.halted,
-            Phase::Draining(drain) => drain.takes_frames() && !self.halted,
+            Phase::Serving => !self.cx.halted,
+            Phase::Draining(drain) => drain.takes_frames() && !self.cx.halted,
         };
         if !takes_frames {
             return self.keep_acknowledged(now, &uplink);
         }
-        let gateway = uplink.gateway;
-        let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
-        match self.mac.handle_uplink(now, &devices, uplink.clone()) {
-            Ok(()) => self.metrics.uplinks.count("taken_up"),
+        let (mac, devices) = self.cx.mac_with_view(now);
+        match mac.handle_uplink(now, &devices, uplink.clone()) {
+            Ok(()) => self.cx.metrics.uplinks.count("taken_up"),
             Err(error) => {
-                self.metrics.uplinks_refused.count(error.reason());
-                self.count_refused_uplink(now, &uplink, &error);
-                self.show(now, live_view::refused_uplink(now, gateway, &error));
-                let trace = FrameTrace::refused(now, &uplink, None, error);
-                self.records.add_refused(now, &self.state, trace);
+                drops::count_refused_uplink(&mut self.cx, now, &uplink, &error);
+                self.report_refused_uplink(now, &uplink, None, error);
             }
         }
+    }
+
+    /// Counts, shows and records a reception that was refused at once.
+    pub(super) fn report_refused_uplink(
+        &mut self,
+        now: Now,
+        uplink: &Uplink,
+        via: Option<NodeId>,
+        error: UplinkError,
+    ) {
+        self.cx.metrics.uplinks_refused.count(error.reason());
+        self.show(now, live_view::refused_uplink(now, uplink.gateway, &error));
+        self.records.add_refused(now, &self.cx.state, FrameTrace::refused(now, uplink, via, error));
     }
 
     /// TCP or MQTT has acknowledged a frame that a connection brings, so no other node gets it.
     fn keep_acknowledged(&mut self, now: Now, uplink: &Uplink) {
-        let is_owed = gateway::is_from_connection(uplink) && self.phase != Phase::Starting;
-        let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
-        if is_owed && self.mac.keep_uplink(now, &devices, uplink) {
-            self.metrics.uplinks.count("taken_up");
+        let is_owed = gateway::is_from_connection(uplink) && self.cx.phase != Phase::Starting;
+        let (mac, devices) = self.cx.mac_with_view(now);
+        if is_owed && mac.keep_uplink(now, &devices, uplink) {
+            self.cx.metrics.uplinks.count("taken_up");
         } else {
-            self.metrics.uplinks_refused.count("not_serving");
+            self.cx.metrics.uplinks_refused.count("not_serving");
         }
     }
 
-    pub(crate) fn handle_output(&mut self, now: Now, output: Output) {
+    pub(super) fn handle_output(&mut self, now: Now, output: Output) {
         match output {
             Output::Send { listener, to, bytes } => {
-                self.effects.push_back(Effect::SendDatagram { listener, to, bytes });
+                self.cx.effects.push_back(Effect::SendDatagram { listener, to, bytes });
             }
             Output::Write { stream, bytes } => {
-                self.effects.push_back(Effect::Write { stream: StreamId(stream), bytes })
+                self.cx.effects.push_back(Effect::Write { stream: StreamId(stream), bytes })
             }
             Output::Shutdown { stream } => {
-                self.effects.push_back(Effect::Shutdown { stream: StreamId(stream) })
+                self.cx.effects.push_back(Effect::Shutdown { stream: StreamId(stream) })
             }
             Output::Close { stream } => {
-                self.effects.push_back(Effect::Close { stream: StreamId(stream) })
+                self.cx.effects.push_back(Effect::Close { stream: StreamId(stream) })
             }
             Output::Publish { stream, gateway, topic, payload } => {
-                self.publish_command(now, (stream, gateway), &topic, payload)
+                connections::publish_command(&mut self.cx, now, stream, gateway, &topic, payload)
             }
             Output::LinkChanged { gateway } => {
-                self.peers.paths.note_own(now.instant, gateway, true)
+                self.cx.peers.paths.note_own(now.instant, gateway, true)
             }
-            Output::NextCredentialUsed { gateway } => self.confirm_credential(gateway),
+            Output::NextCredentialUsed { gateway } => {
+                connections::confirm_credential(&mut self.cx, gateway)
+            }
             Output::Failed { from, gateway, failure, is_repeat } => {
-                self.report_failure(now, (from, gateway), &failure, is_repeat)
+                self.report_failure(now, from, gateway, &failure, is_repeat)
             }
             Output::SecondWindowUnused { gateway, downlink_id } => {
                 self.release_window(now, (gateway, downlink_id))
             }
             Output::Uplink(uplink) => self.handle_uplink(now, uplink),
             Output::Stat { gateway, stat } => {
-                self.metrics.uplinks.count("gateway_stat");
+                self.cx.metrics.uplinks.count("gateway_stat");
                 self.records.add_report(now, gateway, &stat);
-                self.propose_report(now, gateway, &stat);
+                self.proposed_reports.propose(&mut self.cx, now, gateway, &stat);
             }
             Output::TxAck(ack) => self.handle_tx_ack(now, ack),
             // The gateway has not sent a TX_ACK in time. Do not retry the downlink here. The MAC
@@ -95,23 +104,23 @@ impl Node {
             // window.
             Output::TxAckTimeout { gateway, downlink_id } => {
                 self.peer_downlinks.remove(&(gateway, downlink_id));
-                self.mac.settle_airtime(now.instant, (gateway, downlink_id), None);
-                self.metrics.downlinks.count("no_tx_ack");
+                self.cx.mac.settle_airtime(now.instant, (gateway, downlink_id), None);
+                self.cx.metrics.downlinks.count("no_tx_ack");
             }
             Output::PathConfirmed { gateway, before } => self.note_path(now, gateway, before),
             Output::StrayTxAck { gateway, datagram } => {
-                if self.state.gateway(gateway).is_some() {
-                    self.peers.broadcast(&PeerMessage::StrayTxAck { gateway, datagram });
+                if self.cx.state.gateway(gateway).is_some() {
+                    self.cx.peers.broadcast(&PeerMessage::StrayTxAck { gateway, datagram });
                 }
             }
             Output::PathChanged { gateway, address } => {
-                self.mac.forget_gateway_counter(gateway);
+                self.cx.mac.forget_gateway_counter(gateway);
                 // The forwarder behind an MQTT client keeps its queue and its counter.
-                let link = self.gateways.known(gateway).and_then(|known| known.link);
+                let link = self.cx.gateways.known(gateway).and_then(|known| known.link);
                 if link.is_some_and(|link| link.protocol == gateway::Protocol::Station) {
-                    self.mac.forget_gateway_schedule(gateway);
+                    self.cx.mac.forget_gateway_schedule(gateway);
                 }
-                if self.state.gateway(gateway).is_some() {
+                if self.cx.state.gateway(gateway).is_some() {
                     self.show(now, live_view::path_changed(now, gateway, address));
                 }
             }
@@ -134,43 +143,53 @@ impl Node {
         gateway: Option<GatewayEui>,
         refusal: Refusal,
     ) {
-        self.metrics.gateway_refused.count(refusal.reason());
+        self.cx.metrics.gateway_refused.count(refusal.reason());
         if let Refusal::Semtech(semtech::Refusal::Unregistered { frames }) = refusal {
             self.unregistered_frames += frames as u64;
             for gateway in core::iter::repeat_n(gateway, frames).flatten() {
-                self.records.add(now, &self.state, FrameTrace::unregistered(now, gateway));
+                self.records.add(now, &self.cx.state, FrameTrace::unregistered(now, gateway));
             }
         }
         self.show(now, live_view::refused_datagram(now, from, gateway, &refusal));
     }
 
-    pub(crate) fn handle_mac_effect(&mut self, now: Now, effect: mac::Effect) {
+    pub(super) fn handle_mac_effect(&mut self, now: Now, effect: mac::Effect) {
         let (request, command) = match effect {
             mac::Effect::Accept { request, mut accept } => {
                 // The log would move the device's range to the node that hears it.
-                accept.received_by.take_if(|node| self.state.is_in_memory(*node));
+                accept.received_by.take_if(|node| self.cx.state.is_in_memory(*node));
                 (request, Command::AcceptUplink(accept))
             }
             mac::Effect::Join { request, join } => (request, Command::AcceptJoin(join)),
             mac::Effect::Plan { request, plan } => (request, Command::PlanDownlink(plan)),
             mac::Effect::Record { request, record } => (request, Command::RecordTxAck(record)),
-            mac::Effect::PersistFCnt(write) => return self.persist(&write),
-            mac::Effect::Buffer(write) => return self.buffer_uplink(&write),
-            mac::Effect::Unbuffer { id: name, outcome } => {
-                self.forget(&name);
-                return self.publish_outcome(now, &name, outcome);
+            mac::Effect::PersistFCnt(write) => {
+                return local_records::persist_f_cnt(&mut self.cx, &write);
             }
-            mac::Effect::AnnounceBuffered(accept) => return self.publish_provisional(now, &accept),
+            mac::Effect::Buffer(write) => {
+                return self.local_records.buffer_uplink(&mut self.cx, &write);
+            }
+            mac::Effect::Unbuffer { id: name, outcome } => {
+                self.local_records.forget(&mut self.cx, &name);
+                return provisional::publish_outcome(&mut self.cx, now, &name, outcome);
+            }
+            mac::Effect::AnnounceBuffered(accept) => {
+                return provisional::publish(&mut self.cx, now, &accept);
+            }
             mac::Effect::Send(downlink) => return self.send(now, &downlink),
             mac::Effect::ShareAirtime(report) => {
-                return self.share_airtime(&self.peers.connected(), &[report]);
+                let connected = self.cx.peers.connected();
+                return airtime::share(&mut self.cx, &connected, &[report]);
             }
-            mac::Effect::PersistAirtime(report) => return self.persist_airtime(now, &report),
+            mac::Effect::PersistAirtime(report) => {
+                return airtime::persist(&mut self.cx, now, &report);
+            }
             mac::Effect::DeleteAirtime { gateway, sub_band } => {
-                return self.delete_airtime(gateway, sub_band);
+                return airtime::delete(&mut self.cx, gateway, sub_band);
             }
             mac::Effect::Decode { id, f_port, data, received_at } => {
-                return self.decode(
+                return codecs::decode(
+                    &mut self.cx,
                     now,
                     id,
                     codec::Task::Decode { bytes: data.into(), f_port },
@@ -180,15 +199,15 @@ impl Node {
             mac::Effect::ForwardUplink { to, uplink } => {
                 let message =
                     PeerMessage::Uplink(Box::new(ForwardedUplink::of(&uplink, now.instant)));
-                self.metrics.uplinks.count("handed_over");
-                return self.peers.send(to, message);
+                self.cx.metrics.uplinks.count("handed_over");
+                return self.cx.peers.send(to, message);
             }
             mac::Effect::Report(verdict) => return self.report_outcome(now, &verdict),
-            mac::Effect::Trace(trace) => return self.records.add(now, &self.state, *trace),
-            mac::Effect::Reached { step, after } => return self.metrics.reached(step, after),
-            mac::Effect::Log(event) => return self.publish_log(now, event),
+            mac::Effect::Trace(trace) => return self.records.add(now, &self.cx.state, *trace),
+            mac::Effect::Reached { step, after } => return self.cx.metrics.reached(step, after),
+            mac::Effect::Log(event) => return notices::publish_log(&mut self.cx, now, event),
         };
-        self.effects.push_back(Effect::Propose(Proposal { request, command }));
+        self.cx.effects.push_back(Effect::Propose(Proposal { request, command }));
     }
 
     /// Counts what became of a frame, and shows it.
@@ -199,37 +218,38 @@ impl Node {
             | mac::FrameOutcome::Late { .. }
             | mac::FrameOutcome::Joined { .. }
             | mac::FrameOutcome::WrongPlan(_)
-            | mac::FrameOutcome::Repeated { .. } => &mut self.metrics.uplinks,
+            | mac::FrameOutcome::Repeated { .. } => &mut self.cx.metrics.uplinks,
             mac::FrameOutcome::Refused(_) | mac::FrameOutcome::Dropped { .. } => {
-                &mut self.metrics.uplinks_refused
+                &mut self.cx.metrics.uplinks_refused
             }
             mac::FrameOutcome::Sent { .. }
             | mac::FrameOutcome::GatewayRefused { .. }
             | mac::FrameOutcome::NotSent(_)
             | mac::FrameOutcome::Deferred(_)
             | mac::FrameOutcome::ItemUnsent
-            | mac::FrameOutcome::GivenUp => &mut self.metrics.downlinks,
+            | mac::FrameOutcome::GivenUp => &mut self.cx.metrics.downlinks,
         };
         counts.count(verdict.outcome.reason());
-        self.count_dropped_uplink(now, verdict);
+        drops::count_dropped_uplink(&mut self.cx, now, verdict);
         tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.outcome);
         self.show(now, live_view::verdict(now, verdict));
     }
 
     fn release_window(&mut self, now: Now, id: (GatewayEui, u32)) {
         self.peer_downlinks.remove(&id);
-        self.mac.handle_peer_downlink_refused(id.0, id.1);
-        self.mac.settle_airtime(now.instant, id, Some(TxStatus::InternalError));
+        self.cx.mac.handle_peer_downlink_refused(id.0, id.1);
+        self.cx.mac.settle_airtime(now.instant, id, Some(TxStatus::InternalError));
     }
 
     fn report_failure(
         &mut self,
         now: Now,
-        (from, gateway): (SocketAddr, Option<GatewayEui>),
+        from: SocketAddr,
+        gateway: Option<GatewayEui>,
         failure: &Failure,
         is_repeat: bool,
     ) {
-        self.metrics.gateway_refused.count(failure.reason());
+        self.cx.metrics.gateway_refused.count(failure.reason());
         if !is_repeat {
             let line = live_view::failed_connection(now, from, gateway, failure);
             tracing::warn!(remedy = failure.remedy(), "{}", line.verdict);
@@ -239,15 +259,15 @@ impl Node {
 
     /// Passes a gateway's TX_ACK to the node that has asked for the downlink.
     fn handle_tx_ack(&mut self, now: Now, ack: TxAck) {
-        self.mac.settle_airtime(now.instant, (ack.gateway, ack.downlink_id), Some(ack.status));
+        self.cx.mac.settle_airtime(now.instant, (ack.gateway, ack.downlink_id), Some(ack.status));
         match self.peer_downlinks.remove(&(ack.gateway, ack.downlink_id)) {
             Some(node) => {
                 if ack.status != TxStatus::Ok {
-                    self.mac.handle_peer_downlink_refused(ack.gateway, ack.downlink_id);
+                    self.cx.mac.handle_peer_downlink_refused(ack.gateway, ack.downlink_id);
                 }
-                self.peers.send(node, PeerMessage::tx_ack(ack));
+                self.cx.peers.send(node, PeerMessage::tx_ack(ack));
             }
-            None => self.mac.handle_tx_ack(now, ack),
+            None => self.cx.mac.handle_tx_ack(now, ack),
         }
     }
 
@@ -255,20 +275,21 @@ impl Node {
     /// PULL_DATA, this node asks that node to send the downlink.
     fn send(&mut self, now: Now, downlink: &Downlink) {
         let gateway = downlink.gateway;
-        let own_age = self.gateways.known(gateway).and_then(|known| known.path_age(now.instant));
-        if let Some((node, age)) = self.peers.path(now.instant, gateway)
+        let own_age = self.cx.gateways.known(gateway).and_then(|known| known.path_age(now.instant));
+        if let Some((node, age)) = self.cx.peers.path(now.instant, gateway)
             && own_age.is_none_or(|own| age < own)
         {
             let request = PeerMessage::Send(Box::new(DownlinkRequest::of(downlink, now.instant)));
-            self.metrics.downlinks.count("over_another_node");
-            return self.peers.send(node, request);
+            self.cx.metrics.downlinks.count("over_another_node");
+            return self.cx.peers.send(node, request);
         }
         self.send_locally(now, downlink.clone());
     }
 
     /// Sends a downlink through one of this node's own sockets. A refusal goes the way of a TX_ACK.
-    pub(crate) fn send_locally(&mut self, now: Now, mut downlink: Downlink) {
-        let second = downlink.second().filter(|second| self.mac.book_airtime(now.instant, second));
+    pub(super) fn send_locally(&mut self, now: Now, mut downlink: Downlink) {
+        let second =
+            downlink.second().filter(|second| self.cx.mac.book_airtime(now.instant, second));
         if second.is_none() {
             self.refuse_second(now, &mut downlink, TxStatus::DutyCycleOverflow);
         }
@@ -278,7 +299,7 @@ impl Node {
     }
 
     /// The second window is refused first, so that the owner does not wait for its outcome.
-    pub(crate) fn refuse_downlink_request(
+    pub(super) fn refuse_downlink_request(
         &mut self,
         now: Now,
         mut downlink: Downlink,
@@ -289,7 +310,7 @@ impl Node {
         self.handle_tx_ack(now, TxAck { gateway, downlink_id, status });
     }
 
-    pub(crate) fn refuse_second(&mut self, now: Now, downlink: &mut Downlink, status: TxStatus) {
+    pub(super) fn refuse_second(&mut self, now: Now, downlink: &mut Downlink, status: TxStatus) {
         if let Some(second) = downlink.second_window.take() {
             let (gateway, downlink_id) = (downlink.gateway, second.downlink_id);
             self.handle_tx_ack(now, TxAck { gateway, downlink_id, status });
@@ -297,11 +318,11 @@ impl Node {
     }
 
     fn try_send(&mut self, now: Now, downlink: &Downlink) -> Result<(), TxStatus> {
-        if !self.mac.book_airtime(now.instant, downlink) {
+        if !self.cx.mac.book_airtime(now.instant, downlink) {
             return Err(TxStatus::DutyCycleOverflow);
         }
-        let settings = self.state.gateway(downlink.gateway).map(settings_of).unwrap_or_default();
-        match self.gateways.send(now.instant, downlink, settings) {
+        let settings = self.cx.state.gateway(downlink.gateway).map(settings_of).unwrap_or_default();
+        match self.cx.gateways.send(now.instant, downlink, settings) {
             Ok(output) => {
                 if !matches!(output, Output::TxAck(_)) {
                     self.history.note_sent(now.instant, downlink.gateway, downlink.downlink_id);
@@ -311,7 +332,7 @@ impl Node {
             }
             Err(SendError::Dropped(status)) => Err(status),
             Err(_) => {
-                self.metrics.downlinks.count("no_path");
+                self.cx.metrics.downlinks.count("no_path");
                 Err(TxStatus::InternalError)
             }
         }

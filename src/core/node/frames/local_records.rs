@@ -1,0 +1,246 @@
+//! The records that a node keeps on its own disk: used downlink frame counters, air time, and the
+//! uplinks that the cluster has not committed yet.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use clock::{Now, WallTime};
+use lorawan::DevEui;
+use mac::{
+    AcceptUplink, AirtimeReport, BufferWrite, CounterKind, FCntWrite, FrameId, NodeId,
+    PersistedFCnt, SessionEpoch,
+};
+use store::Id;
+
+use super::airtime::{self, AIRTIME};
+use crate::context::Context;
+use crate::effect::Effect;
+use crate::input::Token;
+use crate::peers::PeerMessage;
+
+/// Key prefix of the storage records that track which downlink frame counters have been used.
+const USED: &[u8] = b"fcnt-down:";
+/// The node buffers uplinks on disk until the cluster can commit them. The storage key of each
+/// buffered uplink starts with this prefix. This prefix is followed by the cluster ID and the
+/// uplink's `FrameId`. A node loads only the records with its current cluster ID. After a move to
+/// another cluster, the node's old buffered uplinks stay on disk under the old cluster ID. The node
+/// loads these uplinks again if it rejoins the old cluster.
+pub const BUFFERED: &[u8] = b"held:";
+/// Format version of the storage records that a node writes for itself.
+pub(super) const FORMAT: u8 = 1;
+
+/// Writes the records, and reads them at boot.
+#[derive(Debug, Default)]
+pub(crate) struct LocalRecords {
+    /// The ID of this node's cluster, which is part of the storage key of each buffered uplink. A
+    /// joining node might have to buffer uplinks before it has received the replicated state. The
+    /// node therefore keeps its own copy of the cluster ID.
+    cluster: Id,
+}
+
+impl LocalRecords {
+    pub(crate) fn restore(
+        &mut self,
+        cx: &mut Context,
+        now: Now,
+        cluster: Id,
+        records: impl IntoIterator<Item = (Bytes, Bytes)>,
+    ) -> usize {
+        self.cluster = cluster;
+        let mut used = BTreeMap::new();
+        let mut airtime = Vec::new();
+        let mut unknown = 0;
+        for (key, value) in records {
+            match read(&key, &value) {
+                LocalRecord::Used(dev_eui, f_cnts) => drop(used.insert(dev_eui, f_cnts)),
+                LocalRecord::Frame(keeper, frame) => {
+                    cx.mac.restore_buffered(now.instant, keeper, frame)
+                }
+                LocalRecord::Airtime(at, report) => airtime.push((at, report)),
+                LocalRecord::Nothing => {}
+                LocalRecord::Unknown => unknown += 1,
+            }
+        }
+        cx.mac.restore_f_cnt(used);
+        airtime::restore(cx, now, airtime);
+        unknown
+    }
+
+    fn key_of(&self, name: &FrameId) -> Vec<u8> {
+        [BUFFERED, &self.cluster.0, &name.to_bytes()].concat()
+    }
+
+    /// Writes an uncommitted uplink to disk. If `write.replica` is set, this method also sends a
+    /// backup copy of the uplink to that node.
+    pub(crate) fn buffer_uplink(&self, cx: &mut Context, write: &BufferWrite) {
+        let BufferWrite { id: name, frame, primary: keeper, replica: second, token } = write;
+        let value = [&[FORMAT][..], &keeper.0.to_be_bytes(), frame].concat();
+        let key = self.key_of(name);
+        let token = Token::Buffer(*token);
+        cx.effects.push_back(Effect::PersistRecord { token, key, value });
+        if let Some(second) = second {
+            cx.peers.send(*second, PeerMessage::BufferUplink { frame: frame.to_vec() });
+        }
+    }
+
+    pub(crate) fn forget(&self, cx: &mut Context, name: &FrameId) {
+        let key = self.key_of(name);
+        cx.effects.push_back(Effect::DeleteRecord { key });
+    }
+}
+
+pub(crate) fn prefixes(cluster: Id) -> [Vec<u8>; 3] {
+    [USED.to_vec(), AIRTIME.to_vec(), [BUFFERED, &cluster.0].concat()]
+}
+
+/// Writes a device's next unused downlink frame counter to disk. The counter comes from a range
+/// that is reserved for this node. Each of a device's downlink frame counters is stored in a
+/// separate record.
+pub(crate) fn persist_f_cnt(cx: &mut Context, write: &FCntWrite) {
+    let mut key = [USED, &write.dev_eui.to_be_bytes()].concat();
+    key.push(match write.counter {
+        CounterKind::Network => b'n',
+        CounterKind::Application => b'a',
+    });
+    let mut value = vec![FORMAT];
+    for number in [write.session_epoch.0, write.owner_epoch, write.next_unused] {
+        value.extend_from_slice(&number.to_le_bytes());
+    }
+    let token = Token::Mac(write.token);
+    cx.effects.push_back(Effect::PersistRecord { token, key, value });
+}
+
+/// Called when an uncommitted uplink has been written to disk.
+pub(crate) fn handle_buffered(cx: &mut Context, now: Now, token: u64) {
+    if let Some((name, keeper)) = cx.mac.handle_buffered(now, token)
+        && keeper != cx.node
+    {
+        cx.peers.send(keeper, PeerMessage::UplinkBuffered { name: name.to_bytes().to_vec() });
+    }
+}
+
+/// Stores a backup copy of an uncommitted uplink at another node's request. The requesting node
+/// might be behind on the Raft log, and unaware that the uplink is already committed. If the
+/// uplink is already committed, this node reports success without storing a copy.
+pub(crate) fn handle_buffer_request(cx: &mut Context, now: Now, from: NodeId, frame: Bytes) {
+    if cx.state.is_in_memory(cx.node) {
+        // The other node does not know yet that this one has no disk.
+        return;
+    }
+    let accepted = accepted_name(cx, &frame);
+    if let Some(name) = accepted.or_else(|| cx.mac.handle_replica(now, from, frame)) {
+        cx.peers.send(from, PeerMessage::UplinkBuffered { name: name.to_bytes().to_vec() });
+    }
+}
+
+/// Decodes an uplink, and checks whether it is the latest uplink that the cluster has committed
+/// for its device session. Returns the uplink's identifier if the check succeeds, and `None`
+/// otherwise.
+fn accepted_name(cx: &Context, frame: &[u8]) -> Option<FrameId> {
+    let accept: AcceptUplink = minicbor::decode(frame).ok()?;
+    let device = cx.state.device(accept.dev_eui)?;
+    let session = device.sessions().find(|session| session.epoch == accept.session_epoch)?;
+    let last = (session.uplink.last, session.uplink.digest);
+    (last == (Some(accept.f_cnt), Some(accept.digest))).then(|| FrameId::of(&accept))
+}
+
+/// The decoded form of one record that the node reads from its disk at boot.
+#[derive(Debug, PartialEq, Eq)]
+enum LocalRecord {
+    /// Records which of a device's downlink frame counters have been used.
+    Used(DevEui, PersistedFCnt),
+    /// An uplink that was buffered on disk. Two nodes can each hold a copy of the same uplink. The
+    /// `NodeId` identifies the node that is primarily responsible for proposing the uplink.
+    Frame(NodeId, Bytes),
+    /// The air time of a gateway in a sub-band, and when it was written.
+    Airtime(WallTime, AirtimeReport),
+    /// The record is unusable, for example because it is truncated, so the node ignores it.
+    Nothing,
+    /// A record that was written by a newer version of Tern.
+    Unknown,
+}
+
+fn read(key: &[u8], value: &Bytes) -> LocalRecord {
+    if value.first() != Some(&FORMAT) {
+        return LocalRecord::Unknown;
+    }
+    if let Some(device) = key.strip_prefix(USED) {
+        return used_of(device, value)
+            .map_or(LocalRecord::Nothing, |(id, used)| LocalRecord::Used(id, used));
+    }
+    if key.starts_with(AIRTIME) {
+        let record = minicbor::decode(&value[1..]);
+        return record
+            .map_or(LocalRecord::Nothing, |(at, report)| LocalRecord::Airtime(at, report));
+    }
+    match value.get(1..9) {
+        Some(keeper) if key.starts_with(BUFFERED) && value.len() > 9 => {
+            let keeper = keeper.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
+            LocalRecord::Frame(NodeId(keeper), value.slice(9..))
+        }
+        Some(_) | None => LocalRecord::Nothing,
+    }
+}
+
+/// Decodes an uncommitted uplink that was buffered on disk.
+///
+/// * `key` and `value`: a key-value record from the node's local storage.
+/// * Returns the uplink, and the ID of the node that should propose it to the cluster. Any other
+///   node holds only a backup copy of the uplink, and proposes the uplink only if the responsible
+///   node fails to do so. Returns `None` if the record is not a buffered uplink.
+#[must_use]
+pub fn buffered_uplink(key: &[u8], value: &Bytes) -> Option<(NodeId, AcceptUplink)> {
+    let LocalRecord::Frame(keeper, frame) = read(key, value) else { return None };
+    Some((keeper, minicbor::decode(&frame).ok()?))
+}
+
+/// Extracts the identifier of a buffered uplink from its storage key. Returns `None` if the key
+/// belongs to another kind of record.
+#[must_use]
+pub fn buffered_name(key: &[u8]) -> Option<FrameId> {
+    FrameId::from_bytes(key.strip_prefix(BUFFERED)?.get(size_of::<Id>()..)?)
+}
+
+/// Decodes a storage record that holds a device's next unused downlink frame counter. This function
+/// restores only the network downlink counter. The function returns `None` if the storage record is
+/// for AFCntDown, the LoRaWAN 1.1 application downlink counter.
+///
+/// * `device`: the storage key without its prefix. The `device` bytes are the DevEUI followed by
+///   one letter: `n` for NFCntDown or `a` for AFCntDown.
+fn used_of(device: &[u8], value: &[u8]) -> Option<(DevEui, PersistedFCnt)> {
+    let dev_eui = device.strip_suffix(b"n")?.try_into().ok().map(DevEui::from_be_bytes)?;
+    let number = |at: usize| {
+        let bytes = value.get(at..at + 4)?.try_into().ok()?;
+        Some(u32::from_le_bytes(bytes))
+    };
+    let (session_epoch, owner_epoch) = (SessionEpoch(number(1)?), number(5)?);
+    Some((dev_eui, PersistedFCnt { session_epoch, owner_epoch, next_unused: number(9)? }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_disk_gives_back_used_f_cnts_and_uplinks_and_says_what_is_newer() {
+        let device = [[7; 8].to_vec(), b"n".to_vec()].concat();
+        let used_key = [USED, &device].concat();
+        let value = |bytes: &[u8]| Bytes::copy_from_slice(bytes);
+        let f_cnts = [&[FORMAT][..], &[3, 0, 0, 0], &[2, 0, 0, 0], &[9, 1, 0, 0]].concat();
+        let used =
+            PersistedFCnt { session_epoch: SessionEpoch(3), owner_epoch: 2, next_unused: 265 };
+        let wanted = LocalRecord::Used(DevEui::from_be_bytes([7; 8]), used);
+        assert_eq!(read(&used_key, &value(&f_cnts)), wanted);
+        let buffered = [&[FORMAT][..], &[0, 0, 0, 0, 0, 0, 4, 1], b"frame"].concat();
+        let frame = LocalRecord::Frame(NodeId(1_025), Bytes::from_static(b"frame"));
+        assert_eq!(read(BUFFERED, &value(&buffered)), frame);
+        for short in [&f_cnts[..12], &f_cnts[..1]] {
+            assert_eq!(read(&used_key, &value(short)), LocalRecord::Nothing);
+        }
+        assert_eq!(read(BUFFERED, &value(&buffered[..9])), LocalRecord::Nothing);
+        for key in [&used_key[..], BUFFERED] {
+            assert_eq!(read(key, &value(&[FORMAT + 1, 0])), LocalRecord::Unknown);
+            assert_eq!(read(key, &value(&[])), LocalRecord::Unknown);
+        }
+    }
+}

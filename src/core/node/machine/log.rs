@@ -1,0 +1,190 @@
+//! Passes log entries, snapshots and the outcomes of proposals to the parts of a node.
+
+use broker::BrokerView;
+use clock::Now;
+use integration::event_json;
+use mac::{JoinReply, UplinkReply};
+use store::{Applied, ApplyError, Command, Entry, ProposalError, Reply, RequestId, State};
+
+use super::Node;
+use crate::context::Advance;
+use crate::effect::{AppliedEvents, Effect};
+use crate::frames::{class_b_c, new_sessions};
+use crate::metrics::drops;
+
+impl Node {
+    /// Applies a committed Raft log entry to the replicated state.
+    ///
+    /// * Errors: [`ApplyError`]. If an entry cannot be applied, the node must stop, because it must
+    ///   never skip a log entry.
+    pub fn apply(
+        &mut self,
+        now: Now,
+        index: u64,
+        entry: &Entry,
+    ) -> Result<AppliedEvents, ApplyError> {
+        let applied = self.cx.state.apply(index, entry)?;
+        self.follow(now, Advance::Entry { entry, applied: &applied });
+        let Applied { replies, events, drop_below, .. } = applied;
+        for (proposal, (request, reply)) in entry.proposals.iter().zip(&replies) {
+            if matches!(proposal.command, Command::AcceptUplink(_)) {
+                self.quorum_loss.note_frame(now.instant, index);
+            }
+            self.cx.metrics.count_planned(self.cx.node, &self.cx.state, &proposal.command, reply);
+            self.handle_others_frame(now, &proposal.command, reply);
+            self.handle_reply(now, *request, reply.clone());
+        }
+        self.settle(now);
+        Ok(AppliedEvents { events, drop_below, replies })
+    }
+
+    /// Replaces the replicated state with the state from a snapshot.
+    pub fn restore(&mut self, now: Now, state: State) {
+        let old = core::mem::replace(&mut self.cx.state, state);
+        self.follow(now, Advance::Snapshot { old: &old });
+        self.settle(now);
+    }
+
+    /// Lets every part follow the replicated state. Each decides what a snapshot means to it.
+    fn follow(&mut self, now: Now, advance: Advance<'_>) {
+        self.history.follow(&mut self.cx, now, advance);
+        self.cx.mac.handle_log_time(now.instant, self.cx.state.frame_ticks());
+        drops::follow(&mut self.cx, now, advance);
+        self.alerts.follow(&mut self.cx, now, advance);
+        new_sessions::follow(&mut self.cx, now, advance);
+        class_b_c::follow(&mut self.cx, now, advance);
+        self.multicast.follow(&self.cx, now, advance);
+        self.fuota.follow(&self.cx, now, advance);
+        self.held.wake(now.instant, &self.cx.state);
+        self.stations.follow(&mut self.cx, now, advance);
+        // Subscribers get an entry before the news of members, and a snapshot after them.
+        if let Advance::Entry { applied, .. } = advance {
+            self.deliver_applied(now, applied);
+        }
+        if self.liveness.follow(&mut self.cx, now, advance) {
+            self.members_changed(now);
+        }
+        if let Advance::Snapshot { old } = advance {
+            self.deliver_skipped(now, old);
+        }
+    }
+
+    fn deliver_applied(&mut self, now: Now, applied: &Applied) {
+        let view = BrokerView { now, state: &self.cx.state };
+        self.cx.broker.handle_events(view, &applied.events);
+        for (request, message) in &applied.retained {
+            self.cx.broker.handle_retained(view, *request, message);
+        }
+        for record in &applied.events {
+            self.cx.metrics.events.count(event_json::kind(&record.event));
+            self.event_feed.add(record);
+        }
+        for change in &applied.changes {
+            self.cx.broker.handle_change(view, change);
+        }
+    }
+
+    fn deliver_skipped(&mut self, now: Now, old: &State) {
+        let view = BrokerView { now, state: &self.cx.state };
+        self.cx.broker.handle_restored(view, old.next_event());
+        self.cx.broker.handle_retained_since(view, old);
+        self.cx.broker.handle_skipped(view, old.applied_index());
+        self.event_feed.restored();
+    }
+
+    fn handle_reply(&mut self, now: Now, request: RequestId, reply: Reply) {
+        let (mac, devices) = self.cx.mac_with_view(now);
+        match reply {
+            Reply::Uplink(reply) => {
+                mac.handle_uplink_reply(now, &devices, request, reply);
+            }
+            Reply::Join(reply) => mac.handle_join_reply(now, &devices, request, reply),
+            Reply::Plan(reply) => mac.handle_plan_reply(now, &devices, request, reply),
+            Reply::Done
+            | Reply::ClientSession { .. }
+            | Reply::FCnt(_)
+            | Reply::Admitted(_)
+            | Reply::Refused(_) => {
+                self.multicast.handle_reply(&mut self.cx, now, request, reply == Reply::Done);
+                self.held.handle_outcome(now.instant, request, true);
+                self.cx.mac.handle_recorded(request);
+                let view = BrokerView { now, state: &self.cx.state };
+                let taken = self.cx.broker.handle_reply(view, request, &reply)
+                    || self.writes.handle_reply(request, &reply);
+                if !taken {
+                    self.housekeeper.handle_reply(&mut self.cx, request, &reply);
+                }
+            }
+        }
+    }
+
+    pub(super) fn proposal_failed(&mut self, now: Now, request: RequestId, why: ProposalError) {
+        self.cx.metrics.proposals_failed.count(why.reason());
+        let retry = why != ProposalError::TooLarge;
+        self.cx.mac.handle_proposal_failed(now, request, retry);
+        self.multicast.handle_reply(&mut self.cx, now, request, false);
+        self.held.handle_outcome(now.instant, request, false);
+        let view = BrokerView { now, state: &self.cx.state };
+        let taken = self.cx.broker.handle_proposal_failed(view, request, why)
+            || self.writes.handle_failure(request, why);
+        if !taken {
+            self.housekeeper.handle_failure(now.instant, request);
+        }
+    }
+
+    /// Notifies this node's LoRaWAN component (`mac`) when the cluster commits an uplink that
+    /// another node proposed. If a gateway also delivered the same uplink to this node, this node
+    /// no longer needs to propose its own copy.
+    fn handle_others_frame(&mut self, now: Now, command: &Command, reply: &Reply) {
+        if let (Command::AcceptUplink(accept), Reply::Uplink(reply)) = (command, reply)
+            && accept.owner != self.cx.node
+            && let UplinkReply::Accepted { session_epoch, .. } = reply
+        {
+            let (mac, devices) = self.cx.mac_with_view(now);
+            mac.handle_accepted_elsewhere(now, &devices, accept, *session_epoch);
+        }
+        if let (Command::AcceptUplink(accept), Reply::Uplink(reply)) = (command, reply)
+            && accept.owner != self.cx.node
+        {
+            let is_final = match reply {
+                UplinkReply::Accepted { .. }
+                | UplinkReply::Duplicate { .. }
+                | UplinkReply::Conflict => true,
+                UplinkReply::FCntTooLow { .. } => accept.late,
+                UplinkReply::Gone | UplinkReply::FCntGapTooLarge { .. } => false,
+            };
+            if is_final {
+                let accepted = !matches!(reply, UplinkReply::Conflict);
+                let (mac, devices) = self.cx.mac_with_view(now);
+                mac.handle_committed_elsewhere(&devices, accept, accepted);
+            }
+        }
+        if let (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) =
+            (command, reply)
+        {
+            self.records.heard.handle_joined(join.dev_eui);
+            if join.owner != self.cx.node {
+                self.cx.mac.handle_joined_elsewhere(now, join);
+            }
+        }
+    }
+
+    /// Called when a member is added to the cluster, removed from it, or updated.
+    fn members_changed(&mut self, now: Now) {
+        self.liveness.watch_members(&self.cx, now);
+        self.leader_checks.note_healing(&self.cx, &self.liveness, now.instant);
+        self.cx.broker.handle_members(BrokerView { now, state: &self.cx.state });
+        self.partition.report_reachable(&mut self.cx, now);
+        // Forget a peer's connection status only if the cluster has explicitly removed that peer.
+        // Do not forget a peer just because it is missing from the member list. The peer might have
+        // just joined the cluster, in a log entry that this node has not applied yet. The I/O layer
+        // notifies this node when a peer connects, and never repeats the notification. If this node
+        // forgot a connected peer, it would wrongly consider that peer disconnected.
+        let state = &self.cx.state;
+        self.cx.peers.retain(|node| state.member(node).is_none_or(store::Member::is_live));
+        let in_memory = state.live_members().filter(|(_, member)| member.is_in_memory());
+        self.cx.peers.in_memory = in_memory.map(|(id, _)| id).collect();
+        self.cx.effects.push_back(Effect::MembersChanged);
+        self.cx.advise_finish();
+    }
+}

@@ -1,0 +1,404 @@
+//! The state machine of a node. A node's components (gateway handling, LoRaWAN logic and MQTT
+//! broker) all share one replicated state.
+//!
+//! Call [`Node::handle`] for each external event, and [`Node::apply`] for each committed Raft log
+//! entry. Call [`Node::handle_timeout`] at the time that [`Node::poll_timeout`] returns. After each
+//! input, call [`Node::poll_effect`] until it returns `None`. A node's components never call each
+//! other directly. This module routes all communication between the components, for example from
+//! gateway handling to the LoRaWAN logic.
+//!
+//! Only this folder sees the fields of [`Node`]. Each of its parts keeps its own state, and is lent
+//! the [`Context`] for a call.
+
+mod calls;
+pub(crate) mod drain;
+mod frames;
+mod log;
+mod peers;
+mod status;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use broker::{Broker, BrokerView};
+use bytes::Bytes;
+use clock::{Instant, Now};
+use codec::Report;
+use gateway::{Acknowledging, Connections, Gateways};
+use lorawan::GatewayEui;
+use mac::Mac;
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+use reports::{NodeInfo, WatchLine};
+use store::{MissingEvents, NodeId, State};
+
+use crate::alerts::LocalAlerts;
+use crate::calls::{BrokerQueries, Writes};
+use crate::config::Config;
+use crate::context::{Context, Phase};
+use crate::effect::Effect;
+use crate::feeds::{EventFeed, LineFeed};
+use crate::frames::codecs;
+use crate::frames::connections::{self, Stations};
+use crate::frames::gateway_reports::ProposedReports;
+use crate::frames::held_events::HeldDecoder;
+use crate::frames::local_records::{self, LocalRecords};
+use crate::frames::multicast::Senders;
+use crate::frames::no_quorum::QuorumLoss;
+use crate::fuota::Fuota;
+use crate::history::History;
+use crate::input::{Input, Token};
+use crate::membership::autoclean::LeaderChecks;
+use crate::membership::housekeeper::Housekeeper;
+use crate::membership::liveness::Liveness;
+use crate::membership::partition::Partition;
+use crate::metrics::{Metrics, drops};
+use crate::peers::{PeerMessage, Peers};
+use crate::records::{Questions, Records};
+use crate::{NetworkSettings, live_view};
+
+/// The state machine of one node. The module documentation explains how to drive a `Node`.
+pub struct Node {
+    cx: Context,
+    proposed_reports: ProposedReports,
+    stations: Stations,
+    unregistered_frames: u64,
+    held: HeldDecoder,
+    multicast: Senders,
+    fuota: Fuota,
+    settings: Arc<NetworkSettings>,
+    writes: Writes,
+    broker_queries: BrokerQueries,
+    housekeeper: Housekeeper,
+    local_records: LocalRecords,
+    quorum_loss: QuorumLoss,
+    partition: Partition,
+    leader_checks: LeaderChecks,
+    info: NodeInfo,
+    event_feed: EventFeed,
+    line_feed: LineFeed,
+    records: Records,
+    questions: Questions,
+    alerts: LocalAlerts,
+    history: History,
+    liveness: Liveness,
+    /// The downlinks that this node is sending on behalf of other nodes. Each value is the ID of
+    /// the requesting node. The map is keyed by gateway EUI and downlink ID.
+    peer_downlinks: BTreeMap<(GatewayEui, u32), NodeId>,
+}
+
+impl core::fmt::Debug for Node {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Node({:?}, {:?}, boot {})", self.cx.node, self.cx.phase, self.cx.boot)
+    }
+}
+
+impl Node {
+    /// Creates a node with an empty state. To restore the node's state, the caller must load a
+    /// snapshot or apply the Raft log entries.
+    ///
+    /// * `boot`: how many times this node has booted, including the current boot.
+    /// * `seed`: random bytes from the operating system, which must be fresh on every boot.
+    pub fn new(config: Config, boot: u64, seed: [u8; 32]) -> Self {
+        let mut rng = ChaCha20Rng::from_seed(seed);
+        let mut draw = || {
+            let mut part = [0; 32];
+            rng.fill_bytes(&mut part);
+            part
+        };
+        let mac = Mac::new(config.mac, draw());
+        let broker = Broker::new(config.broker, boot, draw());
+        let stations = Stations::new(&config.network, &config.vault);
+        let mut gateways = Gateways::default();
+        gateways.connections = Connections::new(config.network.stations.clone());
+        let writes = Writes::new(draw());
+        for _ in 0..config.listeners {
+            gateways.add_semtech(u16::from_le_bytes([draw()[0], draw()[1]]));
+        }
+        gateways.set_acknowledging(Acknowledging::Nothing);
+        let liveness = Liveness::new(config.node, config.ticktime, draw());
+        let cx = Context {
+            node: config.node,
+            boot,
+            identity: config.identity,
+            rules: config.rules,
+            vault: config.vault,
+            state: State::new(),
+            phase: Phase::Starting,
+            leader: None,
+            quorum: false,
+            disk_full: false,
+            halted: false,
+            has_left: false,
+            has_advised_finish: false,
+            gateways,
+            mac,
+            broker,
+            peers: Peers::new(config.node),
+            metrics: Metrics::default(),
+            rng,
+            effects: VecDeque::new(),
+        };
+        Self {
+            cx,
+            proposed_reports: ProposedReports::default(),
+            stations,
+            unregistered_frames: 0,
+            held: HeldDecoder::default(),
+            multicast: Senders::default(),
+            fuota: Fuota::default(),
+            settings: Arc::new(config.network),
+            writes,
+            broker_queries: BrokerQueries::default(),
+            housekeeper: Housekeeper::new(config.bootstrap),
+            local_records: LocalRecords::default(),
+            quorum_loss: QuorumLoss::default(),
+            partition: Partition::default(),
+            leader_checks: LeaderChecks::default(),
+            info: config.info,
+            event_feed: EventFeed::default(),
+            line_feed: LineFeed::default(),
+            records: Records::default(),
+            questions: Questions::default(),
+            alerts: LocalAlerts::default(),
+            history: History::new(config.history),
+            liveness,
+            peer_downlinks: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the replicated state: the result of all log entries applied so far.
+    pub fn state(&self) -> &State {
+        &self.cx.state
+    }
+
+    /// Returns the next action that the I/O layer must perform.
+    pub fn poll_effect(&mut self) -> Option<Effect> {
+        let mut effect = self.cx.effects.pop_front();
+        if let Some(Effect::Propose(proposal)) = &mut effect {
+            proposal.command.keep_to_level(self.cx.state.feature_level());
+        }
+        effect
+    }
+
+    /// Returns the time at which [`Self::handle_timeout`] must next be called, and a short string
+    /// that describes the reason.
+    pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        let drain = match &self.cx.phase {
+            Phase::Draining(drain) => drain.poll_timeout().map(|at| (at, "drain")),
+            Phase::Starting | Phase::Serving => None,
+        };
+        let timers = [
+            drain,
+            self.cx.peers.paths.poll_timeout().map(|at| (at, "gateway paths")),
+            self.cx.gateways.poll_timeout(),
+            self.cx.mac.poll_timeout(),
+            self.cx.broker.poll_timeout(),
+            self.housekeeper.poll_timeout(),
+            self.liveness.poll_timeout(),
+            self.quorum_loss.poll_timeout(),
+            self.leader_checks.poll_timeout(),
+            self.questions.poll_timeout(),
+            self.history.poll_timeout(),
+            self.multicast.poll_timeout(),
+            self.fuota.poll_timeout(),
+            self.held.poll_timeout(),
+        ];
+        timers.into_iter().flatten().min()
+    }
+
+    /// Runs all of the node's timers that have expired.
+    pub fn handle_timeout(&mut self, now: Now) {
+        let (mac, devices) = self.cx.mac_with_view(now);
+        mac.handle_timeout(now, &devices);
+        self.cx.broker.handle_timeout(BrokerView { now, state: &self.cx.state });
+        self.cx.gateways.handle_timeout(now.instant);
+        self.stations.with_connections(&mut self.cx, |connections, registry| {
+            connections.handle_timeout(now, registry)
+        });
+        self.liveness.handle_timeout(now);
+        self.housekeeper.handle_timeout(&mut self.cx, now);
+        self.handle_drain_due(now);
+        self.quorum_loss.handle_timeout(&mut self.cx, &mut self.housekeeper, now);
+        self.leader_checks.handle_timeout(&mut self.cx, &mut self.housekeeper, &self.liveness, now);
+        self.history.handle_timeout(&mut self.cx, &mut self.records, now);
+        self.multicast.handle_timeout(&mut self.cx, now);
+        self.fuota.handle_timeout(&mut self.cx, now);
+        self.held.handle_timeout(&mut self.cx, now);
+        self.settle(now);
+    }
+
+    /// Handles one external event.
+    pub fn handle(&mut self, now: Now, input: Input) {
+        if let Some(input) = self.stations.handle_input(&mut self.cx, now, input) {
+            self.dispatch(now, input);
+        }
+        self.settle(now);
+    }
+
+    fn dispatch(&mut self, now: Now, input: Input) {
+        let view = BrokerView { now, state: &self.cx.state };
+        match input {
+            Input::Datagram { listener, from, bytes } => {
+                self.handle_datagram(now, listener, from, &bytes);
+            }
+            Input::StreamOpened { stream, origin } => {
+                self.cx.broker.handle_opened(view, stream, origin);
+            }
+            Input::StreamBytes { stream, bytes } => {
+                self.cx.broker.handle_bytes(view, stream, &bytes);
+            }
+            Input::StreamDrained { stream, bytes } => {
+                self.cx.broker.handle_drained(view, stream, bytes);
+            }
+            Input::StreamClosed { stream } => {
+                self.cx.broker.handle_closed(view, stream);
+            }
+            Input::ProposalFailed { request, why } => self.proposal_failed(now, request, why),
+            Input::RecordPersisted { token } => self.record_persisted(now, token),
+            Input::EventsRead { token, events } => {
+                self.cx.broker.handle_events_read(view, token, &events);
+            }
+            Input::EventsMissing { missing } => {
+                let gaps = MissingEvents::new(missing);
+                self.cx.broker.handle_missing_events(view, gaps.clone());
+                self.event_feed.set_missing(gaps);
+            }
+            Input::PasswordChecked { token, is_correct } => {
+                self.cx.broker.handle_password_checked(view, token, is_correct);
+            }
+            Input::Quorum { available, disk_full, leader } => {
+                self.cx.leader = leader.map(NodeId);
+                self.handle_quorum(now, available, disk_full);
+            }
+            Input::ScriptRan { token, report } => self.handle_script_ran(now, token, *report),
+            Input::Halt { halted } => self.cx.halt(now, halted),
+            Input::PeerLink { node, up, transit } => {
+                self.handle_peer_link(now, NodeId(node), up, transit);
+            }
+            Input::PeerSilent { node } => {
+                self.liveness.handle_peer_silent(&mut self.cx, now, NodeId(node))
+            }
+            Input::Peer { from, bytes } => self.handle_peer(now, NodeId(from), &bytes),
+            Input::Stop => self.drain(now, true),
+            Input::BufferFrames => self.buffer_frames(now),
+        }
+    }
+
+    fn handle_datagram(&mut self, now: Now, listener: u8, from: SocketAddr, bytes: &Bytes) {
+        if self.cx.halted
+            || self.cx.rules.witness
+            || connections::refuses_datagram(&mut self.cx, now, from, bytes)
+        {
+            return;
+        }
+        let state = &self.cx.state;
+        let registered = |gateway| state.gateway(gateway).is_some();
+        self.cx.gateways.handle_datagram(now.instant, listener, from, bytes, registered);
+    }
+
+    fn record_persisted(&mut self, now: Now, token: Token) {
+        match token {
+            Token::Mac(number) => self.cx.mac.handle_f_cnt_persisted(now, number),
+            Token::Buffer(number) => local_records::handle_buffered(&mut self.cx, now, number),
+            Token::Broker(_) | Token::Airtime | Token::Decode(_) | Token::HeldEvent(_) => {}
+        }
+    }
+
+    /// Passes each component's output to the component that consumes it, until no output is left.
+    fn settle(&mut self, now: Now) {
+        connections::take_gateway_inputs(&mut self.cx, now);
+        loop {
+            while let Some(output) = self.cx.gateways.poll_output() {
+                self.history.count_output(now.instant, &self.cx.state, &output);
+                self.handle_output(now, output);
+            }
+            let Some(effect) = self.cx.mac.poll_effect() else { break };
+            self.handle_mac_effect(now, effect);
+        }
+        let view = BrokerView { now, state: &self.cx.state };
+        self.cx.broker.flush_peers(view);
+        for line in drops::count_broker_drops(&mut self.cx, now) {
+            self.show(now, line);
+        }
+        while let Some(effect) = self.cx.broker.poll_effect() {
+            self.pass_broker_effect(effect);
+        }
+        self.liveness.poll_detector(&mut self.cx, &mut self.housekeeper, now);
+        self.questions.end_overdue(&mut self.records, now);
+        self.history.report_records(&mut self.cx, &mut self.records, now);
+        self.history.report_links(&mut self.cx, &self.liveness);
+        self.send_path_updates(now);
+        while let Some(proposal) = self.writes.poll_proposal() {
+            self.cx.effects.push_back(Effect::Propose(proposal));
+        }
+    }
+
+    /// Records whether the Raft log currently accepts proposals. The first time a leader is known,
+    /// this method also proposes a log entry that announces this node's boot.
+    fn handle_quorum(&mut self, now: Now, available: bool, disk_full: bool) {
+        self.cx.quorum = available;
+        self.cx.disk_full = disk_full;
+        self.cx.broker.set_quorum(available);
+        self.cx.mac.handle_quorum(now, available);
+        self.quorum_loss.handle_leader(
+            now,
+            self.cx.leader.is_some(),
+            self.housekeeper.has_reported(),
+        );
+        self.cx.announce();
+        self.housekeeper.report_boot(&mut self.cx);
+    }
+
+    fn pass_broker_effect(&mut self, effect: broker::Effect) {
+        let effect = match effect {
+            broker::Effect::Write { stream, bytes } => Effect::Write { stream, bytes },
+            broker::Effect::PauseReading { stream, pause } => {
+                Effect::PauseReading { stream, pause }
+            }
+            broker::Effect::RunScript { token, job } => {
+                Effect::RunScript { token: Token::Broker(token), job }
+            }
+            broker::Effect::Close { stream } => Effect::Close { stream },
+            broker::Effect::Shutdown { stream } => Effect::Shutdown { stream },
+            broker::Effect::Propose(proposal) => Effect::Propose(proposal),
+            broker::Effect::Withdraw(request) => Effect::Withdraw(request),
+            broker::Effect::ReadEvents { token, from, limit } => {
+                Effect::ReadEvents { token, from, limit }
+            }
+            broker::Effect::CheckPassword { token, password, phc } => {
+                Effect::CheckPassword { token, password, phc }
+            }
+            broker::Effect::Send { to, envelope } => {
+                Effect::SendPeer { to: to.0, bytes: PeerMessage::Broker(envelope).encode().into() }
+            }
+            broker::Effect::Reply { call, result } => {
+                return self.broker_queries.answer(call, result);
+            }
+        };
+        self.cx.effects.push_back(effect);
+    }
+
+    fn handle_script_ran(&mut self, now: Now, token: Token, report: Report) {
+        match token {
+            Token::Decode(id) => codecs::handle_decoded(&mut self.cx, now, id, report),
+            Token::HeldEvent(key) => self.held.handle_decoded(&mut self.cx, now, key, report),
+            Token::Broker(token) => {
+                self.cx.broker.handle_script_ran(
+                    BrokerView { now, state: &self.cx.state },
+                    token,
+                    report,
+                );
+            }
+            Token::Mac(_) | Token::Buffer(_) | Token::Airtime => {}
+        }
+    }
+
+    /// Adds a line to the live view, unless the rate limit drops it.
+    fn show(&mut self, now: Now, mut line: WatchLine) {
+        self.alerts.handle_line(now, &self.cx.state, &line);
+        live_view::name(&self.cx.state, &mut line);
+        self.line_feed.offer(now, &self.cx.state, line);
+    }
+}

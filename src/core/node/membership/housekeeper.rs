@@ -1,0 +1,189 @@
+//! The Raft proposals that a node makes on its own initiative. For example, a node announces that
+//! it has booted, and the leader updates the members' statuses.
+
+use std::collections::BTreeMap;
+
+use clock::{Duration, Instant, Now, WallTime};
+use store::{Command, Feature, MemberStatus, NodeId, Proposal, Reply, RequestId};
+
+use crate::config::BootstrapConfig;
+use crate::context::{Context, Phase};
+use crate::effect::Effect;
+
+/// Delay before the node retries one of its own housekeeping proposals, such as the announcement
+/// that it has booted.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// The highest cluster feature level that this version of Tern supports.
+const FEATURE_LEVEL: u32 = store::limits::FEATURE_LEVEL;
+
+/// A housekeeping proposal: one that the node makes on its own initiative, rather than on behalf of
+/// a device or a client.
+#[derive(Clone, Debug)]
+pub(crate) enum Housekeeping {
+    Bootstrap(Box<BootstrapConfig>),
+    Boot,
+    /// Skip ahead in the downlink frame counters. The node has booted from a copy of its data
+    /// folder. The original node might have kept running after the copy was made, and used more
+    /// downlink frame counters. The node cannot tell which counter values were used, so it skips
+    /// ahead to avoid reusing any of them.
+    SkipFCnts(WallTime),
+    /// Commit a no-op log entry. The cluster's replicated clock advances only when an entry is
+    /// committed.
+    Tick,
+    /// Report that this node has no uncommitted uplinks left. The value is the index of the last
+    /// Raft log entry that this node has applied.
+    Settled(u64),
+    /// Change a member's status in the replicated state to match the failure detector's findings.
+    Status(NodeId, MemberStatus),
+}
+
+/// Makes the node's own proposals, and repeats the last one that has failed.
+#[derive(Debug, Default)]
+pub(crate) struct Housekeeper {
+    bootstrap: Option<Box<BootstrapConfig>>,
+    /// This field is set if the node booted from a copy of a data folder. The value is the time at
+    /// which the copy was made, according to the cluster's replicated clock.
+    copied_at: Option<WallTime>,
+    /// Whether the cluster has committed the log entry that records this node's current boot.
+    has_reported: bool,
+    pending: BTreeMap<RequestId, Housekeeping>,
+    retry: Option<(Instant, RequestId)>,
+}
+
+impl Housekeeper {
+    pub(crate) fn new(bootstrap: Option<BootstrapConfig>) -> Self {
+        Self { bootstrap: bootstrap.map(Box::new), ..Self::default() }
+    }
+
+    pub(crate) const fn has_reported(&self) -> bool {
+        self.has_reported
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Returns the members for which a new status is proposed.
+    pub(crate) fn status_changes(&self) -> impl Iterator<Item = NodeId> {
+        self.pending.values().filter_map(|proposal| {
+            let Housekeeping::Status(member, _) = proposal else { return None };
+            Some(*member)
+        })
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        self.retry.map(|(at, _)| (at, "own proposal"))
+    }
+
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
+        if let Some((_, request)) = self.retry.take_if(|(at, _)| *at <= now.instant) {
+            self.propose(cx, request);
+        }
+    }
+
+    pub(crate) fn handle_failure(&mut self, now: Instant, request: RequestId) {
+        match self.pending.get(&request) {
+            // The leader checks the member's status again, and makes a new proposal if necessary.
+            Some(Housekeeping::Status(..)) => drop(self.pending.remove(&request)),
+            Some(_) => self.retry = Some((now + RETRY_AFTER, request)),
+            None => {}
+        }
+    }
+
+    /// Makes the node's first proposal, once a leader is known.
+    pub(crate) fn report_boot(&mut self, cx: &mut Context) {
+        // Announce this node's boot to the cluster even if a full disk is blocking normal
+        // proposals. Boot announcements (`Boot` commands) are exempt from the restriction on
+        // writing to a full disk.
+        if cx.leader.is_none() || self.has_reported || !self.pending.is_empty() {
+            return;
+        }
+        // If no cluster exists yet, this node proposes creating one. If another bootstrap node has
+        // already created the cluster, this node just announces that it has booted.
+        let own = match self.bootstrap.take() {
+            Some(bootstrap) if cx.state.cluster().is_none() => Housekeeping::Bootstrap(bootstrap),
+            Some(_) | None => self.first_report(cx),
+        };
+        self.start(cx, own);
+    }
+
+    /// Proposes a command on the node's own behalf, under a new request ID. For example, a node
+    /// uses this method to announce its boot to the cluster.
+    pub(crate) fn start(&mut self, cx: &mut Context, own: Housekeeping) {
+        let request = RequestId(cx.random_bytes());
+        self.pending.insert(request, own);
+        self.propose(cx, request);
+    }
+
+    fn propose(&self, cx: &mut Context, request: RequestId) {
+        let drawn = cx.random_id();
+        let command = match self.pending.get(&request) {
+            Some(Housekeeping::Bootstrap(bootstrap)) => Command::Bootstrap {
+                cluster_id: bootstrap.cluster_id.unwrap_or(drawn),
+                cluster_name: bootstrap.cluster_name.clone(),
+                node: cx.node,
+                admin: bootstrap.admin.clone(),
+                tenant: bootstrap.tenant.clone(),
+                initial_members: bootstrap.founders.clone(),
+                feature_level: Some(bootstrap.feature_level),
+            },
+            Some(Housekeeping::Boot) => Command::Boot {
+                node: cx.node,
+                boot: cx.boot,
+                feature_level: FEATURE_LEVEL,
+                identity: Some(cx.identity.clone()),
+            },
+            Some(Housekeeping::SkipFCnts(copied_at)) => Command::SkipFCnts(*copied_at),
+            // As a no-op, set the feature level to the value that it already has. Every version of
+            // Tern understands this command.
+            Some(Housekeeping::Tick) => Command::RaiseFeatureLevel(cx.state.feature_level()),
+            Some(Housekeeping::Settled(index)) => Command::Settled { node: cx.node, index: *index },
+            Some(Housekeeping::Status(node, status)) => {
+                Command::SetMemberStatus { node: *node, status: *status }
+            }
+            None => return,
+        };
+        cx.effects.push_back(Effect::Propose(Proposal { request, command }));
+    }
+
+    /// Handles the result of one of this node's housekeeping proposals.
+    pub(crate) fn handle_reply(&mut self, cx: &mut Context, request: RequestId, reply: &Reply) {
+        match (self.pending.remove(&request), reply) {
+            // The cluster now exists. It does not matter whether this node or another bootstrap
+            // node created the cluster.
+            (Some(Housekeeping::Bootstrap(_) | Housekeeping::SkipFCnts(_)), _) => {
+                self.start(cx, Housekeeping::Boot)
+            }
+            (Some(Housekeeping::Boot), Reply::Refused(refusal)) => {
+                cx.effects.push_back(Effect::Fatal(refusal.to_string()));
+            }
+            (Some(Housekeeping::Boot), _) => {
+                self.has_reported = true;
+                cx.mac.void_ranges();
+                if cx.phase == Phase::Starting {
+                    cx.serve();
+                }
+            }
+            (
+                Some(Housekeeping::Tick | Housekeeping::Settled(_) | Housekeeping::Status(..))
+                | None,
+                _,
+            ) => {}
+        }
+    }
+
+    pub(crate) fn set_copied_at(&mut self, copied_at: Option<WallTime>) {
+        self.copied_at = copied_at;
+    }
+
+    /// Returns the first Raft proposal to make after booting. Normally the first proposal is
+    /// `Boot`, which announces that the node has booted. A node that boots from a copied data
+    /// folder might not know which downlink frame counters were already used. To avoid reusing a
+    /// frame counter, the node first proposes a `SkipFCnts` command, and only then announces its
+    /// boot. `SkipFCnts` advances the downlink frame counters. Proposing the same `SkipFCnts`
+    /// command twice is harmless, because the counters advance only the first time.
+    fn first_report(&self, cx: &Context) -> Housekeeping {
+        let can_skip = cx.state.supports(Feature::SkipFCnts);
+        self.copied_at.filter(|_| can_skip).map_or(Housekeeping::Boot, Housekeeping::SkipFCnts)
+    }
+}
