@@ -1,10 +1,9 @@
 //! Tests shutting down nodes while gateways and clients are using them.
 
-use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
-use gateway::semtech::{Downstream, Header, Version, encode_pull_data, parse_downstream};
-use lorawan::GatewayEui;
+use demo::gateway_socket::GatewaySocket;
+use gateway::semtech::Downstream;
 use mqtt::{ClientConfig, Version as Mqtt};
 use tests::subscriber::Subscriber;
 use tests::traffic::{self, GATEWAY, TrafficConfig};
@@ -23,33 +22,28 @@ const DEVICES: TrafficConfig = TrafficConfig {
 
 /// A gateway that sends only the datagrams that the test requests.
 struct Gateway {
-    socket: UdpSocket,
-    eui: GatewayEui,
+    socket: GatewaySocket,
 }
 
 impl Gateway {
     fn new() -> Self {
-        let socket = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-        Self { socket, eui: GATEWAY.parse().unwrap() }
+        let socket = GatewaySocket::unconnected(GATEWAY.parse().unwrap()).unwrap();
+        socket.udp.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+        Self { socket }
     }
 
     /// Sends the first uplink of a device, and waits for the node's PUSH_ACK.
     fn push(&self, node: &Tern, device: u32) {
         let frame = traffic::data(device, 0, false);
-        let datagram = traffic::push(self.eui, 7, 1_000_000 * device, frame);
-        self.socket.send_to(&datagram, node.udp()).unwrap();
-        let mut buffer = [0; 2_048];
-        let length = self.socket.recv(&mut buffer).unwrap();
-        let answer = parse_downstream(&buffer[..length]).unwrap();
+        self.socket.to(node.udp()).push(7, traffic::rxpk(1_000_000 * device, frame)).unwrap();
+        let answer = self.socket.receive().unwrap().datagram.unwrap();
         assert!(matches!(answer, Downstream::PushAck { token: 7 }), "{answer:?}");
     }
 
     /// Sends a PULL_DATA. Returns whether the node has acknowledged it.
     fn pull(&self, node: &Tern) -> bool {
-        let head = Header { version: Version::V2, token: 9, gateway: self.eui };
-        self.socket.send_to(&encode_pull_data(head), node.udp()).unwrap();
-        self.socket.recv_from(&mut [0; 64]).is_ok_and(|(_, from)| from == node.udp())
+        self.socket.to(node.udp()).pull(9).unwrap();
+        self.socket.receive().is_ok_and(|received| received.from == node.udp())
     }
 }
 

@@ -2,14 +2,13 @@
 //! them were acknowledged and answered. Like Semtech's, it has two sockets and connects both.
 
 use std::collections::BTreeSet;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use gateway::semtech::{
-    Downstream, Header, TxReply, TxTiming, Version, encode_pull_data, parse_downstream,
-};
-use lorawan::{GatewayEui, TxStatus};
+use demo::gateway_socket::GatewaySocket;
+use gateway::semtech::{DatagramError, Downstream, TxTiming};
+use lorawan::TxStatus;
 use tests::traffic::{self, GATEWAY, TrafficConfig};
 
 pub(super) const DEVICES: TrafficConfig = TrafficConfig {
@@ -27,9 +26,8 @@ const TMST_STEP: u32 = 100_001;
 const WAIT_MAX: Duration = Duration::from_secs(90);
 
 pub(super) struct Forwarder {
-    up: UdpSocket,
-    down: UdpSocket,
-    eui: GatewayEui,
+    up: GatewaySocket,
+    down: GatewaySocket,
     /// The number of uplinks between two PULL_DATA.
     pull_each: u16,
     /// The number of uplinks so far. Each has its number as its token.
@@ -44,26 +42,24 @@ pub(super) struct Forwarder {
 impl Forwarder {
     pub(super) fn new(server: SocketAddr, keepalive_s: u16) -> Self {
         let [up, down] = [(); 2].map(|()| {
-            let socket = UdpSocket::bind(("0.0.0.0", 0)).unwrap();
-            socket.connect(server).unwrap();
-            socket.set_nonblocking(true).unwrap();
+            let socket = GatewaySocket::connect(GATEWAY.parse().unwrap(), server).unwrap();
+            socket.udp.set_nonblocking(true).unwrap();
             socket
         });
-        let (eui, pull_each) = (GATEWAY.parse().unwrap(), keepalive_s * 10);
+        let pull_each = keepalive_s * 10;
         let (acknowledged, answered) = Default::default();
-        Self { up, down, eui, pull_each, sent: 0, acknowledged, answered, has_joined: false }
+        Self { up, down, pull_each, sent: 0, acknowledged, answered, has_joined: false }
     }
 
     /// Sends one uplink, and listens until the next one is due. Sending fails after an ICMP error.
     pub(super) fn step(&mut self) {
-        let head = |token| Header { version: Version::V2, token, gateway: self.eui };
         if self.sent.is_multiple_of(self.pull_each) {
-            let _ = self.down.send(&encode_pull_data(head(0)));
+            let _ = self.down.pull(0);
         }
         let number = u32::from(self.sent);
         let (device, fcnt) = (number % DEVICES.devices, number / DEVICES.devices);
         let frame = traffic::data(device, fcnt, is_confirmed(self.sent));
-        let _ = self.up.send(&traffic::push(self.eui, self.sent, number * TMST_STEP, frame));
+        let _ = self.up.push(self.sent, traffic::rxpk(number * TMST_STEP, frame));
         self.sent += 1;
         std::thread::sleep(DEVICES.every);
         while let Some(answer) = receive(&self.up) {
@@ -72,8 +68,7 @@ impl Forwarder {
         }
         while let Some(answer) = receive(&self.down) {
             let Downstream::PullResp { token, txpk } = answer else { continue };
-            let reply = TxReply { status: TxStatus::Ok, power_used_dbm: None };
-            let _ = self.down.send(&reply.encode(head(token)));
+            let _ = self.down.tx_ack(token, TxStatus::Ok);
             let TxTiming::Counter(tmst) = txpk.timing else { panic!("{txpk:?}") };
             let uplinks = [1_000_000, 2_000_000].map(|delay| tmst.wrapping_sub(delay));
             let uplink = uplinks.into_iter().find(|tmst| tmst.is_multiple_of(TMST_STEP));
@@ -108,7 +103,7 @@ impl Forwarder {
             if (this.sent - first).is_multiple_of(30) && !this.has_joined {
                 let request = traffic::join_request(DEVICES.devices, this.sent);
                 let tmst = u32::from(this.sent) * TMST_STEP + 250_000;
-                let _ = this.up.send(&traffic::push(this.eui, u16::MAX, tmst, request));
+                let _ = this.up.push(u16::MAX, traffic::rxpk(tmst, request));
             }
             this.has_joined
         });
@@ -126,13 +121,12 @@ fn is_confirmed(number: u16) -> bool {
     u32::from(number).is_multiple_of(DEVICES.confirmed_each)
 }
 
-fn receive(socket: &UdpSocket) -> Option<Downstream> {
-    let mut buffer = [0; 2_048];
+fn receive(socket: &GatewaySocket) -> Option<Downstream> {
     loop {
-        // nginx sends an empty datagram when a node's port is closed.
-        let length = socket.recv(&mut buffer).ok()?;
-        if length > 0 {
-            return Some(parse_downstream(&buffer[..length]).unwrap());
+        match socket.receive().ok()?.datagram {
+            // nginx sends an empty datagram when a node's port is closed.
+            Err(DatagramError::TooShort { len: 0 }) => {}
+            datagram => return Some(datagram.unwrap()),
         }
     }
 }

@@ -1,18 +1,16 @@
 //! One frame reaches all members of a group, and the group's counter only rises.
 
 use std::collections::BTreeMap;
-use std::net::UdpSocket;
 use std::time::{Duration, SystemTime};
 
 use clock::WallTime;
 use demo::fleet::FleetEvent;
+use demo::gateway_socket::GatewaySocket;
 use emulator::{
     Activation, AppUplink, DeviceConfig, DeviceEffect, MulticastChannel, MulticastClass,
     MulticastGroup,
 };
-use gateway::semtech::{
-    Downstream, Header, TxReply, TxTiming, Version, encode_pull_data, parse_downstream,
-};
+use gateway::semtech::{Downstream, TxTiming};
 use lorawan::{AS923, EU868, SessionKeys, TxStatus};
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually, traffic};
@@ -182,23 +180,19 @@ fn a_gateway_that_has_refused_a_gps_time_sends_that_item_and_the_next_at_once() 
         ok(&tern, &format!("multicast send lamps --fport 10 --hex {byte:02x}"));
     }
 
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.connect(tern.udp()).unwrap();
-    socket.set_read_timeout(Some(SOON)).unwrap();
-    let gateway = traffic::GATEWAY.parse().unwrap();
-    let header = |token| Header { version: Version::V2, token, gateway };
-    socket.send(&encode_pull_data(header(0))).unwrap();
-    socket.send(&push_with_gps_time()).unwrap();
-    let (mut turns, mut buffer) = (Vec::new(), [0; 2_048]);
+    let socket = GatewaySocket::connect(traffic::GATEWAY.parse().unwrap(), tern.udp()).unwrap();
+    socket.udp.set_read_timeout(Some(SOON)).unwrap();
+    socket.pull(0).unwrap();
+    socket.udp.send(&push_with_gps_time()).unwrap();
+    let mut turns = Vec::new();
     while turns.len() < 3 {
-        let len = socket.recv(&mut buffer).unwrap();
-        let Ok(Downstream::PullResp { token, txpk }) = parse_downstream(&buffer[..len]) else {
+        let Ok(Downstream::PullResp { token, txpk }) = socket.receive().unwrap().datagram else {
             continue;
         };
         let is_timed = matches!(txpk.timing, TxTiming::Gps(_));
         let status = if is_timed { TxStatus::GpsUnlocked } else { TxStatus::Ok };
-        socket.send(&TxReply { status, power_used_dbm: None }.encode(header(token))).unwrap();
-        socket.send(&encode_pull_data(header(0))).unwrap();
+        socket.tx_ack(token, status).unwrap();
+        socket.pull(0).unwrap();
         if (txpk.frequency_hz, Some(txpk.modulation))
             == (EU868.rx2_frequency_hz, EU868.modulation(5))
         {

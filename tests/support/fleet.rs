@@ -8,19 +8,18 @@
 //! downlink reached the gateway in time.
 
 use std::collections::HashMap;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use gateway::semtech::{
-    Downstream, Header, TxReply, TxTiming, Version, encode_pull_data, parse_downstream,
-};
-use lorawan::{Frame, GatewayEui, TxStatus};
+use demo::gateway_socket::{GatewaySocket, Received};
+use gateway::semtech::{Downstream, TxTiming};
+use lorawan::{Frame, TxStatus};
 
 use crate::audit::DownlinkFCnts;
-use crate::traffic::{self, data, push};
+use crate::traffic::{self, data, rxpk};
 
 /// Time between two PULL_DATA datagrams of a gateway.
 const PULL_EVERY: Duration = Duration::from_millis(250);
@@ -116,9 +115,8 @@ pub struct FleetLog {
 }
 
 struct Gateway {
-    eui: GatewayEui,
     first_node: usize,
-    socket: UdpSocket,
+    socket: GatewaySocket,
     node: AtomicUsize,
     /// The time at which this gateway last heard from the node that it is using. The value is in
     /// microseconds since the load test began.
@@ -148,10 +146,10 @@ impl Fleet {
         let mut gateways = Vec::new();
         for (number, eui) in config.gateways().iter().enumerate() {
             let first_node = number / config.gateways_each;
-            let socket = UdpSocket::bind(("127.0.0.1", 0)).expect("a socket");
-            socket.set_read_timeout(Some(Duration::from_millis(50))).expect("a time limit");
+            let socket =
+                GatewaySocket::unconnected(eui.parse().expect("an EUI")).expect("a socket");
+            socket.udp.set_read_timeout(Some(Duration::from_millis(50))).expect("a time limit");
             gateways.push(Gateway {
-                eui: eui.parse().expect("an EUI"),
                 first_node,
                 socket,
                 node: AtomicUsize::new(first_node),
@@ -282,7 +280,7 @@ fn send(shared: &Shared) {
             let each = config.gateways_each;
             let gateway = &shared.gateways[group * each + turn % each];
             let node = config.nodes[gateway.node.load(Ordering::Acquire)];
-            let _ = gateway.socket.send_to(&push(gateway.eui, token, tmst, frame.clone()), node);
+            let _ = gateway.socket.to(node).push(token, rxpk(tmst, frame.clone()));
         }
     }
 }
@@ -302,8 +300,7 @@ fn pull(shared: &Shared) {
                 gateway.heard_at.store(now, Ordering::Release);
                 shared.ledger().moves += 1;
             }
-            let head = Header { version: Version::V2, token: 2, gateway: gateway.eui };
-            let _ = gateway.socket.send_to(&encode_pull_data(head), config.nodes[node]);
+            let _ = gateway.socket.to(config.nodes[node]).pull(2);
         }
         std::thread::sleep(PULL_EVERY);
     }
@@ -311,9 +308,8 @@ fn pull(shared: &Shared) {
 
 /// Receives the datagrams for one gateway.
 fn hear(shared: &Shared, gateway: &Gateway) {
-    let mut buffer = [0; 4096];
     while !shared.is_over() {
-        let Ok((length, from)) = gateway.socket.recv_from(&mut buffer) else { continue };
+        let Ok(Received { from, datagram }) = gateway.socket.receive() else { continue };
         let now = shared.begun.elapsed();
         let Some(node) = shared.config.nodes.iter().position(|node| *node == from) else {
             continue;
@@ -324,14 +320,12 @@ fn hear(shared: &Shared, gateway: &Gateway) {
         if node == gateway.node.load(Ordering::Acquire) {
             gateway.heard_at.store(micros(now), Ordering::Release);
         }
-        match parse_downstream(&buffer[..length]) {
+        match datagram {
             Ok(Downstream::PushAck { token }) => taken(&mut shared.ledger(), token, node, now),
             Ok(Downstream::PullResp { token, txpk }) => {
                 let (TxTiming::Counter(tmst), 0) = (txpk.timing, txpk.rf_chain) else { continue };
                 answered(shared, tmst, &txpk.phy_payload, now);
-                let reply = TxReply { status: TxStatus::Ok, power_used_dbm: None };
-                let head = Header { version: Version::V2, token, gateway: gateway.eui };
-                let _ = gateway.socket.send_to(&reply.encode(head), from);
+                let _ = gateway.socket.to(from).tx_ack(token, TxStatus::Ok);
             }
             Ok(Downstream::PullAck { .. }) | Err(_) => {}
         }

@@ -7,20 +7,17 @@
 //! `tmst`, so the `tmst` of a downlink shows which uplink the downlink answers.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use gateway::semtech::{
-    Downstream, Header, PushData, Rxpk, TxReply, TxTiming, Version, encode_pull_data,
-    parse_downstream,
-};
+use demo::gateway_socket::{GatewaySocket, Received, push_data, reception};
+use gateway::semtech::{Downstream, Rxpk, TxTiming};
 use lorawan::{
-    Aes, CrcStatus, DataMessage, DevAddr, DevEui, DevNonce, Direction, EU868, FCtrl, Frame,
-    GatewayEui, JoinEui, JoinRequest, Key, TxStatus,
+    Aes, DataMessage, DevAddr, DevEui, DevNonce, Direction, EU868, FCtrl, Frame, GatewayEui,
+    JoinEui, JoinRequest, Key, TxStatus,
 };
 use serde_json::{Value, json};
 
@@ -216,18 +213,18 @@ impl Traffic {
     /// Starts the simulated devices and their gateway.
     pub fn start(server: SocketAddr, config: TrafficConfig) -> Self {
         let shared = Arc::new(Shared::default());
-        let socket = || {
-            let socket = UdpSocket::bind(("127.0.0.1", 0)).expect("a socket");
-            socket.connect(server).expect("loopback");
+        let eui = GATEWAY.parse().expect("an EUI");
+        let [up, down] = [(); 2].map(|()| {
+            let socket = GatewaySocket::unconnected(eui).expect("a socket");
+            socket.udp.connect(server).expect("loopback");
             socket
-        };
-        let (up, down) = (socket(), socket());
-        let pull = down.try_clone().expect("a second handle");
-        let id: GatewayEui = GATEWAY.parse().expect("an EUI");
-        let (sending, hearing) = (Arc::clone(&shared), Arc::clone(&shared));
+        });
+        let pull = down.clone();
+        let sending = Arc::clone(&shared);
+        let hearing = Arc::clone(&shared);
         let threads = vec![
-            std::thread::spawn(move || send(&sending, &up, &pull, id, config)),
-            std::thread::spawn(move || hear(&hearing, &down, id)),
+            std::thread::spawn(move || send(&sending, &up, &pull, config)),
+            std::thread::spawn(move || hear(&hearing, &down)),
         ];
         Self { shared, threads }
     }
@@ -239,11 +236,11 @@ impl Traffic {
 
     /// Replays an earlier join-request of a device, byte for byte.
     pub fn replay(&self, server: SocketAddr, device: u32, dev_nonce: u16, tmst: u32) {
-        let socket = UdpSocket::bind(("127.0.0.1", 0)).expect("a socket");
-        let id: GatewayEui = GATEWAY.parse().expect("an EUI");
+        let eui = GATEWAY.parse().expect("an EUI");
+        let socket = GatewaySocket::unconnected(eui).expect("a socket");
         self.ledger().sent.insert(tmst, Sent::Join { device, dev_nonce });
         let frame = join_request(device, dev_nonce);
-        let _ = socket.send_to(&push(id, 1, tmst, frame), server);
+        let _ = socket.to(server).push(1, rxpk(tmst, frame));
     }
 
     /// Stops the traffic, and returns the record of all uplinks and downlinks.
@@ -268,26 +265,20 @@ impl Drop for Traffic {
 
 /// Returns a PUSH_DATA with one received frame.
 pub fn push(gateway: GatewayEui, token: u16, tmst: u32, phy_payload: Vec<u8>) -> Vec<u8> {
-    let rxpk = Rxpk {
-        phy_payload: Bytes::from(phy_payload),
-        gateway_time: None,
-        gps_time: None,
-        frequency_hz: 868_100_000,
-        modulation: EU868.modulation(5).expect("SF7"),
+    push_data(gateway, token, rxpk(tmst, phy_payload))
+}
+
+/// Returns a frame as the gateway has received it.
+pub fn rxpk(tmst: u32, phy_payload: Vec<u8>) -> Rxpk {
+    Rxpk {
         rssi_dbm: Some(-60),
         snr_ddb: Some(90),
-        channel: 0,
         // A gateway with Semtech's stock configuration receives 868.1 MHz on RF chain 1, but
         // transmits on RF chain 0.
         rf_chain: 1,
-        antenna: 0,
-        board: None,
         tmst: Some(tmst),
-        crc: CrcStatus::Ok,
-        extras: None,
-    };
-    let head = Header { version: Version::V2, token, gateway };
-    PushData { rxpks: vec![rxpk], ..PushData::default() }.encode(head)
+        ..reception(phy_payload.into(), 868_100_000, EU868.modulation(5).expect("SF7"))
+    }
 }
 
 /// Builds a device's join-request with the given DevNonce.
@@ -316,13 +307,7 @@ pub fn data(device: u32, fcnt: u32, confirmed: bool) -> Vec<u8> {
     message.encode_1_0(&key, &key).expect("a legal frame")
 }
 
-fn send(
-    shared: &Shared,
-    up: &UdpSocket,
-    down: &UdpSocket,
-    gateway: GatewayEui,
-    config: TrafficConfig,
-) {
+fn send(shared: &Shared, up: &GatewaySocket, down: &GatewaySocket, config: TrafficConfig) {
     let begun = Instant::now();
     let mut pull_at = begun;
     for number in 0_u32.. {
@@ -332,9 +317,8 @@ fn send(
             return;
         }
         if pull_at <= Instant::now() {
-            let head = Header { version: Version::V2, token: 2, gateway };
             // Sending fails while the server is down, so the error is ignored.
-            let _ = down.send(&encode_pull_data(head));
+            let _ = down.pull(2);
             pull_at += PULL_EVERY;
         }
         // Keep `tmst` below 2^31. Replayed join-requests use `tmst` values from 2^31 upward, and no
@@ -343,31 +327,30 @@ fn send(
         let device = number % config.devices;
         let fcnt = number / config.devices;
         let confirmed = number.is_multiple_of(config.confirmed_each);
-        transmit(shared, up, gateway, tmst, Sent::Data { device, fcnt, confirmed });
+        transmit(shared, up, tmst, Sent::Data { device, fcnt, confirmed });
         if config.joiners > 0 && number % config.join_each == 1 {
             let joins = number / config.join_each;
             let device = config.devices + joins % config.joiners;
             let dev_nonce = u16::try_from(joins / config.joiners).expect("a short run");
-            transmit(shared, up, gateway, tmst + 1, Sent::Join { device, dev_nonce });
+            transmit(shared, up, tmst + 1, Sent::Join { device, dev_nonce });
         }
     }
 }
 
-fn transmit(shared: &Shared, up: &UdpSocket, gateway: GatewayEui, tmst: u32, sent: Sent) {
+fn transmit(shared: &Shared, up: &GatewaySocket, tmst: u32, sent: Sent) {
     let frame = match sent {
         Sent::Data { device, fcnt, confirmed } => data(device, fcnt, confirmed),
         Sent::Join { device, dev_nonce } => join_request(device, dev_nonce),
     };
     shared.ledger.lock().unwrap_or_else(PoisonError::into_inner).sent.insert(tmst, sent);
-    let _ = up.send(&push(gateway, 1, tmst, frame));
+    let _ = up.push(1, rxpk(tmst, frame));
 }
 
-fn hear(shared: &Shared, down: &UdpSocket, gateway: GatewayEui) {
-    down.set_read_timeout(Some(Duration::from_millis(20))).expect("a time limit");
-    let mut buffer = [0; 4096];
+fn hear(shared: &Shared, down: &GatewaySocket) {
+    down.udp.set_read_timeout(Some(Duration::from_millis(20))).expect("a time limit");
     while !shared.stop.load(Ordering::Acquire) {
-        let Ok(length) = down.recv(&mut buffer) else { continue };
-        let Ok(Downstream::PullResp { token, txpk }) = parse_downstream(&buffer[..length]) else {
+        let Ok(Received { datagram, .. }) = down.receive() else { continue };
+        let Ok(Downstream::PullResp { token, txpk }) = datagram else {
             continue;
         };
         let (TxTiming::Counter(tmst), 0) = (txpk.timing, txpk.rf_chain) else { continue };
@@ -375,7 +358,6 @@ fn hear(shared: &Shared, down: &UdpSocket, gateway: GatewayEui) {
         let mut ledger = shared.ledger.lock().unwrap_or_else(PoisonError::into_inner);
         ledger.downs.push(Down { tmst, bytes });
         drop(ledger);
-        let reply = TxReply { status: TxStatus::Ok, power_used_dbm: None };
-        let _ = down.send(&reply.encode(Header { version: Version::V2, token, gateway }));
+        let _ = down.tx_ack(token, TxStatus::Ok);
     }
 }

@@ -14,6 +14,7 @@ pub mod embedded;
 mod firmware;
 pub mod fleet;
 mod fleet_gateway;
+pub mod gateway_socket;
 mod lamps;
 mod main_loop;
 pub mod mqtt_client;

@@ -2,12 +2,12 @@
 
 mod mocks;
 
-use std::net::UdpSocket;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use demo::gateway_socket::GatewaySocket;
 use lorawan::{Aes, DataMessage, Direction, FCtrl};
 use mqtt::{ClientConfig, Version};
 use serde_json::{Value, json};
@@ -69,11 +69,10 @@ fn register(node: &Tern) {
 
 /// Lets the gateway send a PULL_DATA, and perhaps a frame.
 fn transmit(node: &Tern, frame: Option<Vec<u8>>) {
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let pull = [&[2, 0, 1, 2], &*hex::decode(GATEWAY).unwrap()].concat();
-    let push = frame.map(|frame| traffic::push(GATEWAY.parse().unwrap(), 1, 1, frame));
-    for datagram in [pull].into_iter().chain(push) {
-        socket.send_to(&datagram, node.udp()).unwrap();
+    let socket = GatewaySocket::unconnected(GATEWAY.parse().unwrap()).unwrap().to(node.udp());
+    socket.pull(1).unwrap();
+    if let Some(frame) = frame {
+        socket.push(1, traffic::rxpk(1, frame)).unwrap();
     }
 }
 

@@ -3,19 +3,16 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
-
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use gateway::semtech::{
-    Downstream, Header, PushData, Rxpk, TxReply, Version, encode_pull_data, parse_downstream,
-};
+use gateway::semtech::{Downstream, Rxpk};
 use lorawan::{
-    CrcStatus, DataMessage, Direction, EU868, FCtrl, GatewayEui, Key, MicContext, SessionCiphers,
-    SessionKeys,
+    DataMessage, Direction, EU868, FCtrl, GatewayEui, Key, MicContext, SessionCiphers, SessionKeys,
+    TxStatus,
 };
 use mqtt::ClientConfig;
 use tokio::runtime::Runtime;
@@ -23,6 +20,7 @@ use tokio::runtime::Runtime;
 use super::RunArgs;
 use super::fleet::Fleet;
 use crate::DemoError;
+use crate::gateway_socket::{AsyncGatewaySocket, GatewaySocket, reception};
 use crate::mqtt_client::MqttClient;
 
 /// How long the server has for its first answers.
@@ -75,7 +73,7 @@ pub(super) struct Load<'a> {
     args: &'a RunArgs,
     fleet: &'a Fleet,
     uplinks: u32,
-    gateways: Vec<(Header, UdpSocket)>,
+    gateways: Vec<GatewaySocket>,
     shared: Arc<Shared>,
     /// Dropping it ends the tasks.
     _runtime: Runtime,
@@ -86,30 +84,32 @@ impl<'a> Load<'a> {
     pub(super) fn connect(
         args: &'a RunArgs,
         fleet: &'a Fleet,
-        (rate, uplinks): (u32, u32),
+        rate: u32,
+        uplinks: u32,
     ) -> Result<Self, DemoError> {
         let io = |source| DemoError::Io { what: "gateways", source };
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().map_err(io)?;
-        let (events, awaited) = (vec![None; uplinks as usize], vec![None; fleet.devices as usize]);
+        let events = vec![None; uplinks as usize];
+        let awaited = vec![None; fleet.devices as usize];
         let tally = Mutex::new(Tally { events, awaited, ..Tally::default() });
         let shared = Arc::new(Shared { rate, f_cnt: fleet.f_cnt, tally });
         let client = runtime.block_on(subscribe(args.mqtt, fleet))?;
         runtime.spawn(read_events(client, Arc::clone(&shared)));
         let mut gateways = Vec::new();
         for (number, server) in (0..fleet.gateways).zip(args.udp.iter().cycle()) {
-            let header = Header { version: Version::V2, token: 0, gateway: fleet.gateway(number) };
-            let down = socket(*server).map_err(io)?;
-            runtime.spawn(pull(header, down, Arc::clone(&shared)));
-            gateways.push((header, socket(*server).map_err(io)?));
+            let _context = runtime.enter();
+            let eui = fleet.gateway(number);
+            let down = AsyncGatewaySocket::connect(eui, *server).map_err(io)?;
+            runtime.spawn(pull(down, Arc::clone(&shared)));
+            gateways.push(GatewaySocket::connect(eui, *server).map_err(io)?);
         }
         let begun = Instant::now();
-        let is_silent = |header: &Header| !shared.tally().connected.contains(&header.gateway);
-        while let Some((_, socket)) = gateways.iter().find(|(header, _)| is_silent(header)) {
+        let is_silent = |socket: &&GatewaySocket| !shared.tally().connected.contains(&socket.eui);
+        while let Some(socket) = gateways.iter().find(is_silent) {
             if begun.elapsed() > CONNECT_MAX {
-                let text =
-                    format!("--udp {}: no PULL_ACK has come", socket.peer_addr().map_err(io)?);
-                return Err(DemoError::Failed(text));
+                let server = socket.udp.peer_addr().map_err(io)?;
+                return Err(DemoError::Failed(format!("--udp {server}: no PULL_ACK has come")));
             }
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -130,12 +130,11 @@ impl<'a> Load<'a> {
                 tally.awaited[device as usize] = Some(uplink);
                 tally.confirmed += 1;
             }
-            let mut push = PushData::default();
-            push.rxpks.push(self.reception(uplink, is_confirmed)?);
+            let rxpk = self.reception(uplink, is_confirmed)?;
             for copy in 0..args.copies {
-                let (header, socket) = &self.gateways[((device + copy) % fleet.gateways) as usize];
+                let socket = &self.gateways[((device + copy) % fleet.gateways) as usize];
                 // A server that is away shows as loss.
-                socket.send(&push.encode(*header)).ok();
+                socket.push(0, rxpk.clone()).ok();
             }
         }
         let sent_in = start.elapsed();
@@ -173,28 +172,13 @@ impl<'a> Load<'a> {
         let channel = u8::try_from(uplink % 3).unwrap_or(0);
         let since_1970 = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         Ok(Rxpk {
-            phy_payload: frame.into(),
-            gateway_time: None,
-            gps_time: None,
-            frequency_hz: 868_100_000 + u32::from(channel) * 200_000,
-            modulation,
             rssi_dbm: Some(-70),
             snr_ddb: Some(75),
             channel,
-            rf_chain: 0,
-            antenna: 0,
-            board: None,
             tmst: u32::try_from(since_1970.as_micros() % (1 << 32)).ok(),
-            crc: CrcStatus::Ok,
-            extras: None,
+            ..reception(frame.into(), 868_100_000 + u32::from(channel) * 200_000, modulation)
         })
     }
-}
-
-fn socket(server: SocketAddr) -> io::Result<UdpSocket> {
-    let socket = UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" })?;
-    socket.connect(server)?;
-    Ok(socket)
 }
 
 async fn subscribe(broker: SocketAddr, fleet: &Fleet) -> Result<MqttClient, DemoError> {
@@ -243,31 +227,26 @@ async fn read_events(mut client: MqttClient, shared: Arc<Shared>) {
 }
 
 /// Keeps a gateway's path for downlinks open, and accepts each downlink.
-async fn pull(header: Header, socket: UdpSocket, shared: Arc<Shared>) -> io::Result<()> {
-    socket.set_nonblocking(true)?;
-    let socket = tokio::net::UdpSocket::from_std(socket)?;
-    let (mut every, mut buffer) = (tokio::time::interval(PULL_EVERY), [0; 2_048]);
-
+async fn pull(socket: AsyncGatewaySocket, shared: Arc<Shared>) {
+    let mut every = tokio::time::interval(PULL_EVERY);
     loop {
-        let len = tokio::select! {
+        tokio::select! {
             _ = every.tick() => {
-                socket.send(&encode_pull_data(header)).await.ok();
-                if !shared.tally().connected.contains(&header.gateway) {
+                socket.pull(0).await.ok();
+                if !shared.tally().connected.contains(&socket.eui) {
                     every.reset_after(PULL_AGAIN);
                 }
-                continue;
             }
-            len = socket.recv(&mut buffer) => len.unwrap_or(0),
-        };
-        match parse_downstream(&buffer[..len]) {
-            Ok(Downstream::PullAck { .. }) => {
-                shared.tally().connected.insert(header.gateway);
-            }
-            Ok(Downstream::PullResp { token, txpk }) => {
-                note_ack(&txpk.phy_payload, &shared);
-                socket.send(&TxReply::OK.encode(Header { token, ..header })).await.ok();
-            }
-            Ok(Downstream::PushAck { .. }) | Err(_) => {}
+            datagram = socket.receive() => match datagram {
+                Ok(Downstream::PullAck { .. }) => {
+                    shared.tally().connected.insert(socket.eui);
+                }
+                Ok(Downstream::PullResp { token, txpk }) => {
+                    note_ack(&txpk.phy_payload, &shared);
+                    socket.tx_ack(token, TxStatus::Ok).await.ok();
+                }
+                Ok(Downstream::PushAck { .. }) | Err(_) => {}
+            },
         }
     }
 }

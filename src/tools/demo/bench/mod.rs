@@ -114,7 +114,7 @@ pub fn run(args: &RunArgs, rate: u32) -> Result<Report, DemoError> {
         return Err(DemoError::Failed(text));
     }
     Usage::of(&args.pid)?;
-    let load = load::Load::connect(args, &fleet, (rate, uplinks))?;
+    let load = load::Load::connect(args, &fleet, rate, uplinks)?;
     // Stored first, so that a run that is cut short uses no counter twice.
     let f_cnt = fleet.f_cnt.saturating_add(uplinks.div_ceil(fleet.devices));
     Fleet { f_cnt, ..fleet.clone() }.write(&args.file.path)?;

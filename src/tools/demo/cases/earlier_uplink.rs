@@ -69,7 +69,8 @@ impl EarlierUplink {
         let gateway_id = case.provision.gateways.first().ok_or("no gateway")?.gateway_id.clone();
         let reception = RxInfo { gateway_id, rssi: 0, snr: 0.0 };
         // It has no `tmst`, because the server of a case does not know the gateway's counter.
-        radio.push(&self.frame, channel.ok_or("no channel")?, None, &[reception]).await?;
+        let (frequency_hz, modulation) = channel.ok_or("no channel")?;
+        radio.push(&self.frame, frequency_hz, modulation, None, &[reception]).await?;
         let until = Instant::now() + ACCEPTED_WITHIN;
         while Instant::now() < until {
             let found = node.call("device", ops::GetDevice(self.dev_eui.clone()).into()).await;

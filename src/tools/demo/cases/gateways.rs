@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use gateway::semtech::{
-    Downstream, Header, PushData, Rxpk, TxReply, Txpk, Version, encode_pull_data, parse_downstream,
-};
-use lorawan::{CodeRate, CrcStatus, GatewayEui, Modulation, TxStatus};
-use tokio::net::UdpSocket;
+use bytes::Bytes;
+use gateway::semtech::{Downstream, Rxpk, Txpk};
+use lorawan::{CodeRate, GatewayEui, Modulation, TxStatus};
 use tokio::time::timeout;
 
 use super::super::embedded::DemoNode;
 use super::file::{Case, RxInfo, TxInfo, text};
+use crate::gateway_socket::{AsyncGatewaySocket, reception};
 
 /// How long to wait for the server to acknowledge a datagram.
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,7 +17,13 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The simulated gateways of a test case. Each gateway has one socket for uplinks and one for
 /// downlinks.
 pub(super) struct Gateways {
-    gateways: Vec<(String, GatewayEui, UdpSocket, UdpSocket)>,
+    gateways: Vec<Gateway>,
+}
+
+struct Gateway {
+    name: String,
+    up: AsyncGatewaySocket,
+    down: AsyncGatewaySocket,
 }
 
 impl Gateways {
@@ -26,18 +31,11 @@ impl Gateways {
         let mut gateways = Vec::new();
         for gateway in &case.provision.gateways {
             let id: GatewayEui = gateway.gateway_id.parse().map_err(text)?;
-            let mut sockets = Vec::new();
-            for _ in 0..2 {
-                let socket = UdpSocket::bind(("127.0.0.1", 0)).await.map_err(text)?;
-                socket.connect(node.udp()).await.map_err(text)?;
-                sockets.push(socket);
-            }
-            let (Some(down), Some(up)) = (sockets.pop(), sockets.pop()) else {
-                return Err("no sockets".into());
-            };
-            down.send(&encode_pull_data(head(1, id))).await.map_err(text)?;
+            let up = AsyncGatewaySocket::connect(id, node.udp()).map_err(text)?;
+            let down = AsyncGatewaySocket::connect(id, node.udp()).map_err(text)?;
+            down.pull(1).await.map_err(text)?;
             acknowledged(&down, &Downstream::PullAck { token: 1 }).await?;
-            gateways.push((gateway.gateway_id.clone(), id, up, down));
+            gateways.push(Gateway { name: gateway.gateway_id.clone(), up, down });
         }
         Ok(Self { gateways })
     }
@@ -45,32 +43,23 @@ impl Gateways {
     pub(super) async fn push(
         &self,
         frame: &[u8],
-        (frequency_hz, modulation): (u32, Modulation),
+        frequency_hz: u32,
+        modulation: Modulation,
         tmst: Option<u32>,
         receptions: &[RxInfo],
     ) -> Result<(), String> {
         for rx in receptions {
-            let known = self.gateways.iter().find(|(name, ..)| *name == rx.gateway_id);
-            let (_, id, up, _) = known.ok_or_else(|| format!("no gateway {}", rx.gateway_id))?;
+            let known = self.gateways.iter().find(|gateway| gateway.name == rx.gateway_id);
+            let Gateway { up, .. } =
+                known.ok_or_else(|| format!("no gateway {}", rx.gateway_id))?;
             let rxpk = Rxpk {
-                phy_payload: bytes::Bytes::copy_from_slice(frame),
-                gateway_time: None,
-                gps_time: None,
-                frequency_hz,
-                modulation,
                 rssi_dbm: Some(rx.rssi),
                 #[allow(clippy::cast_possible_truncation, reason = "tenths of a decibel")]
                 snr_ddb: Some((rx.snr * 10.0).round() as i16),
-                channel: 0,
-                rf_chain: 0,
-                antenna: 0,
-                board: None,
                 tmst,
-                crc: CrcStatus::Ok,
-                extras: None,
+                ..reception(Bytes::copy_from_slice(frame), frequency_hz, modulation)
             };
-            let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
-            up.send(&push.encode(head(2, *id))).await.map_err(text)?;
+            up.push(2, rxpk).await.map_err(text)?;
             acknowledged(up, &Downstream::PushAck { token: 2 }).await?;
         }
         Ok(())
@@ -78,17 +67,14 @@ impl Gateways {
 
     /// Waits until any of the simulated gateways receives a PULL_RESP, and gives it the `reply`.
     pub(super) async fn downlink(&self, reply: Option<TxStatus>) -> Result<(String, Txpk), String> {
-        let mut buffers = vec![[0; 4096]; self.gateways.len()];
-        let waits = self.gateways.iter().zip(&mut buffers).map(|((name, id, _, down), buffer)| {
+        let waits = self.gateways.iter().map(|Gateway { name, down, .. }| {
             Box::pin(async move {
-                let length = down.recv(buffer).await.map_err(text)?;
-                let downward = parse_downstream(&buffer[..length]).map_err(text)?;
+                let downward = down.receive().await.map_err(text)?;
                 let Downstream::PullResp { token, txpk } = downward else {
                     return Err(format!("unexpected {downward:?}"));
                 };
                 if let Some(status) = reply {
-                    let reply = TxReply { status, power_used_dbm: None };
-                    down.send(&reply.encode(head(token, *id))).await.map_err(text)?;
+                    down.tx_ack(token, status).await.map_err(text)?;
                 }
                 Ok((name.clone(), txpk))
             })
@@ -97,15 +83,9 @@ impl Gateways {
     }
 }
 
-const fn head(token: u16, gateway: GatewayEui) -> Header {
-    Header { version: Version::V2, token, gateway }
-}
-
-async fn acknowledged(socket: &UdpSocket, wanted: &Downstream) -> Result<(), String> {
-    let mut buffer = [0; 4096];
-    let length = timeout(ACK_TIMEOUT, socket.recv(&mut buffer)).await;
-    let length = length.map_err(|_| "no answer over UDP".to_owned())?.map_err(text)?;
-    let seen = parse_downstream(&buffer[..length]).map_err(text)?;
+async fn acknowledged(socket: &AsyncGatewaySocket, wanted: &Downstream) -> Result<(), String> {
+    let in_time = timeout(ACK_TIMEOUT, socket.receive()).await;
+    let seen = in_time.map_err(|_| "no answer over UDP".to_owned())?.map_err(text)?;
     if seen == *wanted { Ok(()) } else { Err(format!("{seen:?} instead of {wanted:?}")) }
 }
 

@@ -64,8 +64,9 @@ async fn run_on_node(case: &Case, node: &DemoNode) -> Result<Observed, String> {
     multicast::provision(case, node, &application).await?;
     let first_reply = match &case.trigger {
         Trigger::Uplink { phy_payload, tx_info, rx_info, .. } => {
-            let channel = (tx_info.freq_hz, modulation(tx_info)?);
-            radio.push(&unhex(phy_payload)?, channel, Some(UPLINK_TMST), rx_info).await?;
+            let modulation = modulation(tx_info)?;
+            let frame = unhex(phy_payload)?;
+            radio.push(&frame, tx_info.freq_hz, modulation, Some(UPLINK_TMST), rx_info).await?;
             // Reject the RX1 downlink, so that the server also sends the RX2 downlink.
             let mut wanted = case.expect.downlink.iter().flatten();
             wanted.any(|one| one.alternatives.len() > 1).then_some(TxStatus::CollisionPacket)
