@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use device_file::{FileError, ParsedFile, ReadOptions};
+use device_file::{FileError, ParsedFile, ReadOptions, gateways};
 
 /// The maximum length of an error message in bytes. A message should be short enough to read in a
 /// terminal.
@@ -12,6 +12,9 @@ const MESSAGE_LEN_MAX: usize = 1_000;
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
+    if let Err(error) = gateways::read(bytes, ReadOptions::default()) {
+        refused(&error);
+    }
     let reading = match ParsedFile::of(bytes, ReadOptions::default()) {
         Ok(reading) => reading,
         Err(error) => return refused(&error),

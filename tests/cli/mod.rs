@@ -6,4 +6,5 @@ mod demo;
 mod doctor;
 mod escaping;
 mod fuota;
+mod gateway_import;
 mod import;

@@ -11,12 +11,12 @@ use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 
-/// Takes the place of `std::eprint` in a crate that says `#[macro_use] extern crate terminal`, so
+/// Takes the place of `std::eprint` in a crate that says `#[macro_use] extern crate user_text`, so
 /// that no message can skip the escaping.
 #[macro_export]
 macro_rules! eprint {
     ($($text:tt)*) => {
-        std::eprint!("{}", $crate::escape_lines(&format!($($text)*)))
+        std::eprint!("{}", $crate::terminal::escape_lines(&format!($($text)*)))
     };
 }
 
@@ -27,7 +27,7 @@ macro_rules! eprintln {
         std::eprintln!()
     };
     ($($text:tt)*) => {
-        std::eprintln!("{}", $crate::escape_lines(&format!($($text)*)))
+        std::eprintln!("{}", $crate::terminal::escape_lines(&format!($($text)*)))
     };
 }
 

@@ -81,13 +81,16 @@ impl Request {
 
     /// Returns method, path and body for the endpoint's first chosen route that has so many
     /// parameters in its path, and this format if one is asked for.
-    fn routed<C: Call>(self, form: Option<ResponseFormat>) -> (Method, String, Option<Value>) {
+    fn routed<C: api::Endpoint>(
+        self,
+        form: Option<ResponseFormat>,
+    ) -> (Method, String, Option<Value>) {
         let fits = |route: &Route| {
             route.path.matches('{').count() == self.path.len()
                 && self.choice.is_none_or(|is_chosen| is_chosen(route))
                 && form.is_none_or(|form| form == route.form)
         };
-        let route = Route::of::<C>().into_iter().find(fits).expect("the endpoint has such a route");
+        let route = C::routes().into_iter().find(fits).expect("the endpoint has such a route");
         let mut given = self.path.iter();
         let segments = route.path.split('/').map(|segment| {
             if segment.starts_with('{') { given.next().map_or("", String::as_str) } else { segment }
@@ -137,7 +140,10 @@ impl Client {
         self.call_with::<C>(call.request())
     }
 
-    fn call_with<C: Call>(&self, request: Request) -> Result<Reply<C::Response>, CliError> {
+    pub(crate) fn call_with<C: api::Endpoint<Response: DeserializeOwned>>(
+        &self,
+        request: Request,
+    ) -> Result<Reply<C::Response>, CliError> {
         let (method, path, body) = request.routed::<C>(None);
         Reply::read(self.exchange(method, &path, body.as_ref())?)
     }
@@ -179,11 +185,36 @@ impl Client {
         filter: ListQuery,
         mut visit: impl FnMut(T),
     ) -> Result<(), CliError> {
+        self.each_page(list, filter, |page| page.body.result.into_iter().for_each(&mut visit))
+    }
+
+    /// Returns all pages of a list as one, with the server's own JSON of each row.
+    pub fn as_one_page<T, C: Call<Response = List<T>>>(
+        &self,
+        list: impl Fn(ListQuery) -> C,
+    ) -> Result<Reply<List<T>>, CliError> {
+        let mut result = Vec::new();
+        let mut rows = Vec::new();
+        self.each_page(list, ListQuery::default(), |page| {
+            result.extend(page.body.result);
+            rows.extend(page.json["result"].as_array().into_iter().flatten().cloned());
+        })?;
+        let total_count = u32::try_from(result.len()).unwrap_or(u32::MAX);
+        let json = json!({"totalCount": total_count, "result": rows});
+        Ok(Reply { body: List { total_count, result }, json })
+    }
+
+    fn each_page<T, C: Call<Response = List<T>>>(
+        &self,
+        list: impl Fn(ListQuery) -> C,
+        filter: ListQuery,
+        mut visit: impl FnMut(Reply<List<T>>),
+    ) -> Result<(), CliError> {
         let mut query = ListQuery { limit: PAGE_ROWS, offset: 0, ..filter };
         loop {
-            let rows = self.call(list(query.clone()))?.body.result;
-            let is_last = rows.len() < PAGE_ROWS as usize;
-            rows.into_iter().for_each(&mut visit);
+            let page = self.call(list(query.clone()))?;
+            let is_last = page.result.len() < PAGE_ROWS as usize;
+            visit(page);
             if is_last {
                 return Ok(());
             }

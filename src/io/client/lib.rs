@@ -2,7 +2,7 @@
 //! data folder, or over TCP with or without TLS.
 
 #[macro_use]
-extern crate terminal;
+extern crate user_text;
 
 mod call;
 mod calls;

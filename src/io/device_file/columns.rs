@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use super::names::{Field, field_among_words, field_of, fold, is_second_choice};
+use super::file::Record;
+use super::names::{Field, field_of, fold};
 use super::values::shown;
 
 /// Begins the part of a message that shows how to leave out a column on the command line.
@@ -16,7 +17,7 @@ pub(super) const COLUMN_ADVICE: &str = ", like this: --column";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ColumnChoice {
     pub(super) name: String,
-    field: Field,
+    pub(super) field: Field,
 }
 
 impl FromStr for ColumnChoice {
@@ -67,16 +68,14 @@ pub(super) struct Column {
 }
 
 impl Column {
-    pub(super) fn of(path: &[&str], choices: &[ColumnChoice]) -> Self {
+    pub(super) fn of<R: Record>(path: &[&str], choices: &[ColumnChoice]) -> Self {
         let name = path.join(".");
         // Two columns whose names differ only in case or punctuation can still be told apart.
         let choice = choices.iter().find(|choice| choice.name == name);
         let choice = choice.or_else(|| choices.iter().find(|choice| choice.is_for(&name)));
-        let (field, matched) = match (choice, field_of(path), path) {
-            (Some(choice), ..) => (Some(choice.field.clone()), Match::Chosen),
-            (None, Some(field), _) if is_second_choice(path) => (Some(field), Match::SecondChoice),
-            (None, None, [only]) => (field_among_words(only), Match::AmongWords),
-            (None, field, _) => (field, Match::Exact),
+        let (field, matched) = match choice {
+            Some(choice) => (Some(choice.field.clone()), Match::Chosen),
+            None => R::field_of(path),
         };
         Self { name, field, matched }
     }
@@ -103,7 +102,9 @@ pub(super) fn settle(columns: &mut [Column]) -> Result<Vec<String>, TwoColumns> 
     for at in order {
         let field = columns[at].field.as_ref().filter(|field| **field != Field::Nothing);
         let Some(target) = field.map(Field::target) else { continue };
-        let (field, name) = (shown(&format!("{target:?}")), shown(&columns[at].name));
+        let is_of_gateway = matches!(target, Field::GatewayEui | Field::Gateway(_));
+        let field = if is_of_gateway { target.name() } else { shown(&format!("{target:?}")) };
+        let name = shown(&columns[at].name);
         let Some(winner) = taken.get(&target).map(|first| &columns[*first]) else {
             if columns[at].matched == Match::AmongWords {
                 notes.push(format!("`{name}` is read as the {field}"));

@@ -168,6 +168,6 @@ pub(super) fn escaped(text: &str) -> String {
     format!("{mark}{text}")
 }
 
-fn line(cells: &[String]) -> String {
+pub(super) fn line(cells: &[String]) -> String {
     cells.iter().map(|cell| escaped(cell)).collect::<Vec<_>>().join(",") + "\n"
 }

@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::wire::{DeviceToImport, GivenDevice};
+use serde_json::{Map, Value};
 
-use super::columns::{self, Column, ColumnChoice, TwoColumns};
-use super::names::{Field, fold};
+use super::columns::{self, Column, ColumnChoice, Match, TwoColumns};
+use super::names::{Field, field_among_words, field_of, fold, is_second_choice};
 use super::outline::Outline;
 use super::record::DeviceRecord;
 use super::text::text_of;
@@ -102,6 +103,16 @@ pub enum FileError {
     OpenRow { line: usize },
     #[error("line {line}: a JSON object is needed here, like {{\"dev_eui\": \"..\"}}")]
     NotJson { line: usize },
+    #[error("the file has no gateways: it is empty, or has only the names of its columns")]
+    NoGateways,
+    #[error("more than {rows_max} gateways: split the file")]
+    ManyGateways { rows_max: usize },
+    #[error(
+        "no column is called gateway_id. The first line names the columns, like \
+         gateway_id,name,latitude,longitude; it is: {seen}. If the EUIs have another name, say \
+         --column NAME=gateway_id"
+    )]
+    NoGatewayColumns { seen: String },
 }
 
 /// One row of an import file.
@@ -114,11 +125,76 @@ pub struct Row {
     pub device: Result<DeviceToImport, String>,
 }
 
+/// One value of a row, with its column.
+pub(super) type Cell<'a> = (&'a Column, &'a str, CellType);
+
+/// What a row becomes: a device or a gateway. The readers of all formats work through this trait.
+pub(super) trait Record: Sized {
+    /// The JSON fields that can hold the list in a network server's API response.
+    const LISTS: &[&str];
+
+    /// Returns what a column holds, to judge by its name.
+    fn field_of(path: &[&str]) -> (Option<Field>, Match);
+
+    /// Adds a row of a table.
+    fn add_cells<'a>(
+        file: &mut ParsedFile<Self>,
+        line: usize,
+        cells: impl Iterator<Item = Cell<'a>>,
+    ) -> Result<(), FileError>;
+
+    /// Adds a JSON object whose text has so many bytes.
+    fn add_object(
+        file: &mut ParsedFile<Self>,
+        line: usize,
+        fields: Map<String, Value>,
+        bytes: usize,
+    ) -> Result<(), FileError>;
+
+    /// Adds a row that cannot be read.
+    fn add_error(file: &mut ParsedFile<Self>, line: usize, why: String) -> Result<(), FileError>;
+}
+
+impl Record for Row {
+    const LISTS: &[&str] = &["devices", "result", "end_devices", "endDevices", "data"];
+
+    fn field_of(path: &[&str]) -> (Option<Field>, Match) {
+        match (field_of(path), path) {
+            (Some(field), _) if is_second_choice(path) => (Some(field), Match::SecondChoice),
+            (None, [only]) => (field_among_words(only), Match::AmongWords),
+            (field, _) => (field, Match::Exact),
+        }
+    }
+
+    fn add_cells<'a>(
+        file: &mut ParsedFile,
+        line: usize,
+        cells: impl Iterator<Item = Cell<'a>>,
+    ) -> Result<(), FileError> {
+        let device = file.device(cells);
+        file.add(line, device)
+    }
+
+    fn add_object(
+        file: &mut ParsedFile,
+        line: usize,
+        fields: Map<String, Value>,
+        bytes: usize,
+    ) -> Result<(), FileError> {
+        let device = json::device(fields, bytes, file);
+        file.add(line, device)
+    }
+
+    fn add_error(file: &mut ParsedFile, line: usize, why: String) -> Result<(), FileError> {
+        file.add(line, Err(why))
+    }
+}
+
 /// The content of an import file.
-#[derive(Clone, Debug, Default)]
-pub struct ParsedFile {
+#[derive(Clone, Debug)]
+pub struct ParsedFile<R = Row> {
     /// The rows of the file, in the order of the file.
-    pub rows: Vec<Row>,
+    pub rows: Vec<R>,
     /// Names of the columns and fields that the import does not use.
     pub left_out: BTreeSet<String>,
     /// Remarks for the user about the whole file.
@@ -148,75 +224,60 @@ pub struct ReadOptions {
     pub limits: Limits,
 }
 
-impl ParsedFile {
-    /// Reads the bytes of an import file.
-    ///
-    /// * Errors: [`FileError`]. An invalid row does not fail the whole file; the row's `device`
-    ///   field then holds an `Err`.
-    pub fn of(bytes: &[u8], options: ReadOptions) -> Result<Self, FileError> {
-        let mut reading = Self::new(options);
-        reading.read(bytes)?;
-        Ok(reading)
+/// Reads the rows of a file, whichever format it has.
+pub(super) fn read_rows<R: Record>(
+    bytes: &[u8],
+    file: &mut ParsedFile<R>,
+) -> Result<(), FileError> {
+    let bytes_max = file.options.limits.bytes;
+    if bytes.len() > bytes_max {
+        return Err(FileError::TooLong { bytes: bytes.len(), bytes_max });
     }
+    match bytes {
+        [b'P', b'K', 3, 4, ..] => workbook::read(bytes, file)?,
+        // A compound file: xls, or a workbook with a password.
+        [0xD0, 0xCF, 0x11, 0xE0, ..] => return Err(FileError::Spreadsheet),
+        _ => read_text(bytes, file)?,
+    }
+    if file.rows.is_empty() {
+        return Err(FileError::Empty);
+    }
+    if let Some(choice) = file.unmatched.first() {
+        return Err(FileError::NoSuchColumn { name: shown(&choice.name) });
+    }
+    Ok(())
+}
 
+fn read_text<R: Record>(bytes: &[u8], file: &mut ParsedFile<R>) -> Result<(), FileError> {
+    let text = text_of(bytes, file)?;
+    if file.options.sheet.is_some() {
+        file.note(NO_WORKBOOK.to_owned());
+    }
+    match text.trim_start().chars().next() {
+        None => Err(FileError::Empty),
+        Some('{' | '[') => json::read(&text, file),
+        Some(_) => table::read_csv(&text, file),
+    }
+}
+
+impl<R> ParsedFile<R> {
     pub(super) fn new(options: ReadOptions) -> Self {
-        Self { unmatched: options.columns.clone(), options, ..Self::default() }
-    }
-
-    pub(super) fn read(&mut self, bytes: &[u8]) -> Result<(), FileError> {
-        let bytes_max = self.options.limits.bytes;
-        if bytes.len() > bytes_max {
-            return Err(FileError::TooLong { bytes: bytes.len(), bytes_max });
-        }
-        match bytes {
-            [b'P', b'K', 3, 4, ..] => workbook::read(bytes, self)?,
-            // A compound file: xls, or a workbook with a password.
-            [0xD0, 0xCF, 0x11, 0xE0, ..] => return Err(FileError::Spreadsheet),
-            _ => self.text(bytes)?,
-        }
-        if self.rows.is_empty() {
-            return Err(FileError::Empty);
-        }
-        if let Some(choice) = self.unmatched.first() {
-            return Err(FileError::NoSuchColumn { name: shown(&choice.name) });
-        }
-        byte_order::settle(&mut self.rows, self.options.reverse_euis);
-        self.find_duplicates();
-        self.find_rounded_euis();
-        Ok(())
-    }
-
-    fn text(&mut self, bytes: &[u8]) -> Result<(), FileError> {
-        let text = text_of(bytes, self)?;
-        if self.options.sheet.is_some() {
-            self.note(NO_WORKBOOK.to_owned());
-        }
-        match text.trim_start().chars().next() {
-            None => Err(FileError::Empty),
-            Some('{' | '[') => json::read(&text, self),
-            Some(_) => table::read_csv(&text, self),
+        Self {
+            rows: Vec::new(),
+            left_out: BTreeSet::new(),
+            notes: Vec::new(),
+            has_keys: false,
+            unmatched: options.columns.clone(),
+            options,
+            outline: Outline::default(),
+            text_bytes: 0,
         }
     }
 
-    pub(super) fn add(
-        &mut self,
-        line: usize,
-        mut device: Result<DeviceToImport, String>,
-    ) -> Result<(), FileError> {
-        let limits = self.options.limits;
-        if self.rows.len() == limits.rows {
-            return Err(FileError::ManyRows { rows_max: limits.rows });
-        }
-        if let Ok(one) = &mut device {
-            self.has_keys |= one.device_keys.is_some() || one.session.is_some();
-            tidy(&mut one.device);
-            self.text_bytes = self.text_bytes.saturating_add(text_bytes(one));
-        }
-        if self.text_bytes > limits.text_bytes {
-            return Err(FileError::ManyTags);
-        }
-        self.rows.push(Row { line, device });
-        Ok(())
+    /// Fails if the file may have no further row.
+    pub(super) fn check_room(&self) -> Result<(), FileError> {
+        let rows_max = self.options.limits.rows;
+        if self.rows.len() == rows_max { Err(FileError::ManyRows { rows_max }) } else { Ok(()) }
     }
 
     pub(super) fn left_out(&mut self, name: &str) {
@@ -242,11 +303,50 @@ impl ParsedFile {
         columns::settle(columns)?.into_iter().for_each(|note| self.note(note));
         Ok(())
     }
+}
+
+impl ParsedFile {
+    /// Reads the bytes of an import file.
+    ///
+    /// * Errors: [`FileError`]. An invalid row does not fail the whole file; the row's `device`
+    ///   field then holds an `Err`.
+    pub fn of(bytes: &[u8], options: ReadOptions) -> Result<Self, FileError> {
+        let mut reading = Self::new(options);
+        reading.read(bytes)?;
+        Ok(reading)
+    }
+
+    pub(super) fn read(&mut self, bytes: &[u8]) -> Result<(), FileError> {
+        read_rows(bytes, self)?;
+        byte_order::settle(&mut self.rows, self.options.reverse_euis);
+        self.find_duplicates();
+        self.find_rounded_euis();
+        Ok(())
+    }
+
+    pub(super) fn add(
+        &mut self,
+        line: usize,
+        mut device: Result<DeviceToImport, String>,
+    ) -> Result<(), FileError> {
+        let limits = self.options.limits;
+        self.check_room()?;
+        if let Ok(one) = &mut device {
+            self.has_keys |= one.device_keys.is_some() || one.session.is_some();
+            tidy(&mut one.device);
+            self.text_bytes = self.text_bytes.saturating_add(text_bytes(one));
+        }
+        if self.text_bytes > limits.text_bytes {
+            return Err(FileError::ManyTags);
+        }
+        self.rows.push(Row { line, device });
+        Ok(())
+    }
 
     /// Builds a device from the values of one row.
     pub(super) fn device<'a>(
         &mut self,
-        values: impl Iterator<Item = (&'a Column, &'a str, CellType)>,
+        values: impl Iterator<Item = Cell<'a>>,
     ) -> Result<DeviceToImport, String> {
         let mut record = DeviceRecord::default();
         for (Column { name, field, .. }, text, kind) in values {

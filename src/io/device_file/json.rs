@@ -10,7 +10,7 @@ use user_text::{strict_json, tolerant_json};
 
 use super::columns::Column;
 use super::csv::VALUES_MAX;
-use super::file::{FileError, ParsedFile};
+use super::file::{FileError, ParsedFile, Record, Row};
 use super::names::{Field, fold};
 use super::values::{CellType, digits_of, eui, looks_like_key};
 
@@ -23,8 +23,6 @@ const DEPTH_MAX: usize = 32;
 const PATHS_FACTOR_MAX: usize = 16;
 /// Number of objects whose fields a preview lists.
 const OUTLINED_MAX: usize = 100;
-/// The JSON field names that can hold the array of devices in a network server's API response.
-const LISTS: [&str; 5] = ["devices", "result", "end_devices", "endDevices", "data"];
 /// The import ignores these fields, because they are read-only and the server sets them itself.
 const READ_ONLY: [&str; 5] =
     ["createdAt", "updatedAt", "lastSeenAt", "deviceStatus", "classEnabled"];
@@ -44,23 +42,24 @@ const REGISTRATION: [&str; 11] = [
 ];
 
 /// Parses every JSON object in the text, and appends each device to the import's list of rows.
-pub(super) fn read(text: &str, reading: &mut ParsedFile) -> Result<(), FileError> {
+pub(super) fn read<R: Record>(text: &str, reading: &mut ParsedFile<R>) -> Result<(), FileError> {
     // Counting takes no memory, unlike a million devices that are then refused.
     let (mut count, rows_max) = (0, reading.options.limits.rows);
-    each_object(text, |_, _| {
+    each_object(text, R::LISTS, |_, _| {
         count += 1;
         if count > rows_max { Err(FileError::ManyRows { rows_max }) } else { Ok(()) }
     })?;
-    each_object(text, |line, object| one(line, object, reading))
+    each_object(text, R::LISTS, |line, object| add(line, object, reading))
 }
 
 fn each_object(
     text: &str,
+    lists: &[&str],
     mut visit: impl FnMut(usize, &str) -> Result<(), FileError>,
 ) -> Result<(), FileError> {
     let mut objects = Objects::new(text);
     while let Some((line, object)) = objects.next()? {
-        let list = LISTS.iter().find_map(|name| list_in(object, name));
+        let list = lists.iter().find_map(|name| list_in(object, name));
         if let Some((above, list)) = list {
             let mut items = Objects { line: line + above, is_inner: true, ..Objects::new(list) };
             while let Some((line, object)) = items.next()? {
@@ -86,23 +85,27 @@ fn list_in<'a>(object: &'a str, name: &str) -> Option<(usize, &'a str)> {
     rest.starts_with('[').then(|| (object[..begin].matches('\n').count(), &object[begin..]))
 }
 
-fn one(line: usize, object: &str, reading: &mut ParsedFile) -> Result<(), FileError> {
-    let parsed = strict_json::parse(object.as_bytes(), OBJECT_BYTES_MAX, DEPTH_MAX);
-    let fields = match parsed {
-        Ok(Value::Object(fields)) => fields,
-        Ok(_) => {
-            return reading.add(line, Err("an object is needed, like {\"devEui\": ..}".into()));
-        }
-        Err(error) => return reading.add(line, Err(format!("this is no JSON: {error}"))),
-    };
-    let device = if fields.get("device").is_some_and(Value::is_object)
+fn add<R: Record>(line: usize, object: &str, reading: &mut ParsedFile<R>) -> Result<(), FileError> {
+    match strict_json::parse(object.as_bytes(), OBJECT_BYTES_MAX, DEPTH_MAX) {
+        Ok(Value::Object(fields)) => R::add_object(reading, line, fields, object.len()),
+        Ok(_) => R::add_error(reading, line, "an object is needed, like {\"devEui\": ..}".into()),
+        Err(error) => R::add_error(reading, line, format!("this is no JSON: {error}")),
+    }
+}
+
+/// Parses a device in Tern's format or in that of another program.
+pub(super) fn device(
+    fields: Map<String, Value>,
+    object_bytes: usize,
+    reading: &mut ParsedFile,
+) -> Result<DeviceToImport, String> {
+    if fields.get("device").is_some_and(Value::is_object)
         && !fields.contains_key("deviceActivation")
     {
         own(fields, reading)
     } else {
-        foreign(&fields, object.len(), reading)
-    };
-    reading.add(line, device)
+        foreign(&fields, object_bytes, reading)
+    }
 }
 
 /// Parses a device in the format of Tern's own API. Field names can be in camel case or snake case.
@@ -147,19 +150,11 @@ fn foreign(
     object_bytes: usize,
     reading: &mut ParsedFile,
 ) -> Result<DeviceToImport, String> {
-    let mut leaves = Vec::new();
-    for (name, value) in fields {
-        collect(&mut vec![name.as_str()], value, &mut leaves);
-    }
-    let paths = leaves.iter().flat_map(|(path, ..)| path).map(|name| name.len());
-    if paths.sum::<usize>() > PATHS_FACTOR_MAX * object_bytes {
-        return Err("the names of its nested fields are too long".into());
-    }
     let mut columns: Vec<Column> = Vec::new();
     let mut values: Vec<(String, CellType)> = Vec::new();
     let mut seen = BTreeSet::new();
-    for (path, text, kind) in leaves {
-        let mut column = Column::of(&path, &reading.options.columns);
+    for (path, text, kind) in leaves(fields, object_bytes)? {
+        let mut column = Column::of::<Row>(&path, &reading.options.columns);
         match &column.field {
             None => reading.left_out(&path[..path.len().min(2)].join(".")),
             // Exports repeat values, such as the DevEUI in each of their parts.
@@ -183,13 +178,28 @@ fn foreign(
     reading.device(values.map(|(column, (text, kind))| (column, text.as_str(), *kind)))
 }
 
+/// A value of a JSON object, with its path.
+pub(super) type Leaf<'a> = (Vec<&'a str>, String, CellType);
+
+/// Returns the values of an object at every depth.
+pub(super) fn leaves(
+    fields: &Map<String, Value>,
+    object_bytes: usize,
+) -> Result<Vec<Leaf<'_>>, String> {
+    let mut leaves = Vec::new();
+    for (name, value) in fields {
+        collect(&mut vec![name.as_str()], value, &mut leaves);
+    }
+    let paths = leaves.iter().flat_map(|(path, ..)| path).map(|name| name.len());
+    if paths.sum::<usize>() > PATHS_FACTOR_MAX * object_bytes {
+        return Err("the names of its nested fields are too long".into());
+    }
+    Ok(leaves)
+}
+
 /// Recursively collects the leaf values of a JSON object, meaning every value that is neither an
 /// object nor null. Each leaf value is stored together with its path of field names.
-fn collect<'a>(
-    path: &mut Vec<&'a str>,
-    value: &'a Value,
-    leaves: &mut Vec<(Vec<&'a str>, String, CellType)>,
-) {
+fn collect<'a>(path: &mut Vec<&'a str>, value: &'a Value, leaves: &mut Vec<Leaf<'a>>) {
     let text = match value {
         Value::Null => return,
         Value::Object(fields) => {

@@ -3,7 +3,7 @@
 //!
 //! [`ParsedFile::of`] turns bytes into rows, and [`batches`] divides the rows into requests.
 //! [`Upload`] collects the results for a file that came over HTTP. [`history`] writes graphs and
-//! frames as CSV. The crate performs no I/O.
+//! frames as CSV. [`gateways`] has the files that list gateways. The crate performs no I/O.
 
 mod batch;
 mod byte_order;
@@ -11,6 +11,7 @@ mod columns;
 mod csv;
 pub mod export;
 mod file;
+pub mod gateways;
 pub mod history;
 mod json;
 mod names;

@@ -68,6 +68,10 @@ pub(super) enum Field {
     Region,
     Tag(String),
     Variable(String),
+    GatewayEui,
+    /// A property of a gateway, by the name of its column in an export.
+    Gateway(&'static str),
+    Metadata(String),
     /// A field that the importer recognises but does not need, such as `createdAt`. The import
     /// ignores the value without a warning to the user.
     Nothing,
@@ -133,6 +137,9 @@ impl Field {
             Self::Region => "region",
             Self::Tag(name) => return format!("tag.{name}"),
             Self::Variable(name) => return format!("variable.{name}"),
+            Self::GatewayEui => "gateway_id",
+            Self::Gateway(name) => name,
+            Self::Metadata(name) => return format!("metadata.{name}"),
             Self::Nothing => "none",
         };
         name.to_owned()

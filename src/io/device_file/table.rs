@@ -1,10 +1,10 @@
-//! Turns the rows of a table, from a CSV file or a workbook, into devices.
+//! Turns the rows of a table, from a CSV file or a workbook, into devices or gateways.
 
 use lorawan::DevEui;
 
 use super::columns::{Column, ColumnChoice, Match};
 use super::csv::{CsvRecord, CsvRecords, SEPARATORS};
-use super::file::{FileError, ParsedFile};
+use super::file::{FileError, ParsedFile, Record};
 use super::names::Field;
 use super::outline::Outline;
 use super::values::{looks_like_key, shown, without_text_mark};
@@ -23,23 +23,23 @@ pub(super) struct Header {
 
 impl Header {
     /// Returns the row that is most like a header: a title can mention the DevEUI, too.
-    pub(super) fn among(rows: &[CsvRecord], choices: &[ColumnChoice]) -> Option<Self> {
-        let headers = rows.iter().map(|row| Self::of(row, choices));
-        let best = headers.filter(|one| one.dev_eui().is_some()).rev().max_by_key(Self::score);
+    pub(super) fn among<R: Record>(rows: &[CsvRecord], choices: &[ColumnChoice]) -> Option<Self> {
+        let headers = rows.iter().map(|row| Self::of::<R>(row, choices));
+        let best = headers.filter(|header| header.eui().is_some()).rev().max_by_key(Self::score);
         best.map(|header| header.above(rows))
     }
 
     /// Returns the first of the widest rows, for a table in which no name means the DevEUI. A row
     /// with an EUI or a key is no header: its device would be lost.
-    pub(super) fn widest(rows: &[CsvRecord], choices: &[ColumnChoice]) -> Option<Self> {
+    pub(super) fn widest<R: Record>(rows: &[CsvRecord], choices: &[ColumnChoice]) -> Option<Self> {
         let is_data = |text: &String| text.trim().parse::<DevEui>().is_ok() || looks_like_key(text);
         let above_data = rows.iter().take_while(|row| !row.values.iter().any(is_data));
-        let headers: Vec<_> = above_data.map(|row| Self::of(row, choices)).collect();
+        let headers: Vec<_> = above_data.map(|row| Self::of::<R>(row, choices)).collect();
         headers.into_iter().rev().max_by_key(Self::width).map(|header| header.above(rows))
     }
 
-    fn of(row: &CsvRecord, choices: &[ColumnChoice]) -> Self {
-        let columns = row.values.iter().map(|name| Column::of(&[name.trim()], choices));
+    fn of<R: Record>(row: &CsvRecord, choices: &[ColumnChoice]) -> Self {
+        let columns = row.values.iter().map(|name| Column::of::<R>(&[name.trim()], choices));
         Self { line: row.line, columns: columns.collect(), below: Vec::new() }
     }
 
@@ -60,18 +60,21 @@ impl Header {
         }
     }
 
-    fn dev_eui(&self) -> Option<Match> {
-        let columns = self.columns.iter().filter(|column| column.field == Some(Field::DevEui));
+    fn eui(&self) -> Option<Match> {
+        let columns = self
+            .columns
+            .iter()
+            .filter(|column| matches!(column.field, Some(Field::DevEui | Field::GatewayEui)));
         columns.map(|column| column.matched).min()
     }
 
     fn score(&self) -> (usize, bool, usize) {
         let known = self.columns.iter().filter(|column| column.field.is_some()).count();
-        (known, self.dev_eui() < Some(Match::AmongWords), self.columns.len())
+        (known, self.eui() < Some(Match::AmongWords), self.columns.len())
     }
 
     /// Prepares the reading of the rows below the header.
-    pub(super) fn begin(&mut self, reading: &mut ParsedFile) -> Result<(), FileError> {
+    pub(super) fn begin<R>(&mut self, reading: &mut ParsedFile<R>) -> Result<(), FileError> {
         let line = self.line;
         let settled = reading.settle(&mut self.columns);
         self.describe(&mut reading.outline);
@@ -84,8 +87,12 @@ impl Header {
         Ok(())
     }
 
-    /// Adds the device of one row. Skips empty rows, and the header where a long list repeats it.
-    pub(super) fn add(&self, row: &CsvRecord, reading: &mut ParsedFile) -> Result<(), FileError> {
+    /// Adds one row. Skips empty rows, and the header where a long list repeats it.
+    pub(super) fn add<R: Record>(
+        &self,
+        row: &CsvRecord,
+        reading: &mut ParsedFile<R>,
+    ) -> Result<(), FileError> {
         let names = self.columns.iter().map(|column| column.name.as_str());
         if row.is_empty() || names.eq(row.values.iter().map(|value| value.trim())) {
             return Ok(());
@@ -93,22 +100,24 @@ impl Header {
         let (values, columns) = (row.values.len(), self.columns.len());
         if row.values.iter().skip(columns).any(|value| !value.trim().is_empty()) {
             let how = "name each column, and put a value that holds a separator in quotes";
-            return reading
-                .add(row.line, Err(format!("{values} values under {columns} columns: {how}")));
+            let why = format!("{values} values under {columns} columns: {how}");
+            return R::add_error(reading, row.line, why);
         }
         let cells = self.columns.iter().zip(&row.values).enumerate();
         let cells = cells.map(|(at, (column, text))| {
             (column, without_text_mark(text), row.kinds.get(at).copied().unwrap_or_default())
         });
-        let device = reading.device(cells);
-        reading.add(row.line, device)
+        R::add_cells(reading, row.line, cells)
     }
 }
 
 /// Reads a CSV file, whichever separator it has.
-pub(super) fn read_csv(text: &str, reading: &mut ParsedFile) -> Result<(), FileError> {
+pub(super) fn read_csv<R: Record>(
+    text: &str,
+    reading: &mut ParsedFile<R>,
+) -> Result<(), FileError> {
     let (mut header, separator) =
-        find_header(text, &reading.options.columns, &mut reading.outline)?;
+        find_header::<R>(text, &reading.options.columns, &mut reading.outline)?;
     let rows_max = reading.options.limits.rows;
     let rows = || {
         let mut records = CsvRecords::new(text, separator);
@@ -140,7 +149,7 @@ pub(super) fn read_csv(text: &str, reading: &mut ParsedFile) -> Result<(), FileE
     if is_cut_off { Err(FileError::OpenRow { line: last_line }) } else { Ok(()) }
 }
 
-fn find_header(
+fn find_header<R: Record>(
     text: &str,
     choices: &[ColumnChoice],
     outline: &mut Outline,
@@ -159,13 +168,15 @@ fn find_header(
                 }
             }
         }
-        found.extend(Header::among(&top, choices).map(|header| (header, separator)));
+        found.extend(Header::among::<R>(&top, choices).map(|header| (header, separator)));
         tops.push(top);
     }
     if found.is_empty() {
-        let widest = tops.iter().filter_map(|top| Header::widest(top, choices));
+        let widest = tops.iter().filter_map(|top| Header::widest::<R>(top, choices));
         // A wrong separator makes one column of each line, and hides the EUIs in it.
-        if let Some(header) = widest.rev().max_by_key(Header::width).filter(|one| one.width() > 1) {
+        if let Some(header) =
+            widest.rev().max_by_key(Header::width).filter(|header| header.width() > 1)
+        {
             header.describe(outline);
         }
     }

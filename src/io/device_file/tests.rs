@@ -318,7 +318,7 @@ fn an_eui_that_was_a_number_is_not_taken_on_trust() {
 #[test]
 fn too_many_devices_are_refused_by_their_count() {
     let file = format!("dev_eui\n{}", "1\n".repeat(ROWS_MAX + 1));
-    let mut reading = ParsedFile::default();
+    let mut reading: ParsedFile = ParsedFile::new(ReadOptions::default());
     let refusal = FileError::ManyRows { rows_max: ROWS_MAX };
     assert_eq!(super::table::read_csv(&file, &mut reading), Err(refusal));
     assert!(reading.rows.is_empty(), "no memory was spent on them");

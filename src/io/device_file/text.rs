@@ -12,9 +12,9 @@ const ACCENTS_MAX: usize = 3;
 
 /// Decodes the bytes of a file: UTF-8, UTF-16, or Windows-1252, in which Excel saves CSV in Western
 /// Europe and America. A file does not name its code page, so the user is shown a sample.
-pub(super) fn text_of<'a>(
+pub(super) fn text_of<'a, R>(
     bytes: &'a [u8],
-    reading: &mut ParsedFile,
+    reading: &mut ParsedFile<R>,
 ) -> Result<Cow<'a, str>, FileError> {
     let text = match user_text::text(bytes) {
         Err(error @ TextError::Encoding(_)) => {

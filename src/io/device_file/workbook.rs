@@ -10,7 +10,7 @@ use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 use zip::ZipArchive;
 
 use super::csv::{CsvRecord, ROW_BYTES_MAX, VALUES_MAX};
-use super::file::{FileError, ParsedFile};
+use super::file::{FileError, ParsedFile, Record};
 use super::number_format::shown_number;
 use super::sheet_layout::SheetLayout;
 use super::table::{Header, TITLE_ROWS_MAX};
@@ -29,8 +29,8 @@ const SHEETS_MAX: usize = 64;
 
 type Workbook<'a> = Xlsx<Cursor<&'a [u8]>>;
 
-/// Reads the one sheet that has a column of DevEUIs, or the sheet that the user has named.
-pub(super) fn read(bytes: &[u8], reading: &mut ParsedFile) -> Result<(), FileError> {
+/// Reads the one sheet that has a column of EUIs, or the sheet that the user has named.
+pub(super) fn read<R: Record>(bytes: &[u8], reading: &mut ParsedFile<R>) -> Result<(), FileError> {
     let mut budget = reading.options.limits.bytes;
     measure(bytes, budget)?;
     let mut book = Workbook::new(Cursor::new(bytes)).map_err(damaged)?;
@@ -101,9 +101,9 @@ fn measure_styles(part: impl Read) -> Result<u64, FileError> {
     Ok(STYLES_BYTES_MAX - part.limit())
 }
 
-fn find_sheet(
+fn find_sheet<R: Record>(
     book: &mut Workbook<'_>,
-    reading: &mut ParsedFile,
+    reading: &mut ParsedFile<R>,
     budget: &mut usize,
 ) -> Result<(String, Header), FileError> {
     let mut sheets = book.sheets_metadata().to_vec();
@@ -126,9 +126,12 @@ fn find_sheet(
             Ok(top.len() < TITLE_ROWS_MAX)
         })?;
         seen = seen.or_else(|| top.first().map(|row| shown(&row.values.join(","))));
-        let widest = || Some((sheet.name.clone(), Header::widest(&top, &reading.options.columns)?));
+        let widest =
+            || Some((sheet.name.clone(), Header::widest::<R>(&top, &reading.options.columns)?));
         unnamed = unnamed.or_else(widest);
-        found.extend(Header::among(&top, &reading.options.columns).map(|one| (sheet.name, one)));
+        found.extend(
+            Header::among::<R>(&top, &reading.options.columns).map(|header| (sheet.name, header)),
+        );
     }
     if found.len() > 1 {
         return Err(FileError::WhichSheet { sheets: listed(found.iter().map(|(name, _)| name)) });

@@ -166,3 +166,11 @@ fn a_small_workbook_that_would_fill_the_memory_is_refused() {
     let other = archive(&[("content.xml".into(), String::new())]);
     assert_eq!(read(&other).unwrap_err(), FileError::Spreadsheet);
 }
+
+#[test]
+fn gateways_are_read_from_their_own_sheet() {
+    let devices = [text("DevEUI"), text("70b3d57ed0000001")];
+    let book = workbook(&[("May", &devices), ("Sites", &[text("Gateway ID"), text(EUI)])], &[]);
+    let file = crate::gateways::read(&book, ReadOptions::default()).unwrap();
+    assert_eq!(file.rows[0].gateway.as_ref().unwrap().gateway_id, EUI);
+}

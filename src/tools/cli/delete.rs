@@ -8,14 +8,14 @@ use api::wire::{List, ListQuery, MqttUser};
 use clap::Args;
 use client::{Call, CliError, Client, Reply};
 
-use super::print::{Printer, clean, counted};
+use crate::print::{Printer, clean, counted};
 
 /// Maximum number of names that the confirmation prompt lists for each type of object.
 const NAMES_MAX: usize = 5;
 
 /// The option that skips the confirmation prompt before a deletion.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub(super) struct Confirmation {
+pub(crate) struct Confirmation {
     /// Delete without asking. The command never asks for confirmation unless it runs in a terminal.
     #[arg(long, short)]
     yes: bool,
@@ -23,7 +23,7 @@ pub(super) struct Confirmation {
 
 impl Confirmation {
     /// Asks as [`Self::confirm`] does, deletes an object, and says so.
-    pub(super) fn delete(
+    pub(crate) fn delete(
         self,
         client: &Client,
         out: &Printer,
@@ -36,7 +36,7 @@ impl Confirmation {
     }
 
     /// Asks whether to delete a device.
-    pub(super) fn confirm_device(self, out: &Printer, device: &str) -> Result<(), CliError> {
+    pub(crate) fn confirm_device(self, out: &Printer, device: &str) -> Result<(), CliError> {
         let lost = || Ok(vec!["its keys, activation and waiting downlinks".to_owned()]);
         self.confirm(out, &format!("device {device}"), lost)
     }
@@ -48,7 +48,7 @@ impl Confirmation {
     /// * `lost`: a callback that lists everything that will be deleted along with the object. The
     ///   callback only runs if the command is interactive.
     /// * Errors: the user declined the confirmation prompt.
-    pub(super) fn confirm(
+    pub(crate) fn confirm(
         self,
         out: &Printer,
         what: &str,
@@ -81,7 +81,7 @@ impl Confirmation {
 }
 
 /// Lists what is deleted together with an application.
-pub(super) fn with_application(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
+pub(crate) fn with_application(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
     let id = client.call(ops::GetApplication(name.into()))?.body.application.id;
     let own = ListQuery { application_id: id.clone(), ..first_page() };
     let mut lost = devices_and_groups(client, &own)?;
@@ -90,7 +90,7 @@ pub(super) fn with_application(client: &Client, name: &str) -> Result<Vec<String
 }
 
 /// Lists what is deleted together with a tenant.
-pub(super) fn with_tenant(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
+pub(crate) fn with_tenant(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
     let id = client.call(ops::GetTenant(name.into()))?.body.tenant.id;
     // Global device profiles belong to no tenant, so they stay.
     let own = ListQuery { tenant_id: id.clone(), tenant_only: true, ..first_page() };
@@ -113,7 +113,7 @@ pub(super) fn with_tenant(client: &Client, name: &str) -> Result<Vec<String>, Cl
 
 /// Returns an error if the given device profile is still assigned to a device. Deleting an unused
 /// profile deletes nothing else, so the returned list of side effects is always empty.
-pub(super) fn with_profile(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
+pub(crate) fn with_profile(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
     let filter = ListQuery { device_profile_id: name.into(), ..ListQuery::default() };
     match count_devices(client, filter)? {
         0 => Ok(Vec::new()),
@@ -123,7 +123,7 @@ pub(super) fn with_profile(client: &Client, name: &str) -> Result<Vec<String>, C
 
 /// Builds the error for an attempt to delete a device profile that is still in use. The error
 /// message explains how to assign a different profile to the devices.
-pub(super) fn in_use(message: &str, name: &str) -> CliError {
+pub(crate) fn in_use(message: &str, name: &str) -> CliError {
     if !message.contains("devices use") {
         return CliError::Usage(message.to_owned());
     }
@@ -132,7 +132,7 @@ pub(super) fn in_use(message: &str, name: &str) -> CliError {
 }
 
 /// Describes the side effects of deleting a user, such as ending the user's login sessions.
-pub(super) fn with_user(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
+pub(crate) fn with_user(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
     let user = client.call(ops::GetUser(name.into()))?.body.user;
     let users = client.call(ops::ListUsers(first_page()))?.body.result;
     let mut admins = users.iter().filter(|other| other.is_admin && other.is_active);

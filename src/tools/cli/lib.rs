@@ -1,58 +1,24 @@
 //! Defines the arguments of the `tern` command, and calls the module that runs each subcommand.
 
 #[macro_use]
-extern crate terminal;
+extern crate user_text;
 
 mod account;
-mod alert;
 mod application;
-mod backup;
-mod bench;
-mod channel_plan;
+mod args;
 mod cluster;
-mod codec;
-mod cookie;
-mod db;
-mod db_info;
 mod delete;
 mod device;
-mod discovery;
-mod doctor;
-mod events;
-mod examples;
-mod fleet;
+mod downlink;
+mod files;
 pub mod frame;
-mod fuota;
 mod gateway;
-mod gateway_setup;
-mod help;
-mod history;
-mod import;
-mod install;
-mod integration;
 mod lists;
-mod locate;
-mod login;
-mod members;
 mod migrate;
+mod monitor;
 mod mqtt;
-mod mqtt_limits;
-mod multicast;
-mod netsplit;
-mod options;
-mod parents;
+mod node;
 mod print;
-mod profile;
-mod queue;
-mod radio;
-mod serve;
-mod signals;
-mod switches;
-mod tenant;
-mod traffic;
-mod upgrade;
-mod values;
-mod width;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -60,10 +26,19 @@ use std::process::ExitCode;
 
 use clap::builder::FalseyValueParser;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
-
 use client::{CliError, Client};
-use print::Printer;
 pub use rest::PageFile;
+
+use crate::account::{login, tenant};
+use crate::application::{codec, integration};
+use crate::args::{examples, help, switches};
+use crate::cluster::{backup, cookie, db, discovery};
+use crate::device::{fleet, profile};
+use crate::downlink::{fuota, multicast, queue};
+use crate::gateway::channel_plan;
+use crate::monitor::{alert, events, history, traffic};
+use crate::node::{bench, doctor, install, serve, signals};
+use crate::print::Printer;
 
 /// The parsed arguments of the `tern` command. This wrapper adds default argument descriptions to
 /// the `--help` output and wraps long lines.

@@ -85,3 +85,10 @@ fn what_does_not_fit_together_is_refused() {
         assert!(Cli::try_parse_from(line.split_whitespace()).is_err(), "{line}");
     }
 }
+
+#[test]
+fn the_options_of_a_time_range_may_be_empty() {
+    for line in ["tern device history a --start= --end=", "tern history --last="] {
+        assert!(Cli::try_parse_from(line.split_whitespace()).is_ok(), "{line}");
+    }
+}

@@ -1,9 +1,11 @@
 //! The calls about nodes, the cluster and its MQTT broker.
 
 use api::http::ResponseFormat;
-use api::wire::RotationPhase;
+use api::ops::SetCopy;
+use api::wire::{CopyChange, RotationPhase};
 
 use super::{request, undo};
+use crate::{CliError, Client, Reply};
 
 calls! {
     GetNode {} => request();
@@ -51,4 +53,16 @@ calls! {
     EndMqttSession(user, client_id) => request().at(user).at(client_id);
     ListRoutes(after) => request().query("afterFilter", after);
     CheckRoutes {} => request();
+}
+
+impl Client {
+    /// Calls [`SetCopy`] with the kind as the user has written it: the server knows its spellings.
+    pub fn set_copy(
+        &self,
+        table: &str,
+        node_id: u64,
+        kind: &str,
+    ) -> Result<Reply<CopyChange>, CliError> {
+        self.call_with::<SetCopy>(request().at(table).at(&node_id.to_string()).field("kind", kind))
+    }
 }

@@ -48,6 +48,7 @@ calls! {
     UpdateGateway(gateway, version) =>
         request().at(&gateway.gateway_id).query("ifUpdatedAt", version).field("gateway", gateway);
     DeleteGateway(id) => request().at(id);
+    ImportObject(import) => request().body(import);
     ListUnknownGatewaysOfCluster {} => request();
     GetGatewayConfig(id, host) => request().at(id).query("host", host);
     CreateGatewayCredentials(id, wanted) => request().at(id).body(wanted);

@@ -11,8 +11,8 @@ use lorawan::DevEui;
 use serde_json::json;
 
 use super::{DecodeContext, FrameKeys, check_file, decode, render};
+use crate::downlink::queue::from_hex;
 use crate::print::Printer;
-use crate::queue::from_hex;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FrameCommand {

@@ -20,9 +20,9 @@ use serde_json::{Value, json};
 
 use self::report::Report;
 use self::source::Source;
-use crate::login::read_line;
+use crate::account::login::read_line;
+use crate::args::values;
 use crate::print::Printer;
-use crate::values;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MigrateCommand {

@@ -1,0 +1,88 @@
+//! Reads frequencies, durations and times, so that every command takes them in the same way.
+
+use std::time::{Duration, SystemTime};
+
+use clock::WallTime;
+
+/// Reads a frequency in megahertz, or in hertz if it is that large.
+pub(crate) fn hertz(text: &str) -> Result<u32, String> {
+    let wrong = || format!("`{text}` is no frequency: write megahertz, like 867.1");
+    let lower = text.trim().to_ascii_lowercase();
+    let units = [("mhz", 1e6), ("khz", 1e3), ("hz", 1.0)];
+    let with_unit =
+        units.iter().find_map(|(unit, hz)| Some((lower.strip_suffix(unit)?, Some(*hz))));
+    let (digits, unit_hz) = with_unit.unwrap_or((&lower, None));
+    let number: f64 = digits.trim().parse().map_err(|_| wrong())?;
+    let unit_hz = unit_hz.unwrap_or(if number < 1e6 { 1e6 } else { 1.0 });
+    format!("{:.0}", number * unit_hz).parse().map_err(|_| wrong())
+}
+
+/// Reads a duration like `10m`. A bare number counts seconds.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    text.trim().parse().map(Duration::from_secs).or_else(|_| user_text::duration(text))
+}
+
+/// Reads a [`duration`] of whole seconds.
+pub(crate) fn seconds<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
+    let duration = duration(text)?;
+    if duration.subsec_nanos() != 0 {
+        return Err(format!("`{text}` is not a whole number of seconds"));
+    }
+    T::try_from(duration.as_secs()).map_err(|_| format!("`{text}` is too long"))
+}
+
+/// Reads a time, a day, or a duration that ends now.
+pub(crate) fn past_time(text: &str) -> Result<WallTime, String> {
+    time(text, Duration::saturating_sub)
+}
+
+/// Reads a time, a day, or a duration that begins now.
+pub(crate) fn future_time(text: &str) -> Result<WallTime, String> {
+    time(text, Duration::saturating_add)
+}
+
+fn time(text: &str, shift: fn(Duration, Duration) -> Duration) -> Result<WallTime, String> {
+    let text = text.trim();
+    if let Ok(by) = user_text::duration(text) {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        return Ok(WallTime::UNIX_EPOCH.saturating_add(shift(now, by)));
+    }
+    text.parse().or_else(|_| format!("{text}T00:00:00Z").parse()).map_err(|_| {
+        format!(
+            "`{text}` is no time: write 2026-11-20T12:00:00Z, 2026-11-20, or a duration like 2h"
+        )
+    })
+}
+
+/// The value of an option that scripts leave out by giving it an empty text.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OrEmpty<T>(pub(crate) Option<T>);
+
+/// Returns a parser that takes an empty text, too.
+pub(crate) fn or_empty<T>(
+    parse: fn(&str) -> Result<T, String>,
+) -> impl Fn(&str) -> Result<OrEmpty<T>, String> + Clone {
+    move |text| (!text.is_empty()).then(|| parse(text)).transpose().map(OrEmpty)
+}
+
+pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_spelling_gives_the_same_value() {
+        for text in ["869.525", "869525000", "869.525 MHz", "869525kHz", "869525000hz"] {
+            assert_eq!(hertz(text), Ok(869_525_000), "{text}");
+        }
+        assert!(["-1", "869525", "nan", ""].iter().all(|text| hertz(text).is_err()));
+        assert_eq!([seconds::<u32>("600"), seconds("10m")], [Ok(600), Ok(600)]);
+        assert!(seconds::<u8>("10m").is_err() && seconds::<u8>("1500ms").is_err());
+        assert_eq!(past_time("2026-11-20").unwrap(), future_time("2026-11-20T00:00:00Z").unwrap());
+        assert!(past_time("1h").unwrap() < future_time("1h").unwrap());
+    }
+}

@@ -1,0 +1,6 @@
+//! The commands that show what happens in the network, and what has happened.
+
+pub(crate) mod alert;
+pub(crate) mod events;
+pub(crate) mod history;
+pub(crate) mod traffic;
