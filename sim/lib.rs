@@ -8,7 +8,7 @@
 //! * The module [`oracle`] defines the events (`Fact` values) that the simulator records. The
 //!   module [`invariants`] checks the recorded events against the server's guarantees. The module
 //!   [`marks`] counts how often a simulation reaches hard-to-trigger situations.
-//! * The module [`history`] checks that the API's responses are linearizable.
+//! * The module [`linearizability`] checks that the API's responses are linearizable.
 //! * The module [`world`] runs one simulation with nodes, gateways, devices, clients, an operator
 //!   and faults.
 //! * The module [`picture`] draws a simulation as an HTML page.
@@ -28,9 +28,9 @@ pub mod cli;
 #[cfg(madsim)]
 mod handle;
 #[cfg(madsim)]
-pub mod history;
-#[cfg(madsim)]
 pub mod invariants;
+#[cfg(madsim)]
+pub mod linearizability;
 #[cfg(madsim)]
 pub mod marks;
 #[cfg(madsim)]

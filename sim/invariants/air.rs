@@ -182,7 +182,7 @@ fn before(one: u32, two: u32, length: Duration) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{downlink, gateway, transmission};
+    use super::super::fixtures::{downlink, gateway, transmission};
     use super::*;
 
     fn at(fact: Fact) -> Observation {

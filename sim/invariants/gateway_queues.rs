@@ -71,7 +71,7 @@ impl GatewayQueues {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::gateway;
+    use super::super::fixtures::gateway;
     use super::*;
 
     #[test]

@@ -53,7 +53,7 @@ fn micros(at: Duration) -> i128 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{heard_at, transmission};
+    use super::super::fixtures::{heard_at, transmission};
     use super::*;
 
     #[test]

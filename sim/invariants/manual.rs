@@ -57,7 +57,7 @@ const ELSEWHERE: [(&str, &str, &str); 6] = [
         "S9",
         "the answers of the API, and what clients read and write, fit one order of events that \
          respects time (linearizability)",
-        "sim/history/mod.rs",
+        "sim/linearizability/mod.rs",
     ),
     ("S22", "no node panics, and no node stops without a reason", "sim/world/machine/mod.rs"),
     ("S23", "the same seed writes the same bytes in two processes", "sim/cli/meta.rs"),

@@ -12,9 +12,9 @@ mod cases;
 mod copies;
 mod deleted;
 mod f_cnt_ranges;
-mod gateway_queues;
 #[cfg(test)]
-pub(crate) mod history;
+pub(crate) mod fixtures;
+mod gateway_queues;
 mod lateness;
 mod links;
 #[cfg(test)]

@@ -43,7 +43,7 @@ impl PausedJumps {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::gateway;
+    use super::super::fixtures::gateway;
     use super::*;
 
     #[test]

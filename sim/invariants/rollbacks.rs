@@ -44,7 +44,7 @@ impl<K: Ord> Rollbacks<K> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::disk_lost;
+    use super::super::fixtures::disk_lost;
     use super::*;
 
     #[test]

@@ -266,7 +266,7 @@ impl Invariant for OneLog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::judge;
+    use super::super::fixtures::judge;
     use super::*;
 
     fn raft(node: &str, step: RaftStep) -> Fact {

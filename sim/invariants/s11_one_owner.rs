@@ -176,7 +176,7 @@ impl Invariant for OneOwner {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{disk_lost, frame, judge, reserved, reserved_at};
+    use super::super::fixtures::{disk_lost, frame, judge, reserved, reserved_at};
     use super::*;
 
     fn sent_with(node: &str, member: u64) -> Fact {

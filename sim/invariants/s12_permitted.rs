@@ -142,7 +142,7 @@ impl Invariant for Permitted {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{
+    use super::super::fixtures::{
         ADDRESS, acknowledgement, device, disk_lost, event, join_accept, judge, reading, taken,
     };
     use super::*;

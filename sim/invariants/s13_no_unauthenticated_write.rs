@@ -141,7 +141,7 @@ impl Invariant for NoUnauthenticatedWrite {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{
+    use super::super::fixtures::{
         accept_join, accept_uplink, device, downlink, join_request, judge, logged, put_gateway,
         reading, tx_ack, uplink_sent,
     };

@@ -80,7 +80,7 @@ impl Invariant for UnauthenticatedPeer {
 mod tests {
     use store::NodeIdentity;
 
-    use super::super::history::{judge, logged};
+    use super::super::fixtures::{judge, logged};
     use super::*;
 
     fn knocked(genuine: bool, answered: usize) -> Fact {

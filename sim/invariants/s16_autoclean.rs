@@ -196,7 +196,7 @@ const fn disturbs(kind: FaultKind) -> bool {
 mod tests {
     use mac::{NodeId, RequestId};
 
-    use super::super::history::{SETTING, judge};
+    use super::super::fixtures::{SETTING, judge};
     use super::*;
     use crate::oracle::Setting;
 

@@ -147,7 +147,7 @@ impl Invariant for Autoheal {
 mod tests {
     use MemberStatus::{Down, Healing, Up};
 
-    use super::super::history::judge;
+    use super::super::fixtures::judge;
     use super::super::membership::facts::{applied, listed};
     use super::*;
 

@@ -61,7 +61,7 @@ impl Invariant for Keystream {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{device, judge, transmission};
+    use super::super::fixtures::{device, judge, transmission};
     use super::*;
     use crate::oracle::Ciphertext;
 

@@ -284,7 +284,7 @@ impl Invariant for ChannelPlan {
 mod tests {
     use lorawan::EU868;
 
-    use super::super::history::{ADDRESS, SETTING, SF7, device, gateway, judge, transmission};
+    use super::super::fixtures::{ADDRESS, SETTING, SF7, device, gateway, judge, transmission};
     use super::*;
 
     const HEARD: u32 = 7_000_000;

@@ -113,7 +113,7 @@ impl Invariant for OneChange {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::judge;
+    use super::super::fixtures::judge;
     use super::*;
     use crate::oracle::CallOutcome::{Done, Refused, Unknown};
 

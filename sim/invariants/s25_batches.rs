@@ -117,7 +117,7 @@ impl Invariant for Batches {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{acknowledgement, device, judge, reading, taken, uplink_sent};
+    use super::super::fixtures::{acknowledgement, device, judge, reading, taken, uplink_sent};
     use super::*;
 
     #[test]

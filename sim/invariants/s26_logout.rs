@@ -77,7 +77,7 @@ impl Invariant for Logouts {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::judge;
+    use super::super::fixtures::judge;
     use super::*;
 
     fn found(outcome: CallOutcome, answers: &[bool]) -> usize {

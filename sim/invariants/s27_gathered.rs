@@ -205,7 +205,7 @@ impl Invariant for GatheredAnswers {
 mod tests {
     use store::MemberStatus;
 
-    use super::super::history::{judge, reading, taken};
+    use super::super::fixtures::{judge, reading, taken};
     use super::*;
     use crate::oracle::ListedMember;
 

@@ -64,7 +64,7 @@ impl Invariant for FeatureLevel {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{judge, logged};
+    use super::super::fixtures::{judge, logged};
     use super::*;
 
     #[test]

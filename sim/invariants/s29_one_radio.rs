@@ -155,7 +155,7 @@ impl Invariant for OneRadio {
 mod tests {
     use std::time::Duration;
 
-    use super::super::history::{ADDRESS, SETTING, device, gateway, judge, transmission};
+    use super::super::fixtures::{ADDRESS, SETTING, device, gateway, judge, transmission};
     use super::*;
     use crate::oracle::Setting;
 

@@ -177,7 +177,7 @@ impl Invariant for FCntOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{device, disk_lost, frame, judge, reserved};
+    use super::super::fixtures::{device, disk_lost, frame, judge, reserved};
     use super::*;
 
     fn found(history: impl IntoIterator<Item = Fact>) -> Vec<String> {

@@ -153,7 +153,7 @@ mod tests {
     use eventual_store::Subject;
 
     use super::*;
-    use crate::invariants::history::{device, reading};
+    use crate::invariants::fixtures::{device, reading};
     use crate::invariants::v3_replicas::tests::looks;
 
     const AT: Duration = Duration::from_secs(1);

@@ -129,7 +129,9 @@ impl Invariant for LoRaWan1_1 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{accept_join, device, frame, judge, logged, reserved, uplink_sent};
+    use super::super::fixtures::{
+        accept_join, device, frame, judge, logged, reserved, uplink_sent,
+    };
     use super::*;
 
     fn found(facts: impl IntoIterator<Item = Fact>) -> usize {

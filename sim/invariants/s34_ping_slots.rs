@@ -167,7 +167,7 @@ impl Invariant for PingSlots {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{
+    use super::super::fixtures::{
         ADDRESS, SETTING, device, downlink, gateway, judge, reading, taken, uplink_sent,
     };
     use super::*;

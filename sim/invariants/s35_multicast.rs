@@ -195,7 +195,7 @@ impl Invariant for Multicast {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{
+    use super::super::fixtures::{
         ADDRESS, device, gateway, heard_at, judge, multicast, transmission,
     };
     use super::*;

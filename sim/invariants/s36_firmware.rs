@@ -84,7 +84,7 @@ impl Invariant for Firmware {
 mod tests {
     use std::time::Duration;
 
-    use super::super::history::{device, judge};
+    use super::super::fixtures::{device, judge};
     use super::*;
 
     fn found<const N: usize>(facts: [FuotaFact; N]) -> usize {

@@ -206,7 +206,7 @@ impl Invariant for DownlinkOrder {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{device, disk_lost, frame, judge, reserved, transmission};
+    use super::super::fixtures::{device, disk_lost, frame, judge, reserved, transmission};
     use super::*;
 
     fn judged(bytes: &'static [u8], judgement: Judgement) -> Fact {

@@ -154,7 +154,7 @@ impl Invariant for DevNonceOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{
+    use super::super::fixtures::{
         SETTING, device, disk_lost, join_accept, join_request, judge, logged,
     };
     use super::*;

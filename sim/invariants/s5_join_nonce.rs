@@ -83,7 +83,7 @@ impl Invariant for JoinNonceRises {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{disk_lost, heard_at, join_accept, judge, transmission};
+    use super::super::fixtures::{disk_lost, heard_at, join_accept, judge, transmission};
     use super::*;
 
     #[test]

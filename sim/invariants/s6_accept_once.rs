@@ -151,7 +151,7 @@ impl Invariant for AcceptOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{SETTING, disk_lost, event, judge, reading, uplink_sent as sent};
+    use super::super::fixtures::{SETTING, disk_lost, event, judge, reading, uplink_sent as sent};
     use super::*;
     use crate::oracle::Setting;
 

@@ -271,14 +271,14 @@ impl Invariant for NoLossAfterAck {
 mod tests {
     use store::Command;
 
-    use super::super::history::{
+    use super::super::fixtures::{
         self, buffered, device, disk_lost, event, judge, logged, reading, taken,
     };
     use super::*;
     use crate::oracle::RaftStep;
 
     fn acknowledged(f_cnt: u32) -> Fact {
-        history::acknowledgement(0, reading(f_cnt, "21.5"))
+        fixtures::acknowledgement(0, reading(f_cnt, "21.5"))
     }
 
     /// Builds two simulation events: the cluster commits an uplink, and then a node acknowledges
@@ -369,23 +369,23 @@ mod tests {
     fn a_received_uplink_may_be_lost_only_by_a_kill_right_after_it() {
         let node = || "n1".to_owned();
         let lost = |applied: u64, between: Vec<Fact>| {
-            let mut join = history::accept_join(1, 1);
+            let mut join = fixtures::accept_join(1, 1);
             if let Command::AcceptJoin(join) = &mut join {
-                join.dev_addr = history::ADDRESS;
+                join.dev_addr = fixtures::ADDRESS;
             }
             let step = RaftStep::Applied { index: applied, term: 1, hash: 0 };
             let begin = [
                 logged(5, [join]),
                 Fact::Raft { node: node(), step },
-                history::uplink_sent(1, "21.5"),
+                fixtures::uplink_sent(1, "21.5"),
                 Fact::PushAcked { node: node(), reading: reading(1, "21.5") },
             ];
             let end = [Fact::Down { node: node() }, nothing()];
             found(begin.into_iter().chain(between).chain(end)).len()
         };
         assert_eq!(lost(5, vec![]), 0, "killed after 1 s");
-        assert_eq!(lost(5, vec![history::nothing()]), 1, "killed after 2 s");
-        assert_eq!(lost(4, vec![history::nothing()]), 0, "it does not know the session");
+        assert_eq!(lost(5, vec![fixtures::nothing()]), 1, "killed after 2 s");
+        assert_eq!(lost(4, vec![fixtures::nothing()]), 0, "it does not know the session");
         let wiped = Fact::Raft { node: node(), step: RaftStep::Wiped };
         assert_eq!(lost(5, vec![wiped]), 0);
     }

@@ -307,7 +307,7 @@ impl Invariant for DownlinkQueue {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{device, disk_lost, downlink, judge, transmission, uplink_sent};
+    use super::super::fixtures::{device, disk_lost, downlink, judge, transmission, uplink_sent};
     use super::*;
     use crate::oracle::{Permits, Reading};
 

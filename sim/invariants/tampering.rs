@@ -79,7 +79,7 @@ impl Tampering {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{SETTING, gateway};
+    use super::super::fixtures::{SETTING, gateway};
     use super::*;
     use crate::oracle::Setting;
 

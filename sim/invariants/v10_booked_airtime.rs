@@ -149,7 +149,7 @@ impl Invariant for BookedAirtime {
 
 #[cfg(test)]
 mod tests {
-    use super::super::history::{SETTING, downlink, judge, transmission};
+    use super::super::fixtures::{SETTING, downlink, judge, transmission};
     use super::*;
     use crate::oracle::Setting;
 

@@ -210,7 +210,7 @@ impl Invariant for BufferedUplinksCommit {
 mod tests {
     use clock::WallTime;
 
-    use super::super::history::{self, SETTING, accept_uplink, buffered, judge, logged, reading};
+    use super::super::fixtures::{self, SETTING, accept_uplink, buffered, judge, logged, reading};
     use super::*;
     use crate::clocks::EPOCH_UNIX_SECS;
     use crate::oracle::{RaftStep, Setting};
@@ -230,9 +230,9 @@ mod tests {
     /// start of the simulation.
     fn after(pause: usize, late: bool, reported: i64) -> Vec<Fact> {
         let heard = Fact::GatewayReceived {
-            gateway: history::gateway(1),
+            gateway: fixtures::gateway(1),
             tmst: 0,
-            device: history::device(1),
+            device: fixtures::device(1),
             reading: Some(reading(1, "21.5")),
             wants_answer: true,
             live: true,
@@ -242,7 +242,7 @@ mod tests {
             uplink.late = late;
             uplink.received_at = WallTime::from_unix_secs(EPOCH_UNIX_SECS + reported);
         }
-        let wait = (0..pause).map(|_| history::nothing());
+        let wait = (0..pause).map(|_| fixtures::nothing());
         [heard].into_iter().chain(wait).chain([logged(7, [command])]).collect()
     }
 
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn every_buffered_uplink_is_committed_soon_after_the_last_fault() {
         let [keeps, forgets] = buffered("n1", reading(1, "21.5"));
-        let wait = |seconds| (0..seconds).map(|_| history::nothing());
+        let wait = |seconds| (0..seconds).map(|_| fixtures::nothing());
         assert_eq!(found([keeps.clone(), Fact::Calm, rested()]), 1, "it still waits");
         let wiped = Fact::Raft { node: "n1".to_owned(), step: RaftStep::Wiped };
         assert_eq!(found([keeps.clone(), wiped, Fact::Calm, rested()]), 0, "its disk is empty");

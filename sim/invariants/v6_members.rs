@@ -161,7 +161,7 @@ fn nodes(core: &[String]) -> impl Iterator<Item = &String> {
 mod tests {
     use MemberStatus::{Cleaned, Down, Up};
 
-    use super::super::history::{SETTING, judge};
+    use super::super::fixtures::{SETTING, judge};
     use super::super::membership::facts::{applied, listed};
     use super::*;
     use crate::oracle::{MemberStep, Setting};

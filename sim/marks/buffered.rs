@@ -118,7 +118,7 @@ impl BufferedUplinks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::history::{acknowledgement, buffered, logged, reading};
+    use crate::invariants::fixtures::{acknowledgement, buffered, logged, reading};
 
     fn started() -> Fact {
         Fact::Raft { node: "n1".to_owned(), step: RaftStep::Started(1) }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::super::history::{event, judge, reading};
+use super::super::fixtures::{event, judge, reading};
 use super::*;
 
 const SCOPE: &str = "application/7/#";

@@ -4,7 +4,7 @@
 use scenario::FaultKind;
 
 use super::*;
-use crate::invariants::history::{
+use crate::invariants::fixtures::{
     ADDRESS, SETTING, SF7, acknowledgement, device, gateway, join_accept, join_request, reading,
     transmission, uplink_sent,
 };

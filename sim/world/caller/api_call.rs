@@ -1,4 +1,4 @@
-//! Converts test operations into API calls, and converts API responses into the history checker's
+//! Converts test operations into API calls, and converts API responses into the checker's
 //! format.
 //!
 //! To check linearizability, the simulator needs to know whether each API call took effect. The
@@ -21,7 +21,7 @@ use lorawan::{DevEui, GatewayEui};
 use store::Id;
 
 use super::OBJECTS_NAME;
-use crate::history::{
+use crate::linearizability::{
     ApiRequest, ApiResponse, Item, QueueInput, QueueOutput, RegisterInput, RegisterOutput,
 };
 use crate::rng::Seed;
@@ -139,7 +139,7 @@ impl TestObject {
     }
 }
 
-/// Converts an API response into the history checker's format. Returns `None` if the client cannot
+/// Converts an API response into the checker's format. Returns `None` if the client cannot
 /// tell from the response whether the call took effect.
 pub(super) fn response(request: &ApiRequest, reply: CallResult) -> Option<ApiResponse> {
     match request {
@@ -292,8 +292,8 @@ fn queue_response(input: &QueueInput, reply: CallResult) -> Option<QueueOutput> 
     Some(O::Odd(format!("{outcome:?}")))
 }
 
-/// Converts a downlink queue item from the API's format into the history checker's format. The
-/// history checker identifies a queue item by its payload text. The simulated clients compute each
+/// Converts a downlink queue item from the API's format into the checker's format. The
+/// checker identifies a queue item by its payload text. The simulated clients compute each
 /// queue item's ID from its payload. If the API returns an item whose ID does not match its
 /// payload, the item is corrupt. The function gives a corrupt item a dummy name that starts with
 /// `torn:`. The linearizability check then fails, because the API appears to have returned an item

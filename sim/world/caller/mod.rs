@@ -1,5 +1,5 @@
 //! Simulates API clients that read and change the same few objects at the same time.
-//! [`crate::history`] checks whether the API's responses are linearizable.
+//! [`crate::linearizability`] checks whether the API's responses are linearizable.
 //!
 //! The clients use their own test devices, gateways, applications and downlink queues. Nothing else
 //! in the simulation touches these test objects. The test objects exist only as database records:
@@ -32,7 +32,7 @@ use openraft_rt::AsyncRuntime;
 
 use crate::clocks::virtual_now;
 use crate::handle::NodeHandle;
-use crate::history::{ApiRequest, CallId, HistoryEvent, QueueInput, RegisterInput};
+use crate::linearizability::{ApiRequest, CallEvent, CallId, QueueInput, RegisterInput};
 use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
 
@@ -193,14 +193,14 @@ impl<H> std::fmt::Debug for Caller<H> {
     }
 }
 
-impl<H: FnMut(HistoryEvent)> Caller<H> {
+impl<H: FnMut(CallEvent)> Caller<H> {
     /// Creates the client with the index `number`.
     ///
     /// * `pause`: the minimum and maximum time that the client waits before each call.
     /// * `apis`: the callbacks for calling the API, one per node. Each callback sends an API call
     ///   to its node. The client first tries a random node, and then the next ones until it finds a
     ///   running node.
-    /// * `hear`: a callback that receives a `HistoryEvent` when an API call begins and when it
+    /// * `hear`: a callback that receives a `CallEvent` when an API call begins and when it
     ///   ends.
     pub(crate) fn new(
         seed: Seed,
@@ -239,7 +239,7 @@ impl<H: FnMut(HistoryEvent)> Caller<H> {
         let call = CallId(u64::from(self.number) << 32 | u64::from(self.calls));
         let (client, key, at) = (self.name.clone(), object.key(), virtual_now());
         let asked = request.clone();
-        (self.hear)(HistoryEvent::Called { call, client, key, at, request: asked });
+        (self.hear)(CallEvent::Called { call, client, key, at, request: asked });
         let response = async {
             sleep_virtual(draw.there).await;
             // No node is running, so the operation was certainly not executed.
@@ -253,7 +253,7 @@ impl<H: FnMut(HistoryEvent)> Caller<H> {
         };
         let response = MadsimRuntime::timeout(PATIENCE, response).await.ok().flatten();
         let response = response.filter(|_| !draw.lost);
-        (self.hear)(HistoryEvent::Returned { call, at: virtual_now(), response });
+        (self.hear)(CallEvent::Returned { call, at: virtual_now(), response });
     }
 
     /// Chooses what an API call does to the test object, for example read, update or delete it.

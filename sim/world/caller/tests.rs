@@ -1,12 +1,12 @@
 //! Tests that a node gives consistent responses to several API clients, even across crashes. Also
-//! tests that the history checker detects incorrect responses.
+//! tests that the checker detects incorrect responses.
 
 use std::collections::BTreeMap;
 
 use api::Outcome;
 
 use super::*;
-use crate::history::{ClientFact, ClientOracle, History, Verdict};
+use crate::linearizability::{CallLog, ClientFact, ClientOracle, Verdict};
 use crate::trace::{Format, Trace};
 use crate::world::*;
 
@@ -21,7 +21,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// * `api`: takes the callback that sends API calls to the node, and returns the callback that the
 ///   clients will use. A test can return a wrapper that alters responses, and so simulate a faulty
 ///   node.
-fn lived(seed: u64, crashes: bool, api: fn(ApiHandle) -> ApiHandle) -> Vec<HistoryEvent> {
+fn lived(seed: u64, crashes: bool, api: fn(ApiHandle) -> ApiHandle) -> Vec<CallEvent> {
     let events = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&events);
     let thread = std::thread::spawn(move || {
@@ -67,9 +67,9 @@ fn lived(seed: u64, crashes: bool, api: fn(ApiHandle) -> ApiHandle) -> Vec<Histo
 }
 
 /// Checks a recorded history of API calls for inconsistent responses. Returns a message for each
-/// inconsistency. Also returns the recorded API calls, as a [`History`].
-fn judged(events: &[HistoryEvent]) -> (Vec<String>, History) {
-    let (mut book, mut oracle) = (History::new(false), ClientOracle::new(false));
+/// inconsistency. Also returns the recorded API calls, as a [`CallLog`].
+fn judged(events: &[CallEvent]) -> (Vec<String>, CallLog) {
+    let (mut book, mut oracle) = (CallLog::new(false), ClientOracle::new(false));
     let mut wrong = Vec::new();
     for event in events {
         book.observe(event);
@@ -84,10 +84,10 @@ fn judged(events: &[HistoryEvent]) -> (Vec<String>, History) {
 }
 
 /// Counts the API responses that the clients received, by kind.
-fn answers(events: &[HistoryEvent]) -> BTreeMap<String, u32> {
+fn answers(events: &[CallEvent]) -> BTreeMap<String, u32> {
     let mut answers = BTreeMap::new();
     for event in events {
-        let HistoryEvent::Returned { response, .. } = event else { continue };
+        let CallEvent::Returned { response, .. } = event else { continue };
         let text = response.as_ref().map_or_else(|| "unknown".to_owned(), |one| format!("{one:?}"));
         let text = text.replace("Register(", "").replace("Queue(", "");
         let word = text.split(|sign: char| !sign.is_alphanumeric()).next().unwrap_or_default();

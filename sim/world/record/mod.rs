@@ -26,15 +26,15 @@ use openraft_rt::{Oneshot as _, OneshotSender as _};
 use scenario::{FaultKind, Promise, Scenario};
 
 use self::{counts::Counts, painter::Painter};
-use super::checks::histories::Histories;
+use super::checks::api_calls::ApiCalls;
 use super::observers::decoder::{Decoder, FrameContent};
 use super::observers::raft_log::LogCopies;
 use super::report::Report;
 use crate::clocks::virtual_now;
-use crate::history::HistoryEvent;
 use crate::invariants::{
     self, Cases, Exemption, Invariant, MembershipView, Rule, Secrets, Tampering, Violation,
 };
+use crate::linearizability::CallEvent;
 use crate::marks::{Mark, Marks};
 use crate::net::Sent;
 use crate::oracle::{CallOutcome, Event, Fact, Observation, Reading};
@@ -71,7 +71,7 @@ struct Inner {
     built: BTreeMap<Reading, u64>,
     promises: Vec<(Promise, OnceSender<()>)>,
     painter: Option<Painter>,
-    histories: Histories,
+    api_calls: ApiCalls,
     tampering: Tampering,
     last: Duration,
 }
@@ -108,7 +108,7 @@ impl Inner {
             *self.faults.entry(*kind).or_default() += 1;
         }
         if let Fact::DiskLost { .. } = &fact {
-            self.histories.forget();
+            self.api_calls.forget();
         }
         self.promised(&fact);
         self.membership.observe(&fact);
@@ -197,7 +197,7 @@ impl Record {
             built: BTreeMap::new(),
             promises: Vec::new(),
             painter: None,
-            histories: Histories::default(),
+            api_calls: ApiCalls::default(),
             tampering: Tampering::default(),
             last: Duration::ZERO,
         })))
@@ -427,22 +427,22 @@ impl Record {
     }
 
     /// Records that an API call has started or returned, and checks the response if there is one.
-    pub fn called(&self, event: HistoryEvent) {
+    pub fn called(&self, event: CallEvent) {
         let at = virtual_now();
         let mut inner = locked(&self.0);
-        if let HistoryEvent::Called { client, key, request: question, .. } = &event {
+        if let CallEvent::Called { client, key, request: question, .. } = &event {
             inner.note(at, client, &format!("asks {key}: {question:?}"));
         }
-        if let HistoryEvent::Returned { response: answer, .. } = &event {
+        if let CallEvent::Returned { response: answer, .. } = &event {
             inner.counts.calls += u32::from(answer.is_some());
             if answer.is_none() {
                 inner.marks.hit(Mark::UnknownOutcome);
             } else {
-                let exemption = Exemption::DamagedLog.when(inner.histories.is_void());
+                let exemption = Exemption::DamagedLog.when(inner.api_calls.is_void());
                 inner.cases.count(Rule::Calls, exemption, 1);
             }
         }
-        for text in inner.histories.observe(event) {
+        for text in inner.api_calls.observe(event) {
             inner.violate(Violation { invariant: "S9", at, text });
         }
     }
@@ -451,7 +451,7 @@ impl Record {
     pub fn judge_histories(&self) {
         let at = virtual_now();
         let mut inner = locked(&self.0);
-        let (wrong, undecided) = inner.histories.judge();
+        let (wrong, undecided) = inner.api_calls.judge();
         for text in wrong {
             inner.violate(Violation { invariant: "S9", at, text });
         }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Access, Call, Write};
-use crate::history::{CallId, Item, QueueInput, QueueOutput};
+use crate::linearizability::{CallId, Item, QueueInput, QueueOutput};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum ItemStage {

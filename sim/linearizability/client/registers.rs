@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Access, Call, Write};
-use crate::history::{CallId, RegisterInput, RegisterOutput};
+use crate::linearizability::{CallId, RegisterInput, RegisterOutput};
 
 /// The history of create, update and delete requests for a single device, gateway or application.
 #[derive(Clone, Debug, Default)]

@@ -303,10 +303,10 @@ fn complaints<M: Model>(
         let (call, at, client, key) =
             (CallId(number), one.call, one.client.clone(), one.key.clone());
         let request = request(one.input.clone());
-        events.push((at, false, HistoryEvent::Called { call, client, key, at, request }));
+        events.push((at, false, CallEvent::Called { call, client, key, at, request }));
         if let Some(Return { at, output }) = &one.ret {
             let response = Some(response(output.clone()));
-            events.push((*at, true, HistoryEvent::Returned { call, at: *at, response }));
+            events.push((*at, true, CallEvent::Returned { call, at: *at, response }));
         }
     }
     events.sort_by_key(|(at, ends, _)| (*at, *ends));
@@ -507,21 +507,21 @@ fn too_many_steps_and_too_many_operations_are_undecided() {
     assert!(matches!(check::<Register>(&None, &early), Verdict::Broken(_)));
 }
 
-fn events_of(history: &mut History, call: u64, from: u64, request: ApiRequest) {
+fn events_of(history: &mut CallLog, call: u64, from: u64, request: ApiRequest) {
     let (client, key) = (format!("c{}", call % 3), "gateway 1".to_owned());
     let call = CallId(call);
-    history.observe(&HistoryEvent::Called { call, client, key, at: millis(from), request });
+    history.observe(&CallEvent::Called { call, client, key, at: millis(from), request });
 }
 
-fn response(history: &mut History, call: u64, at: u64, response: Option<RegisterOutput>) {
+fn response(history: &mut CallLog, call: u64, at: u64, response: Option<RegisterOutput>) {
     let response = response.map(ApiResponse::Register);
-    history.observe(&HistoryEvent::Returned { call: CallId(call), at: millis(at), response });
+    history.observe(&CallEvent::Returned { call: CallId(call), at: millis(at), response });
 }
 
 #[test]
 fn a_lost_write_is_explained_in_a_few_lines() {
     use {RegisterInput as I, RegisterOutput as O};
-    let mut history = History::new(false);
+    let mut history = CallLog::new(false);
     let asked = [I::Create("a".to_owned()), I::Update("b".to_owned()), I::Get, I::Get];
     let responses = [O::Done, O::Done, O::Value("b".to_owned()), O::Value("a".to_owned())];
     for (at, (input, output)) in (0..).zip(asked.into_iter().zip(responses)) {
@@ -550,7 +550,7 @@ the longest order found explains 3 of 4 answers
 #[test]
 fn an_unknown_write_may_show_late_or_never_and_keys_stand_alone() {
     use {RegisterInput as I, RegisterOutput as O};
-    let mut history = History::new(false);
+    let mut history = CallLog::new(false);
     events_of(&mut history, 0, 0, ApiRequest::Register(I::Create("a".to_owned())));
     response(&mut history, 0, 5, None);
     for (call, output) in [(1, O::NotFound), (2, O::NotFound), (3, O::Value("a".to_owned()))] {
@@ -560,10 +560,10 @@ fn an_unknown_write_may_show_late_or_never_and_keys_stand_alone() {
     let (client, key) = ("c".to_owned(), "queue of 1".to_owned());
     let request = ApiRequest::Queue(QueueInput::List);
     let (call, at) = (CallId(8), millis(50));
-    history.observe(&HistoryEvent::Called { call, client, key, at, request });
+    history.observe(&CallEvent::Called { call, client, key, at, request });
     let items = vec![Item { name: "x".to_owned(), pending: false }];
     let response = Some(ApiResponse::Queue(QueueOutput::Items(items)));
-    history.observe(&HistoryEvent::Returned { call, at, response });
+    history.observe(&CallEvent::Returned { call, at, response });
     let judged = history.judge();
     assert!(matches!(judged[0].1, Verdict::Linearizable { .. }), "{judged:?}");
     assert!(matches!(judged[1].1, Verdict::Broken(_)), "{judged:?}");

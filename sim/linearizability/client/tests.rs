@@ -1,7 +1,7 @@
 //! Tests the per-client consistency checker with both valid and contradictory API responses.
 
 use super::*;
-use crate::history::{Item, QueueInput, QueueOutput, RegisterInput, RegisterOutput};
+use crate::linearizability::{Item, QueueInput, QueueOutput, RegisterInput, RegisterOutput};
 use QueueInput::{Cancel, Enqueue, Flush, List};
 use RegisterInput::{Create, Delete, Get, Update};
 use RegisterOutput::{AlreadyExists, Done, NotDone, NotFound, Value};
@@ -12,20 +12,20 @@ const QUEUE: &str = "queue of 1";
 /// A handwritten sequence of API calls for a test. Call times are in milliseconds. The requests and
 /// responses are passed to the checker in chronological order.
 #[derive(Default)]
-struct Script(Vec<(u64, bool, HistoryEvent)>);
+struct Script(Vec<(u64, bool, CallEvent)>);
 
 impl Script {
     fn add(mut self, client: &str, key: &str, times: (u64, u64), asked: ApiRequest) -> Self {
         let (call, at) = (CallId(self.0.len() as u64), Duration::from_millis(times.0));
         let (client, key) = (client.to_owned(), key.to_owned());
-        let event = HistoryEvent::Called { call, client, key, at, request: asked };
+        let event = CallEvent::Called { call, client, key, at, request: asked };
         self.0.push((times.0, false, event));
         self
     }
 
     fn end(mut self, times: (u64, u64), response: Option<ApiResponse>) -> Self {
         let (call, at) = (CallId(self.0.len() as u64 - 1), Duration::from_millis(times.1));
-        self.0.push((times.1, true, HistoryEvent::Returned { call, at, response }));
+        self.0.push((times.1, true, CallEvent::Returned { call, at, response }));
         self
     }
 

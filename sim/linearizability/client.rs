@@ -31,7 +31,7 @@ use std::time::Duration;
 use queues::Queues;
 use registers::Registers;
 
-use super::{ApiRequest, ApiResponse, CallId, HistoryEvent};
+use super::{ApiRequest, ApiResponse, CallEvent, CallId};
 
 /// An action or observation by a simulated client, such as sending an API request or receiving an
 /// uplink. A client's actions and observations must be passed to the checker in chronological
@@ -39,7 +39,7 @@ use super::{ApiRequest, ApiResponse, CallId, HistoryEvent};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientFact {
     /// A simulated client sends an API request or receives the response.
-    Call(HistoryEvent),
+    Call(CallEvent),
     /// A device has sent an uplink, or a client has published an MQTT message. The checker reports
     /// an error if a client receives an uplink or message that has not been sent yet.
     Sent {
@@ -225,9 +225,9 @@ impl ClientOracle {
         (cursor <= last).then(|| format!("{feed} shows {client} {cursor} after {last}"))
     }
 
-    fn call(&mut self, event: &HistoryEvent) -> Vec<String> {
+    fn call(&mut self, event: &CallEvent) -> Vec<String> {
         match event {
-            HistoryEvent::Called { call, client, key, at, request } => {
+            CallEvent::Called { call, client, key, at, request } => {
                 let (client, key, request) = (client.clone(), key.clone(), request.clone());
                 let call = Call { id: *call, client, key, at: *at, turn: self.turn, request };
                 let wrong = match &call.request {
@@ -237,7 +237,7 @@ impl ClientOracle {
                 self.calls.insert(call.id, call);
                 wrong.into_iter().collect()
             }
-            HistoryEvent::Returned { call, at, response } => {
+            CallEvent::Returned { call, at, response } => {
                 let Some(call) = self.calls.remove(call) else { return Vec::new() };
                 let Some(response) = response else { return Vec::new() };
                 match (&call.request, response) {

@@ -2,8 +2,8 @@
 //! with a single sequential order of all API calls. After the server has acknowledged a change,
 //! every later response must reflect that change.
 //!
-//! * A [`History`] stores the history of API calls for each device, gateway, application and
-//!   downlink queue. At the end of a run, [`History`] checks that the recorded calls are
+//! * A [`CallLog`] stores the API calls for each device, gateway, application and
+//!   downlink queue. At the end of a run, [`CallLog`] checks that the recorded calls are
 //!   linearizable (see [`linear`]).
 //! * [`ClientOracle`] checks each response and event as soon as a client receives it. A client must
 //!   never see data that was never written, must never see older data after newer data, and must
@@ -30,7 +30,7 @@ pub use model::{Model, Register, RegisterInput, RegisterOutput};
 pub use queue::{Item, Queue, QueueInput, QueueOutput, QueueState};
 
 /// The maximum number of objects (devices, gateways, applications and downlink queues) for which a
-/// [`History`] records API calls. If clients use more objects than this, the API calls on the
+/// [`CallLog`] records API calls. If clients use more objects than this, the API calls on the
 /// excess objects are neither recorded nor checked.
 const KEYS_MAX: usize = 1_000;
 /// The maximum number of API calls recorded per object. To limit its work, the linearizability
@@ -40,7 +40,7 @@ const KEYS_MAX: usize = 1_000;
 /// recorded too, so that the checker knows its start time.
 const RECORDED_MAX: usize = linear::OPERATIONS_MAX + 1;
 
-/// Identifies an API call. Each ID passed to [`History::observe`] must refer to only one API call
+/// Identifies an API call. Each ID passed to [`CallLog::observe`] must refer to only one API call
 /// in the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId(pub u64);
@@ -66,7 +66,7 @@ pub enum ApiResponse {
 /// An event that marks the invocation or the completion of an API call. These events must be
 /// reported in chronological order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum HistoryEvent {
+pub enum CallEvent {
     /// A simulated client calls the API.
     Called {
         /// Identifies the API call.
@@ -159,7 +159,7 @@ fn end<I, O: Clone>(all: &mut [Operation<I, O>], place: usize, at: Duration, out
 
 /// All recorded API calls of a run, grouped by object.
 #[derive(Clone, Debug)]
-pub struct History {
+pub struct CallLog {
     transmits: bool,
     pages: BTreeMap<String, ObjectHistory>,
     /// The API calls that are still waiting for a response. Each entry says where the call is
@@ -170,7 +170,7 @@ pub struct History {
     left_out: usize,
 }
 
-impl History {
+impl CallLog {
     /// Creates an empty history of API calls.
     ///
     /// * `transmits`: true if the server will transmit queued downlinks in this run. If the server
@@ -180,9 +180,9 @@ impl History {
     }
 
     /// Records the invocation or the completion of an API call.
-    pub fn observe(&mut self, event: &HistoryEvent) {
+    pub fn observe(&mut self, event: &CallEvent) {
         match event {
-            HistoryEvent::Called { call, client, key, at, request } => {
+            CallEvent::Called { call, client, key, at, request } => {
                 if self.pages.len() >= KEYS_MAX && !self.pages.contains_key(key) {
                     self.left_out += 1;
                     return;
@@ -195,7 +195,7 @@ impl History {
                     self.calls.insert(*call, (key.clone(), place));
                 }
             }
-            HistoryEvent::Returned { call, at, response } => {
+            CallEvent::Returned { call, at, response } => {
                 let Some((key, place)) = self.calls.remove(call) else { return };
                 if let (Some(page), Some(response)) = (self.pages.get_mut(&key), response) {
                     page.end(place, *at, response);

@@ -1,41 +1,41 @@
 //! Checks that the API gives consistent responses to the simulated API clients (invariant S9).
 //!
-//! The API calls on each object, such as a device or a queue, must be linearizable. [`History`]
+//! The API calls on each object, such as a device or a queue, must be linearizable. [`CallLog`]
 //! checks linearizability. [`ClientOracle`] checks that a client never reads a value that no client
 //! has written, and never reads an older value after a newer one. A client must also be able to
 //! read its own writes. If more than half of the nodes lose data from their disks, even a correct
 //! server can lose acknowledged writes. Only the calls before that are checked then.
 
-use crate::history::{ClientFact, ClientOracle, History, HistoryEvent, Verdict};
+use crate::linearizability::{CallEvent, CallLog, ClientFact, ClientOracle, Verdict};
 
 /// Checks the responses that the simulated API clients receive.
 #[derive(Debug)]
-pub(crate) struct Histories {
-    history: History,
+pub(crate) struct ApiCalls {
+    log: CallLog,
     oracle: ClientOracle,
     void: bool,
 }
 
-impl Default for Histories {
+impl Default for ApiCalls {
     fn default() -> Self {
         // The devices in these API tests never send an uplink, so they never open a receive window.
         // Queued downlinks are therefore never sent, and stay in the queue.
-        Self { history: History::new(false), oracle: ClientOracle::new(false), void: false }
+        Self { log: CallLog::new(false), oracle: ClientOracle::new(false), void: false }
     }
 }
 
-impl Histories {
+impl ApiCalls {
     /// Records that an API call has started or returned. If a response contradicts the API calls
     /// recorded so far, this method returns a message for each contradiction.
-    pub(crate) fn observe(&mut self, event: HistoryEvent) -> Vec<String> {
+    pub(crate) fn observe(&mut self, event: CallEvent) -> Vec<String> {
         if self.void {
             return Vec::new();
         }
-        self.history.observe(&event);
+        self.log.observe(&event);
         self.oracle.observe(&ClientFact::Call(event))
     }
 
-    /// Ends the history. Call this when the nodes' disks have lost data.
+    /// Ends the log of calls. Call this when the nodes' disks have lost data.
     pub(crate) fn forget(&mut self) {
         self.void = true;
     }
@@ -51,7 +51,7 @@ impl Histories {
     /// hits its search limit before reaching a result.
     pub(crate) fn judge(&self) -> (Vec<String>, Vec<String>) {
         let (mut wrong, mut undecided) = (Vec::new(), Vec::new());
-        for (key, verdict) in self.history.judge() {
+        for (key, verdict) in self.log.judge() {
             let text = format!("{key}: {verdict}");
             match verdict {
                 Verdict::Linearizable { .. } => {}
