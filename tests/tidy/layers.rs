@@ -3,63 +3,34 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use super::{check, root};
+use super::{check, root, tracked};
 
-/// The crates that must not depend on an async runtime or on sockets. The list covers every crate
-/// up to and including `host` in the crate hierarchy (see docs/architecture.md).
-const RUNTIME_FREE: [&str; 22] = [
-    "clock",
-    "sabotage",
-    "lorawan",
-    "mqtt",
-    "gateway",
-    "mac",
-    "store",
-    "emulator",
-    "cluster",
-    "eventual",
-    "history",
-    "lenient",
-    "codec",
-    "secrets",
-    "authority",
-    "integration",
-    "broker",
-    "reports",
-    "node",
-    "backend",
-    "api",
-    "host",
-];
-/// The crates that must not depend on a source of randomness. The list contains the `node` crate
-/// and all the lower-level server crates (see docs/architecture.md).
-const RANDOM_FREE: [&str; 21] = [
-    "clock",
-    "sabotage",
-    "lorawan",
-    "mqtt",
-    "gateway",
-    "mac",
-    "store",
-    "emulator",
-    "cluster",
-    "eventual",
-    "history",
-    "lenient",
-    "codec",
-    "secrets",
-    "authority",
-    "integration",
-    "broker",
-    "reports",
-    "node",
-    "backend",
-    "api",
-];
+/// The folders of `src`, from the lowest layer to the highest (see docs/architecture.md).
+const LAYERS: [&str; 7] = ["base", "protocol", "core", "service", "io", "tools", "server"];
 
-/// Returns the module of `src/service/host` to which a path such as `env::net::Stream` belongs. The files
-/// that implement `Peers`, `Consensus` or `Database` together count as one module with their
-/// folder.
+/// Returns the names of the packages in the folders of these layers.
+fn crates_in(layers: &[&str]) -> Vec<String> {
+    let mut names = Vec::new();
+    for layer in layers {
+        check(&format!("src/{layer}/*Cargo.toml"), |_, manifest| {
+            let name = manifest.lines().find_map(|line| line.strip_prefix("name = "));
+            names.push(name.ok_or("names no package")?.trim_matches('"').to_owned());
+            Ok(())
+        });
+    }
+    names
+}
+
+/// Returns the crates that the simulator runs: the layers below `io`, and the emulated devices.
+fn simulated_crates() -> Vec<String> {
+    let below_io: Vec<_> = LAYERS.into_iter().take_while(|layer| *layer != "io").collect();
+    let mut names = crates_in(&below_io);
+    names.push("emulator".to_owned());
+    names
+}
+
+/// Returns the module of `host` to which a path such as `env::net::Stream` belongs. The files that
+/// implement `Peers`, `Consensus` or `Database` together count as one module with their folder.
 fn host_module(path: &str) -> String {
     let mut names = path.split("::").map(|rest| {
         rest.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
@@ -75,7 +46,7 @@ fn host_module(path: &str) -> String {
     if separate.contains(&second) { format!("{first}::{second}") } else { first.to_owned() }
 }
 
-/// Returns a map from each module in `src/service/host` to the other modules that it imports. Imports in
+/// Returns a map from each module in `host` to the other modules that it imports. Imports in
 /// test code are ignored.
 fn imports_within_the_host() -> BTreeMap<String, BTreeSet<String>> {
     let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
@@ -113,10 +84,10 @@ fn the_modules_of_the_host_form_no_ring() {
 }
 
 /// Returns the names of the packages on which the `crates` depend, directly or transitively.
-fn dependencies(crates: &[&str]) -> BTreeSet<String> {
+fn dependencies(crates: &[impl AsRef<str>]) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--locked", "-e", "normal"])
-        .args(crates.iter().flat_map(|name| ["-p", name]))
+        .args(crates.iter().flat_map(|name| ["-p", name.as_ref()]))
         .args(["--prefix", "none", "--format", "{p}"])
         .current_dir(root())
         .output()
@@ -124,14 +95,33 @@ fn dependencies(crates: &[&str]) -> BTreeSet<String> {
     let tree = String::from_utf8_lossy(&output.stdout);
     let names = tree.lines().filter_map(|line| line.split(' ').next());
     let names: BTreeSet<_> = names.map(str::to_owned).collect();
-    let has_all = crates.iter().all(|name| names.contains(*name));
+    let has_all = crates.iter().all(|name| names.contains(name.as_ref()));
     assert!(has_all, "cargo tree: {}", String::from_utf8_lossy(&output.stderr));
     names
 }
 
 #[test]
-fn the_floors_below_the_server_reach_no_runtime() {
-    let reached = dependencies(&RUNTIME_FREE);
+fn every_crate_lies_in_a_layer() {
+    let manifests = tracked("src/*Cargo.toml");
+    assert_eq!(crates_in(&LAYERS).len(), manifests.len(), "not all in {LAYERS:?}: {manifests:#?}");
+}
+
+#[test]
+fn a_crate_imports_only_its_own_layer_and_lower_ones() {
+    for (height, layer) in LAYERS.iter().enumerate() {
+        let reached = dependencies(&crates_in(&[layer]));
+        for higher in crates_in(&LAYERS[height + 1..]) {
+            assert!(
+                !reached.contains(&higher),
+                "src/{layer} imports a higher layer: see `cargo tree -e normal -i {higher}`"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_layers_below_io_reach_no_runtime() {
+    let reached = dependencies(&simulated_crates());
     for package in ["tokio", "mio", "socket2", "madsim"] {
         // The crate `host` uses openraft, but without openraft's tokio runtime.
         assert!(!reached.contains(package), "see `cargo tree -e normal -i {package}`");
@@ -167,8 +157,10 @@ fn only_the_runtime_and_its_connectors_import_the_host() {
 }
 
 #[test]
-fn the_floors_below_the_host_reach_no_randomness() {
-    let reached = dependencies(&RANDOM_FREE);
+fn below_io_only_the_host_reaches_randomness() {
+    let mut crates = simulated_crates();
+    crates.retain(|name| name != "host");
+    let reached = dependencies(&crates);
     assert!(!reached.contains("getrandom"), "see `cargo tree -e normal -i getrandom`");
     assert!(
         dependencies(&["tern"]).contains("getrandom"),

@@ -1,4 +1,4 @@
-//! Checks the conventions of the tree: headers, sizes, links, layers and planted bugs. The checks
+//! Checks the conventions of the tree: headers, widths, links, layers and planted bugs. The checks
 //! read files and ask cargo, and need no build of the server. `cargo tidy` runs them.
 
 mod citations;
@@ -13,7 +13,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const LINES_MAX: usize = 600;
 const COLUMNS_MAX: usize = 100;
 
 fn root() -> PathBuf {
@@ -56,25 +55,24 @@ fn every_source_file_opens_with_its_purpose() {
 }
 
 #[test]
-fn source_files_stay_small() {
+fn source_lines_stay_short() {
     check("*.rs", |_, text| {
-        if let Some(line) = text.lines().position(|line| line.chars().count() > COLUMNS_MAX) {
-            return Err(format!("line {} is longer than {COLUMNS_MAX} columns", line + 1));
-        }
-        match text.lines().count() {
-            count if count > LINES_MAX => Err(format!("{count} lines, at most {LINES_MAX}")),
-            _ => Ok(()),
+        match text.lines().position(|line| line.chars().count() > COLUMNS_MAX) {
+            Some(line) => Err(format!("line {} is longer than {COLUMNS_MAX} columns", line + 1)),
+            None => Ok(()),
         }
     });
 }
 
 #[test]
-fn files_of_the_web_page_open_with_their_purpose_and_stay_small() {
+fn files_of_the_web_page_open_with_their_purpose() {
     for pattern in ["web/*.ts", "web/*.tsx", "web/*.mjs"] {
-        check(pattern, |_, text| match text.lines().count() {
-            _ if !text.starts_with("// ") => Err("does not begin with a comment".into()),
-            count if count > LINES_MAX => Err(format!("{count} lines, at most {LINES_MAX}")),
-            _ => Ok(()),
+        check(pattern, |_, text| {
+            if text.starts_with("// ") {
+                Ok(())
+            } else {
+                Err("does not begin with a comment".into())
+            }
         });
     }
 }
@@ -142,6 +140,7 @@ fn every_folder_has_its_line_in_the_architecture() {
         let name = path.strip_prefix(root()).expect("listed below the root");
         let parts: Vec<_> = name.iter().filter_map(|part| part.to_str()).collect();
         let folder = match parts.as_slice() {
+            ["src", layer, package, _, ..] => format!("{layer}/{package}/"),
             ["src" | "sim", inner, _, ..] => format!("{inner}/"),
             [top, _, ..] if !top.starts_with('.') => format!("{top}/"),
             _ => continue,

@@ -7,8 +7,8 @@ use std::process::Command;
 use super::{check, root};
 
 /// The maximum number of places in the code where one deliberate bug can be planted with
-/// `planted_bugs::planted`. A planted bug normally appears in exactly one place in the code. The test
-/// permits a single exception to this rule.
+/// `planted_bugs::planted`. A planted bug normally appears in exactly one place in the code. The
+/// test permits a single exception to this rule.
 const PLACES_MAX: usize = 2;
 
 /// Returns the enum variant and the name of each planted bug, read from the table in

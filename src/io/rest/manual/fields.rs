@@ -1,6 +1,6 @@
 //! Extracts the descriptions of API fields from the doc comments on the API types. The descriptions
-//! come directly from the source files in `src/service/api/wire` and `src/core/reports`, so the manual
-//! always matches the code.
+//! come directly from the source files in `src/service/api/wire` and `src/core/reports`, so the
+//! manual always matches the code.
 
 use std::collections::BTreeMap;
 
