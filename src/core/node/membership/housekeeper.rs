@@ -1,7 +1,7 @@
 //! The Raft proposals that a node makes on its own initiative. For example, a node announces that
 //! it has booted, and the leader updates the members' statuses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use clock::{Duration, Instant, Now, WallTime};
 use store::{Command, Feature, MemberStatus, NodeId, Proposal, Reply, RequestId};
@@ -37,7 +37,7 @@ pub(crate) enum Housekeeping {
     Status(NodeId, MemberStatus),
 }
 
-/// Makes the node's own proposals, and repeats the last one that has failed.
+/// Makes the node's own proposals, and repeats those that have failed.
 #[derive(Debug, Default)]
 pub(crate) struct Housekeeper {
     bootstrap: Option<Box<BootstrapConfig>>,
@@ -47,7 +47,8 @@ pub(crate) struct Housekeeper {
     /// Whether the cluster has committed the log entry that records this node's current boot.
     has_reported: bool,
     pending: BTreeMap<RequestId, Housekeeping>,
-    retry: Option<(Instant, RequestId)>,
+    /// When each failed proposal is repeated, the earliest first.
+    retries: VecDeque<(Instant, RequestId)>,
 }
 
 impl Housekeeper {
@@ -72,11 +73,11 @@ impl Housekeeper {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.retry.map(|(at, _)| (at, "own proposal"))
+        self.retries.front().map(|(at, _)| (*at, "own proposal"))
     }
 
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
-        if let Some((_, request)) = self.retry.take_if(|(at, _)| *at <= now.instant) {
+        while let Some((_, request)) = self.retries.pop_front_if(|(at, _)| *at <= now.instant) {
             self.propose(cx, request);
         }
     }
@@ -85,7 +86,7 @@ impl Housekeeper {
         match self.pending.get(&request) {
             // The leader checks the member's status again, and makes a new proposal if necessary.
             Some(Housekeeping::Status(..)) => drop(self.pending.remove(&request)),
-            Some(_) => self.retry = Some((now + RETRY_AFTER, request)),
+            Some(_) => self.retries.push_back((now + RETRY_AFTER, request)),
             None => {}
         }
     }
@@ -185,5 +186,20 @@ impl Housekeeper {
     fn first_report(&self, cx: &Context) -> Housekeeping {
         let can_skip = cx.state.supports(Feature::SkipFCnts);
         self.copied_at.filter(|_| can_skip).map_or(Housekeeping::Boot, Housekeeping::SkipFCnts)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_failure_does_not_displace_the_retry_of_the_first() {
+        let [tick, settled] = [RequestId([1; 16]), RequestId([2; 16])];
+        let pending = [(tick, Housekeeping::Tick), (settled, Housekeeping::Settled(7))].into();
+        let mut housekeeper = Housekeeper { pending, ..Housekeeper::default() };
+        housekeeper.handle_failure(Instant::ZERO, tick);
+        housekeeper.handle_failure(Instant::ZERO + RETRY_AFTER / 2, settled);
+        assert_eq!(housekeeper.poll_timeout().unwrap().0, Instant::ZERO + RETRY_AFTER);
     }
 }
