@@ -21,7 +21,7 @@ const LIBRARIES: Level = Level::INFO;
 /// not come from a node.
 const EXECUTOR: &str = "madsim";
 /// The names of Tern's own crates that run in a node.
-const OWN: [&str; 13] = [
+const OWN: [&str; 19] = [
     "clock",
     "lorawan",
     "mqtt",
@@ -32,6 +32,12 @@ const OWN: [&str; 13] = [
     "secrets",
     "integration",
     "broker",
+    "cluster",
+    "codec",
+    "eventual_store",
+    "history",
+    "reports",
+    "backend",
     "api",
     "node",
     "host",
