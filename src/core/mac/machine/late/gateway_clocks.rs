@@ -14,6 +14,8 @@ use crate::{ClockReading, Reception};
 
 /// No receive window opens so long after an uplink. RX2 has at most 16 s.
 pub(crate) const LATE_AFTER: Duration = Duration::from_secs(20);
+/// A device sends no further frame so soon after an uplink.
+const LIVE_WITHIN: Duration = Duration::from_secs(1);
 /// A backlog comes faster than it was heard. If frames have the same delay after so long, they are
 /// live, and the node's own clock is ahead.
 const CATCHES_UP_WITHIN: Duration = Duration::from_secs(5);
@@ -29,6 +31,13 @@ enum GatewayClock {
     Unproven { since: Instant, first: WallTime },
     /// It has put a frame into the past that another gateway brought at the same moment.
     Wrong,
+}
+
+/// How long a frame has taken from a gateway whose clock is right.
+struct Delay {
+    heard: WallTime,
+    delay: Duration,
+    tolerance: Duration,
 }
 
 /// A frame that is late, unless this node's wall clock is ahead.
@@ -64,22 +73,21 @@ impl GatewayClocks {
 
     /// Returns when the gateway heard a frame, if its receive windows are over for certain.
     pub(super) fn proven_late(&self, now: Instant, rx: &Uplink) -> Option<WallTime> {
-        let (heard, delay) = self.proven_delay(now, rx)?;
-        (delay > LATE_AFTER).then_some(heard)
+        let Delay { heard, delay, tolerance } = self.proven_delay(now, rx)?;
+        (delay > LATE_AFTER + tolerance).then_some(heard)
     }
 
     /// Returns whether the gateway has heard the frame just now, for certain.
     pub(crate) fn proven_live(&self, now: Instant, rx: &Uplink) -> bool {
-        self.proven_delay(now, rx).is_some_and(|(_, delay)| delay.is_zero())
+        self.proven_delay(now, rx).is_some_and(|proven| proven.delay < LIVE_WITHIN)
     }
 
-    /// Returns when the gateway heard a frame, and its delay beyond the tolerance of the clocks.
-    fn proven_delay(&self, now: Instant, rx: &Uplink) -> Option<(WallTime, Duration)> {
+    fn proven_delay(&self, now: Instant, rx: &Uplink) -> Option<Delay> {
         let GatewayClock::Right { at, reading } = *self.0.get(&rx.gateway)? else { return None };
         let heard = ClockReading::of(rx).filter(|heard| heard.continues(reading))?;
         let advance_us = heard.time.unix_micros().checked_sub(reading.time.unix_micros())?;
         let delay = Duration::from_micros(micros(now.since(at)).saturating_sub_signed(advance_us));
-        Some((heard.time, delay.saturating_sub(heard.tolerance(reading))))
+        Some(Delay { heard: heard.time, delay, tolerance: heard.tolerance(reading) })
     }
 
     /// Returns when the gateway heard a frame that is late by the node's wall clock. This serves a

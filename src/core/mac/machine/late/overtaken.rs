@@ -42,7 +42,7 @@ impl Mac {
             let uplink = verified.as_ref().ok().filter(|uplink| uplink.may_reset)?;
             let wants_answer = frame.confirmed || !uplink.mac_commands.is_empty();
             let late = self.probably_late(now, devices, rx)?;
-            let is_of_backlog = late.catches_up && (uplink.resets || uplink.repeat);
+            let is_of_backlog = uplink.resets || uplink.repeat && late.catches_up;
             (is_of_backlog || !wants_answer).then_some(late.heard)
         });
         let late = match (verified, proven) {
@@ -87,10 +87,13 @@ impl Mac {
         let heard = heard.map(|heard| self.gateway_times.next(heard, dev_eui));
         accept.received_at = heard.unwrap_or(accept.received_at);
         accept.digest = self.occurrence(devices, &late, frame.confirmed, accept.received_at);
-        let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
-        // A live frame with the same bytes is no copy of an old one, if the device can restart.
-        let noted_at = proven.filter(|_| late.may_reset).unwrap_or(now.wall);
-        self.recent.note_logged(now, &key, noted_at, &accept.receptions);
+        // A live frame with the same bytes is then no copy, and needs an identifier of its own.
+        let dated = proven.filter(|_| is_judged_by_time(devices, dev_eui));
+        let key = |digest| FlowKey::Data { dev_eui, epoch, f_cnt, digest };
+        while dated.is_some() && self.flows.of_key(&key(accept.digest)).is_some() {
+            accept.digest = accept.digest.next_occurrence();
+        }
+        self.recent.note_logged(now, &key(digest), dated.unwrap_or(now.wall), &accept.receptions);
         self.keep_late(now, &accept);
         Ok(true)
     }

@@ -149,8 +149,9 @@ impl Mac {
                 self.mark_if_late(now, devices, rx, &mut body.accept);
                 // If the same frame is already in this node's buffer of uncommitted uplinks, treat
                 // this copy as a retransmission.
-                body.repeat |= self.buffer.get(&FrameId::of(&body.accept)).is_some();
-                body.repeat &= !f_cnt_reset;
+                let is_buffered = self.buffer.get(&FrameId::of(&body.accept)).is_some();
+                body.repeat = (body.repeat || is_buffered) && !f_cnt_reset
+                    || is_buffered && devices.supports_recent_uplinks();
                 let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
                 (key, region, frequency_hz, Body::Data(Box::new(body)))
             }

@@ -187,6 +187,10 @@ fn check_f_cnt(
         return Err(UplinkError::Disabled { dev_eui });
     }
     let digest = Digest::of(frame.mtype(), frame.f_port, frame.frm_payload);
+    // The session's last uplink may be a later occurrence of these bytes.
+    let is_last =
+        |last: &Digest| session.uplink.last == Some(f_cnt) && last.content() == digest.content();
+    let digest = session.uplink.digest.filter(is_last).unwrap_or(digest);
     let (repeat, resets) = match classify(session, view.skip_f_cnt_check, f_cnt, digest) {
         FCntVerdict::New => (false, false),
         FCntVerdict::Reset => (false, true),
