@@ -29,9 +29,10 @@ fn every_bad_row_is_named_before_anything_is_written() {
     tern.ok(&["tenant", "add", "acme"]);
     tern.ok(&["tenant", "add", "guest", "--no-gateways"]);
     let sites = format!(
-        "Gateway ID;Site;Lat;Channel plan;Tenant;Colour\n{ROOF};roof;52,5;;acme;red\n\
-         aa00000000000003;a;91;;acme;\naa00000000000004;b;;nowhere;acme;\n\
-         aa00000000000005;c;;;guest;\naa00000000000006;d;;;acne;\naa00000000000007;{};;;acme;\n",
+        "Gateway ID;Site;Lat;Channel plan;Tenant;Colour;Lon\n{ROOF};roof;52,5;;acme;red;1\n\
+         aa00000000000003;a;91;;acme;;\naa00000000000004;b;;nowhere;acme;;\n\
+         aa00000000000005;c;;;guest;;\naa00000000000006;d;;;acne;;\n\
+         aa00000000000007;{};;;acme;;\n",
         "x".repeat(1_000)
     );
     let (done, text) = import(&tern, &sites, &["--column", "Site=name"]);
@@ -61,6 +62,19 @@ fn a_gateway_is_changed_only_on_request() {
         assert!(done && text.contains(said), "{options:?}: {text}");
         assert_eq!(gateway(&tern, name)["description"], "north");
     }
+}
+
+#[test]
+fn what_a_file_lacks_is_told_and_replaces_nothing() {
+    let tern = start();
+    let (done, text) = import(&tern, &format!("eui,lat,lng\n{ROOF},52.5,"), &[]);
+    assert!(!done && text.contains("both latitude and longitude"), "{text}");
+    assert!(import(&tern, &format!("eui,lat,lng\n{ROOF},\u{2212}52.5,1\n"), &[]).0);
+    let unplaced = json!({"gatewayId": ROOF, "location": {"latitude": 0, "longitude": 0}});
+    let page = format!(r#"{{"totalCount": 5, "result": [{unplaced}]}}"#);
+    let (done, text) = import(&tern, &page, &["--replace"]);
+    assert!(done && text.contains("only 1 of 5"), "{text}");
+    assert_eq!(gateway(&tern, ROOF)["location"]["latitude"], -52.5);
 }
 
 #[test]

@@ -49,7 +49,18 @@ pub(super) fn read<R: Record>(text: &str, reading: &mut ParsedFile<R>) -> Result
         count += 1;
         if count > rows_max { Err(FileError::ManyRows { rows_max }) } else { Ok(()) }
     })?;
+    if let Some(total) = total_count(text).filter(|total| *total > count) {
+        reading
+            .note(format!("the file has only {count} of {total}: list again with ?limit={total}"));
+    }
     each_object(text, R::LISTS, |line, object| add(line, object, reading))
+}
+
+/// Returns the length of the whole list, if the text begins with one page of it.
+fn total_count(text: &str) -> Option<usize> {
+    let head = text.trim_start().strip_prefix('{')?.split(['[', '{']).next()?;
+    let (_, value) = head.split_once("\"totalCount\"")?;
+    value.split(|letter: char| !letter.is_ascii_digit()).find(|run| !run.is_empty())?.parse().ok()
 }
 
 fn each_object(

@@ -78,7 +78,7 @@ fn within<T: FromStr + PartialOrd + Display>(
     text: &str,
     range: RangeInclusive<T>,
 ) -> Result<T, String> {
-    let digits = text.trim().replace(',', ".");
+    let digits = text.trim().replace(',', ".").replace('\u{2212}', "-");
     let number = digits.strip_suffix(".0").unwrap_or(&digits).parse::<T>().ok();
     number.filter(|number| range.contains(number)).ok_or_else(|| {
         format!(

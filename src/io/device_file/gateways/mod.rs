@@ -72,7 +72,24 @@ impl GivenGateway {
                 (_, _) => {}
             }
         }
-        if given.gateway_id.is_empty() { Err("no EUI is given".into()) } else { Ok(given) }
+        if given.gateway_id.is_empty() {
+            return Err("no EUI is given".into());
+        }
+        // ChirpStack and Tern write an unknown position as zeros.
+        let location = given.applied_to(Gateway::default()).location;
+        if [location.latitude, location.longitude, location.altitude] == [0.0; 3]
+            && given.properties.contains_key("latitude")
+        {
+            given
+                .properties
+                .retain(|name, _| !["latitude", "longitude", "altitude"].contains(name));
+        }
+        Ok(given)
+    }
+
+    /// Returns whether only one of latitude and longitude is given.
+    pub fn has_half_a_position(&self) -> bool {
+        self.properties.contains_key("latitude") != self.properties.contains_key("longitude")
     }
 
     /// Returns a registration with the values that the file gives. The others stay.

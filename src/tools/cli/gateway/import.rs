@@ -165,6 +165,9 @@ impl<'a> Planner<'a> {
     }
 
     fn judge_new(&mut self, given: &GivenGateway, verdict: &mut Verdict) -> Result<(), CliError> {
+        if given.has_half_a_position() {
+            return Err(CliError::Usage("give both latitude and longitude, or neither".into()));
+        }
         let tenant = self.tenant_for(given).map_err(CliError::Usage)?;
         let TenantListItem { id, name, max_gateway_count: limit, .. } = tenant;
         let owned = || self.owners.values().filter(|owner| *owner == id).count();
