@@ -194,6 +194,18 @@ fn a_backlog_with_the_bytes_of_live_uplinks_has_readings_of_its_own() {
 }
 
 #[test]
+fn a_slow_copy_of_the_last_uplink_is_no_restart_if_it_has_its_time() {
+    let node = single();
+    allow_restarts(&node);
+    let (f_cnt, right) = prove_clock(&node);
+    // The device's time for retransmissions passes.
+    std::thread::sleep(Duration::from_secs(13));
+    push_all(&node, &[f_cnt], &json!({"time": right, "tmst": 900_000_000}));
+    push_all(&node, &[100], &Value::Null);
+    assert_eq!(counters(&node, f_cnt as usize + 1)[f_cnt as usize], 100);
+}
+
+#[test]
 fn two_frames_in_turn_are_no_retransmissions_while_there_is_no_majority() {
     let [node, mut other] = cluster_of();
     provision(&node, 1);

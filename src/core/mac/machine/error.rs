@@ -335,7 +335,7 @@ impl UplinkError {
             }
             Self::Mic { .. } => {
                 "most likely a device of another network with the same address; if \
-                                 yours is silent, let it join again, or check its NwkSKey (ABP)"
+                 yours is silent, let it join again, or check its NwkSKey and --fcnt-up (ABP)"
                     .into()
             }
             Self::Disabled { dev_eui } => format!("tern device update {dev_eui} --disabled false"),

@@ -73,8 +73,18 @@ impl GatewayClocks {
 
     /// Returns when the gateway heard a frame, if its receive windows are over for certain.
     pub(super) fn proven_late(&self, now: Instant, rx: &Uplink) -> Option<WallTime> {
+        self.proven_older(now, rx, LATE_AFTER)
+    }
+
+    /// Returns when the gateway heard a frame, if that is longer ago than `age` for certain.
+    pub(super) fn proven_older(
+        &self,
+        now: Instant,
+        rx: &Uplink,
+        age: Duration,
+    ) -> Option<WallTime> {
         let Delay { heard, delay, tolerance } = self.proven_delay(now, rx)?;
-        (delay > LATE_AFTER + tolerance).then_some(heard)
+        (delay > age + tolerance).then_some(heard)
     }
 
     /// Returns whether the gateway has heard the frame just now, for certain.

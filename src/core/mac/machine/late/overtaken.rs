@@ -24,6 +24,9 @@ use crate::{AcceptUplink, Digest, UplinkReply};
 /// tells it from a recording of an earlier session, or from a restart.
 const FRAMES_BEHIND_MAX: u32 = 16;
 const TIME_BEHIND_MAX: Duration = Duration::from_secs(30);
+/// A copy of an unconfirmed uplink needs its gateway's time before it passes for a new reading,
+/// which it does after 12 s.
+const SLOW_COPY_AFTER: Duration = Duration::from_secs(8);
 
 impl Mac {
     /// Proposes the frame as late if it is. Returns whether it did.
@@ -44,6 +47,12 @@ impl Mac {
             let late = self.probably_late(now, devices, rx)?;
             let is_of_backlog = uplink.resets || uplink.repeat && late.catches_up;
             (is_of_backlog || !wants_answer).then_some(late.heard)
+        });
+        let proven = proven.or_else(|| {
+            let uplink =
+                verified.as_ref().ok().filter(|uplink| uplink.repeat && !frame.confirmed)?;
+            let heard = self.clocks.proven_older(now.instant, rx, SLOW_COPY_AFTER);
+            heard.filter(|_| is_judged_by_time(devices, uplink.dev_eui))
         });
         let late = match (verified, proven) {
             // The cluster tells by content and time whether it has this frame.
