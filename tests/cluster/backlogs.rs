@@ -200,7 +200,9 @@ fn a_slow_copy_of_the_last_uplink_is_no_restart_if_it_has_its_time() {
     let (f_cnt, right) = prove_clock(&node);
     // The device's time for retransmissions passes.
     std::thread::sleep(Duration::from_secs(13));
-    push_all(&node, &[f_cnt], &json!({"time": right, "tmst": 900_000_000}));
+    // The very same time could be that of a clock that stands still.
+    let time = right.saturating_add(Duration::from_millis(1));
+    push_all(&node, &[f_cnt], &json!({"time": time, "tmst": 900_001_000}));
     push_all(&node, &[100], &Value::Null);
     assert_eq!(counters(&node, f_cnt as usize + 1)[f_cnt as usize], 100);
 }
