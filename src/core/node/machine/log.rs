@@ -4,7 +4,7 @@ use broker::BrokerView;
 use clock::Now;
 use integration::event_json;
 use mac::{JoinReply, UplinkReply};
-use store::{Applied, ApplyError, Command, Entry, ProposalError, Reply, RequestId, State};
+use store::{Applied, ApplyError, Command, Entry, Feature, ProposalError, Reply, RequestId, State};
 
 use super::Node;
 use crate::context::Advance;
@@ -27,8 +27,16 @@ impl Node {
         self.follow(now, Advance::Entry { entry, applied: &applied });
         let Applied { replies, events, drop_below, .. } = applied;
         for (proposal, (request, reply)) in entry.proposals.iter().zip(&replies) {
-            if matches!(proposal.command, Command::AcceptUplink(_)) {
+            if let Command::AcceptUplink(accept) = &proposal.command {
                 self.quorum_loss.note_frame(now.instant, index);
+                if matches!(
+                    reply,
+                    Reply::Uplink(UplinkReply::FCntTooLow { .. } | UplinkReply::Gone)
+                ) && !accept.late
+                    && self.cx.state.supports(Feature::LateUplinks)
+                {
+                    self.cx.mac.handle_unmarked_refusal(accept, *request);
+                }
             }
             self.cx.metrics.count_planned(self.cx.node, &self.cx.state, &proposal.command, reply);
             self.handle_others_frame(now, &proposal.command, reply);

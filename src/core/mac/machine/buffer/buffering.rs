@@ -366,6 +366,17 @@ impl Mac {
         }
     }
 
+    /// Call this before the reply, if the log refuses a proposal that was not marked late. That can
+    /// be an old attempt for a buffered uplink, whose refusal is not the last word.
+    pub fn handle_unmarked_refusal(&mut self, accept: &AcceptUplink, request: RequestId) {
+        if let Some(entry) = self.buffer.get_mut(&FrameId::of(accept))
+            && entry.in_flight
+            && entry.request == Some(request)
+        {
+            entry.late = false;
+        }
+    }
+
     /// Handles a late reply in which the cluster accepts or rejects a buffered uplink. The
     /// cluster's decision comes too late to affect the downlink: the node has already answered the
     /// device or missed the receive windows.

@@ -111,6 +111,28 @@ fn a_frame_is_late_also_if_its_only_proposal_has_failed_at_once() {
 }
 
 #[test]
+fn the_refusal_of_an_old_attempt_leaves_the_frame_in_the_buffer() {
+    let mut world = World::cut_off();
+    world.hear_868(6_000, &plain_up(11));
+    world.run_to(20_000);
+    let Some(Effect::Accept { request, accept }) = world.pending.pop() else { panic!("none") };
+    let now = world.now();
+    world.mac.handle_proposal_failed(now, request, true);
+    world.mac.handle_quorum(now, true);
+    world.accept_elsewhere(12);
+    world.run_to(21_000);
+    // The second attempt is lost, and the first is committed after all.
+    assert!(matches!(world.pending.pop(), Some(Effect::Accept { accept, .. }) if accept.late));
+    let now = world.now();
+    let reply = world.apply_uplink(&accept, now.wall);
+    world.mac.handle_unmarked_refusal(&accept, request);
+    world.mac.handle_uplink_reply(now, &world.state, request, reply);
+    world.heal(22_000);
+    world.run_to(24_000);
+    assert_eq!(world.accepted().last(), Some(&(11, true)));
+}
+
+#[test]
 fn a_frame_on_the_disk_is_proposed_although_the_limit_is_lower_now() {
     let mut world = World::cut_off();
     world.hear_868(6_000, &confirmed_up(11));
