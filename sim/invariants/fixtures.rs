@@ -257,6 +257,7 @@ pub(super) fn put_gateway(number: u8) -> Command {
         enforce_duty_cycle: None,
         credentials: None,
         is_location_locked: None,
+        site: None,
     };
     Command::PutGateway(Box::new(Put { must_exist: None, value }))
 }

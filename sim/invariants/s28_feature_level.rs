@@ -34,6 +34,7 @@ impl FeatureLevel {
             Command::SetReplicationFactor(_)
             | Command::SetCopy { .. }
             | Command::UpdateLayout(_) => Feature::History,
+            Command::SetMemberSite(..) => Feature::Sites,
             Command::Multicast(_) => Feature::Multicast,
             Command::Fuota(_) => Feature::Fuota,
             Command::ForceRejoin(..) => Feature::LoRaWan1_1,

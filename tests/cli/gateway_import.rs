@@ -86,7 +86,7 @@ fn an_export_gives_the_same_gateways_again() {
         "location": {"latitude": -33.8688197, "longitude": 151.2, "altitude": 58.5},
         "tags": {"a.b": "@c"}, "metadata": {"model": "x"}, "antennaGain": -2.5, "maxEirp": 14,
         "downlinkRfChain": 1, "enforceDutyCycle": false, "isLocationLocked": true,
-        "channelPlan": plans["result"][0]["name"],
+        "channelPlan": plans["result"][0]["name"], "site": "north",
     }});
     let (done, text) = import(&tern, &mast.to_string(), &[]);
     assert!(done, "{text}");

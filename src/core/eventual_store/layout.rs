@@ -50,6 +50,9 @@ pub struct Member {
     /// The kinds of copy that differ from [`Table::default_copy`].
     #[n(2)]
     pub copies: BTreeMap<TableId, CopyKind>,
+    /// Members of one site can be lost together. One without a site is a site of its own.
+    #[n(3)]
+    pub site: Option<String>,
 }
 
 /// The members and the replication factor. The caller agrees on it by other means, like a log.
@@ -124,12 +127,21 @@ impl Layout {
     }
 
     /// Returns the holders of a partition, by falling score. The score does not depend on the
-    /// table, so that the rows of one subject lie together.
+    /// table, so that the rows of one subject lie together. No site gets a further copy while
+    /// another site has fewer and a member to spare.
     pub fn holders(&self, table: &Table, partition: u8) -> Vec<MemberId> {
         let mut ranked: Vec<_> = self.candidates(table).collect();
         ranked.sort_by_key(|member| Reverse(mix(mix(*member) ^ u64::from(partition))));
-        ranked.truncate(usize::from(self.factor.max(1)));
-        ranked
+        let site = |member: MemberId| self.members[&member].site.as_deref();
+        let mut holders = ranked.clone();
+        // The sort is stable, so the score decides among the best members of the sites.
+        holders.sort_by_key(|&member| {
+            let Some(own) = site(member) else { return 0 };
+            let better = ranked.iter().take_while(|other| **other != member);
+            better.filter(|other| site(**other) == Some(own)).count()
+        });
+        holders.truncate(usize::from(self.factor.max(1)));
+        holders
     }
 
     pub(crate) fn shortage(

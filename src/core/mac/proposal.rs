@@ -193,6 +193,7 @@ pub struct AcceptUplink {
     pub received_at: WallTime,
     /// Identifies the node whose gateway received the frame best. `received_by` is `None` if the
     /// node responsible for the device received the frame through one of its own gateways.
+    /// With sites it is the result of [`crate::Devices::better_owner`].
     #[n(19)]
     pub received_by: Option<NodeId>,
     /// Whether the device seems to have restarted its frame counter. Either the counter was used

@@ -10,8 +10,8 @@ use mac::{
     SessionKeys, SessionView,
 };
 use secrets::{Vault, aad_root, aad_session};
-use store::State;
 use store::model::Device;
+use store::{SiteName, State};
 
 use crate::peers::Peers;
 use crate::peers::link::LinkEntry;
@@ -49,6 +49,19 @@ impl<'a> StateView<'a> {
         let (node, _) = self.peers.path(now, gateway)?;
         let (link, at) = self.peers.paths.link(node, gateway)?;
         Some((link.clone(), at, self.peers.transit(node)))
+    }
+
+    /// Returns the sites of those gateways that may send to the device.
+    fn sites_of(
+        &self,
+        dev_eui: DevEui,
+        gateways: impl Iterator<Item = GatewayEui>,
+    ) -> Vec<SiteName> {
+        let site_of = |gateway: GatewayEui| {
+            let site = self.state.gateway_site(gateway)?;
+            (self.access(gateway, dev_eui) == mac::GatewayAccess::Both).then_some(site)
+        };
+        gateways.filter_map(site_of).collect()
     }
 
     fn view(&self, device: &'a Device, session: &'a DeviceSession) -> Option<SessionView<'a>> {
@@ -193,9 +206,24 @@ impl Devices for StateView<'_> {
         };
         let owner = match holder.filter(can_decide) {
             Some(holder) => holder,
-            None => self.peers.rendezvous(dev_eui),
+            None => {
+                // All nodes know the gateways of the last uplink, but not those of this frame.
+                let heard_by = self.state.device(dev_eui).and_then(|one| one.heard_by.as_ref());
+                let gateways = heard_by.into_iter().flatten().map(|one| one.gateway);
+                self.peers.rendezvous_at(dev_eui, &self.sites_of(dev_eui, gateways))
+            }
         };
         if owner == own { Owner::Local } else { Owner::Remote(owner) }
+    }
+
+    fn better_owner(
+        &self,
+        uplink: &mac::AcceptUplink,
+        received_by: Option<NodeId>,
+    ) -> Option<NodeId> {
+        let gateways = uplink.receptions.iter().map(|one| one.gateway);
+        let heard_at = self.sites_of(uplink.dev_eui, gateways);
+        self.peers.better_owner(uplink.dev_eui, &heard_at, received_by)
     }
 
     fn is_reachable(&self, node: NodeId) -> bool {

@@ -37,6 +37,8 @@ pub struct MemberInfo {
     /// Whether the member is a witness, which votes but does not serve gateways, clients or
     /// devices.
     pub witness: bool,
+    /// The member's site, from its setting `node.site`; empty if it has none.
+    pub site: String,
     /// Where the member keeps the log: `disc`, or `ram` for a member without a vote. It is
     /// `to_disc` or `to_ram` while that changes.
     pub schema: String,

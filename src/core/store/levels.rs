@@ -173,6 +173,8 @@ features! {
         LossAlerts: "alerts about codecs that fail and frames that are dropped",
         /// Every member can be the owner of an integration.
         SpreadDelivery: "integrations on all nodes",
+        /// The command `SetMemberSite`, and [`crate::model::Gateway::site`].
+        Sites: "sites of nodes and gateways",
         /// [`crate::redecode`].
         Redecode: "decoding stored uplinks anew for an integration",
         /// [`crate::model::MqttAccount::is_strict`].

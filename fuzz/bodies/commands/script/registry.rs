@@ -139,6 +139,7 @@ impl Script<'_> {
                 enforce_duty_cycle: None,
                 credentials: None,
                 is_location_locked: None,
+                site: None,
             },
         )))
     }

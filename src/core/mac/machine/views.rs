@@ -185,6 +185,18 @@ pub trait Devices {
         Owner::Local
     }
 
+    /// Returns the node that is better placed than this one to own the device of an uplink.
+    ///
+    /// * `received_by`: the node with the best copy; `None` if a gateway sent one to this node.
+    fn better_owner(
+        &self,
+        uplink: &crate::AcceptUplink,
+        received_by: Option<NodeId>,
+    ) -> Option<NodeId> {
+        let _ = uplink;
+        received_by
+    }
+
     /// Returns whether this node can reach another node.
     fn is_reachable(&self, node: NodeId) -> bool {
         let _ = node;

@@ -192,6 +192,8 @@ impl Node {
         self.cx.peers.retain(|node| state.member(node).is_none_or(store::Member::is_live));
         let in_memory = state.live_members().filter(|(_, member)| member.is_in_memory());
         self.cx.peers.in_memory = in_memory.map(|(id, _)| id).collect();
+        self.cx.peers.sites =
+            state.live_members().filter_map(|(id, one)| Some((id, one.site?))).collect();
         self.cx.effects.push_back(Effect::MembersChanged);
         self.cx.advise_finish();
     }

@@ -326,6 +326,7 @@ impl Node {
             self.pass_broker_effect(effect);
         }
         self.liveness.poll_detector(&mut self.cx, &mut self.housekeeper, now);
+        self.housekeeper.report_site(&mut self.cx);
         self.questions.end_overdue(&mut self.records, now);
         self.history.report_records(&mut self.cx, &mut self.records, now);
         self.history.report_links(&mut self.cx, &self.liveness);

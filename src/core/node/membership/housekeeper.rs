@@ -35,6 +35,8 @@ pub(crate) enum Housekeeping {
     Settled(u64),
     /// Change a member's status in the replicated state to match the failure detector's findings.
     Status(NodeId, MemberStatus),
+    /// Record the site of this node.
+    Site,
 }
 
 /// Makes the node's own proposals, and repeats those that have failed.
@@ -46,6 +48,8 @@ pub(crate) struct Housekeeper {
     copied_at: Option<WallTime>,
     /// Whether the cluster has committed the log entry that records this node's current boot.
     has_reported: bool,
+    /// The site is proposed at most once in each boot, so that a refusal causes no loop.
+    has_proposed_site: bool,
     pending: BTreeMap<RequestId, Housekeeping>,
     /// When each failed proposal is repeated, the earliest first.
     retries: VecDeque<(Instant, RequestId)>,
@@ -108,6 +112,17 @@ impl Housekeeper {
         self.start(cx, own);
     }
 
+    /// Proposes the node's site if the state has another. `Boot` cannot carry it, because an
+    /// upgrade is finished after the nodes have started.
+    pub(crate) fn report_site(&mut self, cx: &mut Context) {
+        let may_propose = self.has_reported && cx.quorum && cx.state.supports(Feature::Sites);
+        if may_propose && !self.has_proposed_site && cx.state.member_site(cx.node) != cx.rules.site
+        {
+            self.has_proposed_site = true;
+            self.start(cx, Housekeeping::Site);
+        }
+    }
+
     /// Proposes a command on the node's own behalf, under a new request ID. For example, a node
     /// uses this method to announce its boot to the cluster.
     pub(crate) fn start(&mut self, cx: &mut Context, own: Housekeeping) {
@@ -142,6 +157,7 @@ impl Housekeeper {
             Some(Housekeeping::Status(node, status)) => {
                 Command::SetMemberStatus { node: *node, status: *status }
             }
+            Some(Housekeeping::Site) => Command::SetMemberSite(cx.node, cx.rules.site),
             None => return,
         };
         cx.effects.push_back(Effect::Propose(Proposal { request, command }));
@@ -166,7 +182,12 @@ impl Housekeeper {
                 }
             }
             (
-                Some(Housekeeping::Tick | Housekeeping::Settled(_) | Housekeeping::Status(..))
+                Some(
+                    Housekeeping::Tick
+                    | Housekeeping::Settled(_)
+                    | Housekeeping::Status(..)
+                    | Housekeeping::Site,
+                )
                 | None,
                 _,
             ) => {}

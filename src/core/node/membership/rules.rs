@@ -22,6 +22,8 @@ pub struct MemberSettings {
     /// Whether the node is a witness, which votes in Raft but serves no gateways, clients or
     /// devices.
     pub witness: bool,
+    /// The site at which the node is.
+    pub site: Option<store::SiteName>,
     /// Controls how long a member can be unreachable before the leader stops expecting it to
     /// return. The leader then sets the member's status to `Cleaned`. An operator can override
     /// these rules for the whole cluster.
@@ -42,6 +44,7 @@ impl Default for MemberSettings {
     fn default() -> Self {
         Self {
             witness: false,
+            site: None,
             autoclean: autoclean::Rules::default(),
             autoheal: Some(Duration::ZERO),
             heal_mode: HealMode::Merge,

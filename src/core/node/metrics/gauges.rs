@@ -210,6 +210,7 @@ mod tests {
                 enforce_duty_cycle: None,
                 credentials: None,
                 is_location_locked: None,
+                site: None,
             };
             let create = Command::PutGateway(Box::new(Put { must_exist: Some(false), value }));
             drop(alone.node.propose_all(alone.now(), vec![create]));

@@ -8,6 +8,7 @@ mod cbor_context;
 pub(crate) mod link;
 mod message;
 mod paths;
+mod sites;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,6 +16,7 @@ use clock::{Duration, Instant};
 use lorawan::{DevEui, GatewayEui};
 use mac::NodeId;
 use sha2::{Digest as _, Sha256};
+use store::SiteName;
 
 pub(crate) use message::{DownlinkRequest, ForwardedUplink, PathEntry, PeerMessage};
 pub(crate) use paths::{Ages, Paths};
@@ -47,6 +49,8 @@ pub(crate) struct Peers {
     statuses: BTreeMap<NodeId, PeerStatus>,
     /// The members whose storage is in memory. They own no device and keep no second copy.
     pub(crate) in_memory: BTreeSet<NodeId>,
+    /// The sites of the members that have one.
+    pub(crate) sites: BTreeMap<NodeId, SiteName>,
     pub(crate) paths: Paths,
     outbox: VecDeque<(NodeId, PeerMessage)>,
     serving: bool,
@@ -58,6 +62,7 @@ impl Peers {
             own,
             statuses: BTreeMap::new(),
             in_memory: BTreeSet::new(),
+            sites: BTreeMap::new(),
             paths: Paths::default(),
             outbox: VecDeque::new(),
             serving: false,
@@ -198,17 +203,22 @@ impl Peers {
     /// if no such node is available. The choice is made by rendezvous hashing over all nodes that
     /// are ready to serve devices, including this node.
     pub(crate) fn rendezvous(&self, dev_eui: DevEui) -> NodeId {
+        self.possible_owners().max_by_key(|node| weight(dev_eui, *node)).unwrap_or(self.own)
+    }
+
+    /// Returns the nodes that serve devices and have a disk, including this one.
+    fn possible_owners(&self) -> impl Iterator<Item = NodeId> {
         let own = self.serving.then_some(self.own);
-        let all = self.servers().chain(own).filter(|node| !self.in_memory.contains(node));
-        all.max_by_key(|node| weight(dev_eui, *node)).unwrap_or(self.own)
+        self.servers().chain(own).filter(|node| !self.in_memory.contains(node))
     }
 
     /// Chooses the node that stores the backup copy of an uncommitted uplink from this device. Any
     /// connected node can be chosen, even a witness (a node that votes in Raft but serves no
-    /// devices). Returns `None` if no other node with a disk can be reached.
+    /// devices). A node at another site goes first. Returns `None` if no other node with a disk can
+    /// be reached.
     pub(crate) fn second(&self, dev_eui: DevEui) -> Option<NodeId> {
         let with_disks = self.links().filter(|node| !self.in_memory.contains(node));
-        with_disks.max_by_key(|node| weight(dev_eui, *node))
+        with_disks.max_by_key(|node| (!self.shares_site(*node), weight(dev_eui, *node)))
     }
 
     /// Returns the other nodes that are ready to serve devices.

@@ -269,6 +269,7 @@ impl State {
                 self.admit_ram_member(identity, *feature_level, *replaces, applied)
             }
             C::SetSchemaCopy { node, on_disk } => self.set_schema_copy(*node, *on_disk, applied),
+            C::SetMemberSite(node, site) => self.set_member_site(*node, *site, applied),
             C::SetMemberStatus { node, status } => self.set_member_status(*node, *status, applied),
             C::RaiseFeatureLevel(level) => self.raise_feature_level(*level),
             C::AcceptUplink(uplink) => Ok(self.accept_uplink(request, uplink, applied)),

@@ -108,6 +108,9 @@ pub struct Member {
     /// Where the member keeps the log; `None` for its disk. Needs [`crate::Feature::RamMembers`].
     #[n(8)]
     pub schema: Option<crate::SchemaCopy>,
+    /// The member's setting `node.site`. Needs [`crate::Feature::Sites`].
+    #[n(9)]
+    pub site: Option<crate::SiteName>,
 }
 
 impl Member {

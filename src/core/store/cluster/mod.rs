@@ -6,3 +6,4 @@ pub(super) mod inventory;
 pub(super) mod member;
 pub(super) mod merge;
 pub(super) mod schema;
+pub(super) mod site;

@@ -76,6 +76,9 @@ pub struct Gateway {
     /// [`crate::Feature::GatewayReports`].
     #[n(16)]
     pub is_location_locked: Option<bool>,
+    /// The site whose nodes own the devices that it hears. Needs [`crate::Feature::Sites`].
+    #[n(17)]
+    pub site: Option<crate::SiteName>,
 }
 
 /// What a gateway has said about itself.

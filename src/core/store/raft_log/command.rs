@@ -370,6 +370,9 @@ pub enum Command {
         #[n(1)]
         on_disk: bool,
     },
+    /// Record at which site a member is.
+    #[n(92)]
+    SetMemberSite(#[n(0)] NodeId, #[n(1)] Option<crate::SiteName>),
     /// Change the status of a member.
     #[n(39)]
     SetMemberStatus {

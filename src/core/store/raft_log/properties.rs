@@ -48,6 +48,7 @@ impl Command {
             Self::AdmitRamMember { .. } | Self::SetSchemaCopy { .. } => {
                 (Maintenance, Some(F::RamMembers), Single)
             }
+            Self::SetMemberSite(..) => (Maintenance, Some(F::Sites), Single),
             Self::SetMemberStatus { status, .. } => (status.class(), None, Single),
             Self::SetTimeBack(_) => (Write, Some(F::ClockJumps), Single),
             Self::SkipFCnts(_) => (Maintenance, Some(F::SkipFCnts), Single),

@@ -112,6 +112,7 @@ pub(super) fn samples() -> Vec<Command> {
         Command::AdmitMember { identity, feature_level: 9, replaces: Some(NODE) },
         Command::AdmitRamMember { identity: Default::default(), feature_level: 10, replaces: None },
         Command::SetSchemaCopy { node: NODE, on_disk: true },
+        Command::SetMemberSite(NODE, "a".parse().ok()),
         Command::SetMemberStatus { node: NODE, status: MemberStatus::Down },
         Command::DeleteDevices { application_id: APPLICATION, dev_euis: vec![DEVICE] },
         Command::Settled { node: NODE, index: 7 },
@@ -304,6 +305,8 @@ const BYTES: &[&str] = &[
     "82185a82835820000000000000000000000000000000000000000000000000000000000000000060600a",
     // SetSchemaCopy
     "82185b8201f5",
+    // SetMemberSite
+    "82185c82016161",
     // SetMemberStatus
     "821827820104",
     // DeleteDevices

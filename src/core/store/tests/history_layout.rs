@@ -121,6 +121,30 @@ fn a_member_that_was_left_out_returns_as_a_new_one_with_its_copies() {
 }
 
 #[test]
+fn each_site_gets_a_copy_before_any_gets_a_second() {
+    let mut log = Log::unused();
+    let nodes = [NODE, log.grown(2), log.grown(3), log.grown(4)];
+    let all = tables::all(&tables::Settings::default());
+    let mut holders = |sites: [&str; 4], factor: u8| -> Vec<Vec<u64>> {
+        log.done(Command::SetReplicationFactor(factor));
+        for (node, site) in nodes.into_iter().zip(sites) {
+            log.done(Command::SetMemberSite(node, site.parse().ok()));
+        }
+        (0..64).map(|partition| log.layout().holders(&all[0], partition)).collect()
+    };
+    let (plain, last) = (holders([""; 4], 2), nodes[3].0);
+    assert!(plain.iter().any(|one| !one.contains(&last)));
+    for (site, factor) in [("b", 2), ("b", 3), ("", 2)] {
+        for one in holders(["a", "a", "a", site], factor) {
+            assert!(one.contains(&last) && one.len() == usize::from(factor), "{one:?}");
+        }
+    }
+    for sites in [["a"; 4], ["a", "b", "c", "d"], [""; 4]] {
+        assert_eq!(holders(sites, 2), plain, "{sites:?} moves no row");
+    }
+}
+
+#[test]
 fn a_factor_of_zero_or_above_the_members_is_refused() {
     let mut log = Log::unused();
     log.grown(2);

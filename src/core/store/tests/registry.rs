@@ -26,6 +26,7 @@ pub(super) fn gateway(last: u8, tenant_id: Id) -> Gateway {
         enforce_duty_cycle: None,
         credentials: None,
         is_location_locked: None,
+        site: None,
     }
 }
 

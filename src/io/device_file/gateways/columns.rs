@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use api::wire::Gateway;
+use api::wire::{Gateway, SiteName};
 
 use crate::columns::Match;
 use crate::export::{escaped, text};
@@ -18,7 +18,7 @@ use crate::values::{flag, shown};
 type ExportColumn = (&'static str, fn(&Gateway) -> String);
 
 /// All columns but the EUI, the tags and the metadata. A negative number is no formula.
-pub(super) const PROPERTIES: [ExportColumn; 13] = [
+pub(super) const PROPERTIES: [ExportColumn; 14] = [
     ("name", |gateway| escaped(&gateway.name)),
     ("description", |gateway| escaped(&gateway.description)),
     ("tenant", |gateway| escaped(&gateway.tenant_id)),
@@ -32,6 +32,8 @@ pub(super) const PROPERTIES: [ExportColumn; 13] = [
     ("antenna_gain", |gateway| gateway.antenna_gain.to_string()),
     ("max_eirp", |gateway| text(gateway.max_eirp)),
     ("downlink_rf_chain", |gateway| text(gateway.downlink_rf_chain)),
+    // In many spreadsheets a column `Site` holds a name or an address.
+    ("cluster_site", |gateway| text(gateway.site.as_ref())),
 ];
 
 /// Sets one of the [`PROPERTIES`]. Numbers have the ranges of the API.
@@ -66,6 +68,10 @@ pub(super) fn set(gateway: &mut Gateway, name: &str, text: &str) -> Result<(), S
         }
         "max_eirp" => gateway.max_eirp = Some(within(name, text, 0..=36)?),
         "downlink_rf_chain" => gateway.downlink_rf_chain = Some(within(name, text, 0..=3)?),
+        "cluster_site" => {
+            SiteName::from_str(text).map_err(|why| format!("{name} `{}`: {why}", shown(text)))?;
+            gateway.site = Some(text.to_owned());
+        }
         // A gateway stays with its tenant.
         _ => {}
     }
@@ -94,6 +100,7 @@ fn within<T: FromStr + PartialOrd + Display>(
 pub(super) fn field_of(path: &[&str]) -> Option<(Field, Match)> {
     match path {
         [] => None,
+        ["gateway", "site"] => plain("cluster_site"),
         [name] => {
             let nested = name.split_once(['.', ':']);
             nested.and_then(|(head, rest)| below(head, &[rest])).or_else(|| plain(name))

@@ -16,6 +16,9 @@ impl Values<'_> {
                 user_text::yes_or_no(text)
                     .ok_or_else(|| format!("`{text}` is neither true nor false"))
             })?,
+            site: self
+                .node_site
+                .read(|text| store::SiteName::optional(text).map_err(|why| why.to_string()))?,
             autoclean: autoclean::Rules {
                 after: self.cluster_autoclean.read(read_autoclean)?,
                 min_members: self.cluster_min_members.read(|text| match number(text)? {

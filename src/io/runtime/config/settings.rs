@@ -133,6 +133,8 @@ settings! {
         => node_ssl_dist_optfile;
     "node.witness" = "false", "whether this node only votes, and serves no gateway and no client"
         => node_witness;
+    "node.site" = "", "name of the site where this node is; owners and copies follow the sites"
+        => node_site;
     "node.schema" = "disc", "with ram, an empty node joins without a vote and writes no log"
         => schema_in_ram: bool = super::erl::schema_in_ram;
     "node.proto_dist" = "inet_tcp", "links between nodes use IPv4 (inet_tcp) or IPv6 (inet6_tcp)"

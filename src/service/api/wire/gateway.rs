@@ -68,6 +68,12 @@ pub struct Gateway {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub is_location_locked: Option<bool>,
+    /// Name of the gateway's site; empty for none. Nodes with this `node.site` answer the devices
+    /// that it hears. If the field is left out, the gateway keeps its site. ChirpStack's API does
+    /// not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub site: Option<String>,
 }
 
 /// Whether a gateway is online.

@@ -112,6 +112,7 @@ pub use profile::{
     AppLayerParams, DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Measurement,
     RejoinSettings,
 };
+pub use store::SiteName;
 pub use summary::{BatteryCounts, DeviceCounts, GatewayCounts, SilenceCounts, Summary};
 pub use tenant::{
     Tenant, TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,

@@ -1,7 +1,7 @@
 //! Builds the advice about cluster members that `tern cluster status` prints for the operator.
 
 use reports::MemberInfo;
-use store::{MemberStatus, SchemaCopy};
+use store::{MemberStatus, SchemaCopy, State};
 
 /// Returns advice for the operator if the quorum is lost, the cluster has only two members, or a
 /// joining node is unreachable.
@@ -30,6 +30,18 @@ pub(crate) fn about_members(members: &[MemberInfo], quorum: bool) -> Vec<String>
         )
     }));
     advice
+}
+
+/// Names the first gateway whose site has no member, which is usually a misspelling.
+pub(crate) fn about_sites(state: &State) -> Option<String> {
+    let known: Vec<_> = state.live_members().filter_map(|(_, member)| member.site).collect();
+    state.gateways().find_map(|gateway| {
+        let (id, site) = (gateway.gateway_id, gateway.site.filter(|site| !known.contains(site))?);
+        Some(format!(
+            "gateway {id} is at the site {site}, but no member is: set node.site on a node there, \
+             or correct it with `tern gateway update {id} --site NAME`"
+        ))
+    })
 }
 
 #[cfg(test)]

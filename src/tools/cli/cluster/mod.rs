@@ -524,16 +524,31 @@ fn with_lists(info: &Reply<ClusterInfo>) -> Value {
 
 fn members(info: &ClusterInfo, detailed: bool) -> Vec<String> {
     if !detailed {
-        return table_lines(&info.members, ["NAME", "STATUS", "RUNNING", "ROLE"], |member| {
+        return member_table(info, ["NAME", "STATUS", "RUNNING", "ROLE"], |member| {
             cells![member.name, member.status, member.running, role(member)]
         });
     }
     let heads = ["NAME", "STATUS", "RUNNING", "ROLE", "ID", "ADDRESS", "STARTS", "LAG", "HERE"];
-    table_lines(&info.members, heads, |member| {
+    member_table(info, heads, |member| {
         let MemberInfo { name, status, running, node_id, address, boot, lag, .. } = member;
         let is_here = *node_id == info.node_id;
         cells![name, status, running, role(member), node_id, address, boot, lag, is_here]
     })
+}
+
+/// Returns a table of the members. If any has a site, the sites are a last column.
+fn member_table<const N: usize>(
+    info: &ClusterInfo,
+    heads: [&str; N],
+    cells: impl Fn(&MemberInfo) -> [Value; N],
+) -> Vec<String> {
+    if info.members.iter().all(|member| member.site.is_empty()) {
+        return table_lines(&info.members, heads, cells);
+    }
+    let heads: Vec<&str> = heads.into_iter().chain(["SITE"]).collect();
+    let row = |one: &MemberInfo| cells(one).into_iter().chain([json!(one.site)]).collect();
+    let rows: Vec<Vec<Value>> = info.members.iter().map(row).collect();
+    crate::print::aligned(&heads, &rows, usize::MAX)
 }
 
 const fn role(member: &MemberInfo) -> &'static str {

@@ -43,6 +43,9 @@ pub(crate) struct GatewayArgs {
     /// Whether the location stays, whatever position the gateway reports [default: false].
     #[arg(long, value_name = "BOOL")]
     lock_location: Option<bool>,
+    /// The site of the gateway, as in node.site of the nodes there; "" for none.
+    #[arg(long, value_name = "NAME")]
+    site: Option<String>,
     #[command(flatten)]
     tags: TagArgs,
 }
@@ -78,6 +81,7 @@ impl GatewayArgs {
             set(&mut gateway.location.altitude, place.altitude);
         }
         set(&mut gateway.is_location_locked, self.lock_location);
+        set(&mut gateway.site, self.site);
         set(&mut gateway.channel_plan, self.channel_plan);
         set(&mut gateway.enforce_duty_cycle, self.enforce_duty_cycle);
         gateway.tags.extend(self.tags.to_map());

@@ -350,8 +350,8 @@ impl Mac {
                 }
                 accept.next_f_cnt = self.f_cnts.next(accept.dev_eui, accept.session_epoch);
                 let here = flow.copies.iter().any(|copy| copy.via.is_none());
-                accept.received_by =
-                    flow.copies.first().and_then(|best| best.via).filter(|_| !here);
+                let via = flow.copies.first().and_then(|best| best.via).filter(|_| !here);
+                accept.received_by = devices.better_owner(accept, via);
                 let accept = Box::new(accept.clone());
                 let request = self.draw_request();
                 flow.await_commit(now.instant + PROPOSAL_TIMEOUT, request);

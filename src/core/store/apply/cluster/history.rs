@@ -162,7 +162,7 @@ impl State {
         Some(EventHistory { serial: self.device_serial(dev_eui).unwrap_or(0), lost, gateways })
     }
 
-    fn need_live_member(&self, node: NodeId) -> Result<&Member, Refusal> {
+    pub(super) fn need_live_member(&self, node: NodeId) -> Result<&Member, Refusal> {
         let member = self.member(node).filter(|member| member.is_live());
         member.ok_or_else(|| Refusal::NotFound(format!("member {}", node.0)))
     }
@@ -205,7 +205,8 @@ impl State {
             let since = known.unwrap_or(before.epoch + 1);
             let is_drained = is_going || history.witnesses.contains(&id);
             let copies = copies.collect();
-            layout.members.insert(id.0, eventual_store::Member { since, is_drained, copies });
+            let site = member.site.map(|site| site.to_string());
+            layout.members.insert(id.0, eventual_store::Member { since, is_drained, copies, site });
         }
         // If the last holder of a table goes, the others take it, although they were told not to.
         for table in &all {

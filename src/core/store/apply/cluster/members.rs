@@ -90,6 +90,7 @@ impl State {
             settled,
             cleaned_at: None,
             schema,
+            site: None,
         };
         self.members.insert(id, member);
         applied.changes.push(Change::Member(id));

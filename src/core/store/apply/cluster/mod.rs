@@ -7,4 +7,5 @@ mod members;
 mod merge;
 pub(super) mod renew;
 mod schema;
+mod site;
 mod time;

@@ -3,7 +3,7 @@
 use clock::WallTime;
 use lorawan::GatewayEui;
 use store::model::{Gateway, GatewayPlan, Location};
-use store::{Command, Feature, Put, Update};
+use store::{Command, Feature, Put, SiteName, Update};
 
 use crate::ApiError;
 use crate::context::{
@@ -57,6 +57,7 @@ pub(crate) fn new_gateway(gateway_id: &str, tenant_id: store::Id) -> ApiResult<G
         enforce_duty_cycle: None,
         credentials: None,
         is_location_locked: None,
+        site: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
     })
@@ -154,6 +155,7 @@ async fn get_gateway(cx: RequestContext, id: String) -> ApiResult<wire::GatewayD
             ),
             enforce_duty_cycle: Some(one.enforce_duty_cycle.unwrap_or(true)),
             is_location_locked: Some(one.is_location_locked.is_some()),
+            site: Some(one.site.map(|site| site.to_string()).unwrap_or_default()),
         },
         created_at: Some(one.created_at),
         updated_at: Some(one.updated_at),
@@ -231,9 +233,14 @@ impl RequestContext {
         if is_location_locked.is_some() && !self.state.supports(Feature::GatewayReports) {
             return Err(unfinished_upgrade());
         }
+        let site = one.site.as_deref().map(str::trim).map_or(Ok(old.site), SiteName::optional);
+        let site = site.map_err(|why| ApiError::invalid("site", why.to_string()))?;
+        if site.is_some() && !self.state.supports(Feature::Sites) {
+            return Err(unfinished_upgrade());
+        }
         gateway_of_wire(
             one,
-            Gateway { channel_plan, enforce_duty_cycle, is_location_locked, ..old },
+            Gateway { channel_plan, enforce_duty_cycle, is_location_locked, site, ..old },
         )
     }
 

@@ -154,15 +154,18 @@ impl<W: World> MembershipApi<W> {
                 lag: if last_leader == Some(id.0) { Some(0) } else { lags.get(&id.0).copied() },
                 clock_offset: None,
                 witness: witnesses.contains(&id.0),
+                site: member.site.map(|site| site.to_string()).unwrap_or_default(),
                 schema: member.schema().name().to_owned(),
                 disk_full: disks.is_full(&member.identity.name),
             };
-            (cluster, state.live_members().map(member).collect::<Vec<_>>(), Levels::of(state))
+            let members: Vec<_> = state.live_members().map(member).collect();
+            (cluster, members, Levels::of(state), advice::about_sites(state))
         });
-        let (cluster, mut members, levels) = looked.await.ok_or_else(starting)?;
+        let (cluster, mut members, levels, about_sites) = looked.await.ok_or_else(starting)?;
         let (cluster_id, cluster_name) = cluster.unwrap_or_default();
         let mut advice = advice::about_members(&members, quorum);
         advice.extend(full_disks);
+        advice.extend(about_sites);
         advice.extend(self.rpc.discovery.second_cluster());
         advice.extend(self.rpc.discovery.refused());
         advice.extend(regions::advice(self.peers()));
