@@ -27,10 +27,12 @@ import { Waiting } from './Waiting.tsx';
 function Members({ cluster }: { cluster: Cluster }) {
   const figure = (value: number | null | undefined) =>
     typeof value === 'number' ? number(value) : UNKNOWN;
-  const columns: Column<Member>[] = [
+  const hasSites = cluster.members.some((member) => member.site);
+  const columns: (Column<Member> | false)[] = [
     { title: 'Name', cell: (member) => <MemberName member={member} here={cluster.nodeId} /> },
     { title: 'State', cell: (member) => <StateBadge member={member} /> },
     { title: 'Role', cell: role },
+    hasSites && { title: 'Site', cell: (member) => member.site || UNKNOWN },
     { title: 'Version', cell: (member) => member.report?.version ?? UNKNOWN },
     { title: 'Free memory', cell: (member) => <FreeMemory member={member} /> },
     { title: 'Free disk', cell: (member) => <FreeDisk member={member} /> },
@@ -55,6 +57,16 @@ function Members({ cluster }: { cluster: Cluster }) {
   );
 }
 
+/** Says how many members of each site this node reaches. */
+function sitesText(members: readonly Member[]): string {
+  const names = [...new Set(members.map((member) => member.site))].filter(Boolean).sort();
+  const texts = names.map((name) => {
+    const there = members.filter((member) => member.site === name);
+    return `${name} (${there.filter((member) => member.running).length} of ${there.length})`;
+  });
+  return texts.join(', ');
+}
+
 function Summary({ cluster }: { cluster: Cluster }) {
   const reports = cluster.members.flatMap((member) => member.report ?? []);
   const leader = cluster.members.find((member) => member.leads);
@@ -66,6 +78,7 @@ function Summary({ cluster }: { cluster: Cluster }) {
         facts={[
           ['Cluster', <Name key="name" value={cluster.clusterName} />],
           ['Running', `${running} of ${count(cluster.members.length, 'member')}`],
+          ['Sites', sitesText(cluster.members)],
           ['Leader', leader ? <Name key="leader" value={leader.name} /> : 'none'],
           ['Majority lost', cluster.noQuorumSince && <Ago time={cluster.noQuorumSince} />],
           ['Versions', [...new Set(reports.map((report) => report.version))].join(', ')],

@@ -107,6 +107,7 @@ function Details({ member }: { member: Member }) {
       <Facts
         facts={[
           ['Role', `${role(member)}, raft id ${member.nodeId}`],
+          ['Site', member.site],
           ['Version', report?.version],
           ['Address', member.address],
           ['Free memory', report?.memory && <FreeMemory member={member} />],

@@ -167,6 +167,7 @@ function About({ details }: { details: Details }) {
           ['EUI', <Hex key="eui" value={gatewayId} />],
           ['Last heard', <Ago key="heard" time={lastSeenAt} never="not yet" />],
           ['Location', isPlaced(location) && positionText(location) + altitude],
+          ['Site', gateway.site],
           ['Radio', radioText(gateway)],
           ['Duty cycle', gateway.enforceDutyCycle === false && 'Not enforced'],
           [

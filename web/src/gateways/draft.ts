@@ -22,6 +22,7 @@ export const NEW_GATEWAY: Gateway = {
   channelPlan: '',
   enforceDutyCycle: true,
   isLocationLocked: false,
+  site: '',
 };
 
 export function draftOf(gateway: Gateway) {
@@ -32,6 +33,7 @@ export function draftOf(gateway: Gateway) {
     position: isPlaced(location) ? positionText(location) : '',
     altitude: location.altitude,
     isLocationLocked: gateway.isLocationLocked ?? false,
+    site: gateway.site ?? '',
     tags,
     statsInterval,
     antennaGain,
@@ -50,6 +52,7 @@ export const LABELS: Record<keyof Draft, string> = {
   position: 'Location',
   altitude: 'Altitude in metres',
   isLocationLocked: 'Keep it, whatever position the gateway reports',
+  site: 'Site',
   tags: 'Tags',
   statsInterval: 'Seconds between status reports',
   antennaGain: 'Antenna gain in dBi',
@@ -86,6 +89,7 @@ function options(old: Gateway, next: Gateway) {
     (has('maxEirp') && next.maxEirp === null) ||
     (has('description') && next.description === '') ||
     (has('channelPlan') && next.channelPlan === '') ||
+    (has('site') && next.site === '') ||
     Object.keys(old.tags).some((name) => !Object.hasOwn(next.tags, name));
   if (isCleared || has('downlinkRfChain')) return undefined;
   const { latitude, longitude, altitude } = next.location;
@@ -94,6 +98,7 @@ function options(old: Gateway, next: Gateway) {
     description: has('description') && next.description,
     location: (has('position') || has('altitude')) && place.join(','),
     'lock-location': has('isLocationLocked') && String(next.isLocationLocked),
+    site: has('site') && next.site,
     'antenna-gain': has('antennaGain') && next.antennaGain,
     'max-eirp': has('maxEirp') && next.maxEirp,
     'channel-plan': has('channelPlan') && next.channelPlan,

@@ -114,6 +114,11 @@ export function MoreFields({ form: { bind } }: { form: DraftForm }) {
         hint="The forwarder’s stat_interval. After twice this silence the gateway is offline."
         {...bind('statsInterval')}
       />
+      <TextField
+        label={LABELS.site}
+        hint="Nodes with this node.site answer the devices that the gateway hears."
+        {...bind('site')}
+      />
       <TagsField label={LABELS.tags} {...bind('tags')} />
     </>
   );
