@@ -17,6 +17,9 @@ pub struct Nodes {
     /// How many of them, counted from the last, have `schema` in RAM. Such a node has no vote and
     /// no file, and joins as a new member at each start.
     pub in_ram: u32,
+    /// The sites of `n1`, `n2` and so on (`node.site`). `gw1` is registered with the site of `n1`,
+    /// and so on, as in a partition with `reach = "sites"`.
+    pub sites: Vec<String>,
     /// The LoRaWAN region of all nodes, as in `tern serve --region`.
     pub region: String,
     /// Deduplication window: how long a node waits for more copies of an uplink from other
@@ -56,6 +59,7 @@ impl Default for Nodes {
         Self {
             count: 1,
             in_ram: 0,
+            sites: Vec::new(),
             region: "EU868".to_owned(),
             deduplication,
             snapshot_every: 150,
@@ -73,6 +77,11 @@ impl Default for Nodes {
 }
 
 impl Nodes {
+    /// Returns the site of the node or the gateway with this index.
+    pub fn site(&self, place: u32) -> Option<&str> {
+        self.sites.get(place.checked_rem(self.count)? as usize).map(String::as_str)
+    }
+
     /// Returns the number of nodes that have a disk and a vote.
     pub const fn on_disk(&self) -> u32 {
         self.count.saturating_sub(self.in_ram)

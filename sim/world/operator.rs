@@ -271,6 +271,7 @@ impl Operator {
                 gateway_id: eui.to_string(),
                 name: name.clone(),
                 tenant_id: tenant_id.to_owned(),
+                site: scenario.nodes.site(place).map(str::to_owned),
                 ..Gateway::default()
             };
             self.make(&ops::CreateGateway(gateway).into()).await?;

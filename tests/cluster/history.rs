@@ -86,7 +86,7 @@ fn report(node: &Tern, number: u8) -> Option<Value> {
 }
 
 /// Waits until a member has a whole copy of all that it holds.
-fn is_filled(node: &Tern, number: u8) {
+pub(super) fn is_filled(node: &Tern, number: u8) {
     eventually(&format!("n{number} has whole copies"), SOON, || {
         let report = report(node, number)?;
         let is_whole = report["tables"].as_array()?.iter().all(|table| table["unfilled"] == 0);

@@ -34,6 +34,7 @@ mod retention;
 mod routes;
 mod schema;
 mod sessions;
+mod sites;
 mod split;
 mod stop;
 mod strangers;

@@ -50,6 +50,8 @@ pub(crate) fn of(machine: &Inner) -> Settings {
     let (own, seed, record, node) = (scenario.clone(), *seed, record.clone(), name.clone());
     let socket = |port| SocketAddr::new(*address, port);
     let peers = SocketAddr::new(machine.places.of(machine.place), PORT_PEERS);
+    let site = scenario.nodes.site(machine.place.into()).unwrap_or_default();
+    let site = store::SiteName::optional(site).expect("nodes.sites has names of sites");
     let board = DiscoveryHandle::default();
     Settings {
         gateways: vec![socket(PORT_GATEWAYS)],
@@ -77,7 +79,9 @@ pub(crate) fn of(machine: &Inner) -> Settings {
         node: Box::new(move |membership| {
             let step = RaftStep::Started(membership.raft_id);
             record.observe(Fact::Raft { node: node.clone(), step });
-            config(&own, seed, membership, &record)
+            let mut config = config(&own, seed, membership, &record);
+            config.rules.site = site;
+            config
         }),
         raft: host::raft::Settings {
             snapshot_entries: scenario.nodes.snapshot_every,
