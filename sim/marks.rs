@@ -102,6 +102,11 @@ marks! {
     SnapshotWritten "snapshot-written": "a node wrote a snapshot";
     AckedWithoutLog "acked-without-log":
         "a node acknowledged an uplink before it was committed";
+    LocalJoinUsed "local-join-used":
+        "a device sent an uplink in a session that a node began without a quorum";
+    LocalJoinAcked "local-join-acked":
+        "a node acknowledged an uplink of such a session before it was committed";
+    LocalJoinsMany "local-joins-many": "one device used 70 such sessions";
     SecondCopyUsed "second-copy-used":
         "the log got an uplink from the node that buffered only the second copy";
     AcceptedLate "accepted-late": "a late uplink was accepted";

@@ -17,6 +17,7 @@ pub(crate) mod fixtures;
 mod gateway_queues;
 mod lateness;
 mod links;
+mod local_joins;
 #[cfg(test)]
 mod manual;
 mod membership;
@@ -70,6 +71,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub use cases::{Cases, Exemption, Rule};
+pub(crate) use local_joins::LocalJoins;
 pub(crate) use membership::MembershipView;
 pub use s1_keystream::Keystream;
 pub use s2_f_cnt_once::FCntOnce;

@@ -11,7 +11,8 @@
 //! the old cluster sent.
 //!
 //! During a network partition, a node is allowed to acknowledge an uplink that is buffered on disk
-//! but not yet committed. Such early acknowledgements are checked by invariant S7 instead.
+//! but not yet committed. Such early acknowledgements are checked by invariant S7 instead. It may
+//! also answer a join that it has written to disk, and use the first frame counters of its session.
 //!
 //! Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.5.
 
@@ -21,7 +22,7 @@ use std::time::Duration;
 use lorawan::{DevAddr, DevEui, DevNonce, FCntKind, JoinEui, JoinNonce};
 
 use super::buffered::BufferedUplinks;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Exemption, Invariant, LocalJoins, Rule, Violation, violation};
 use crate::oracle::{Event, Fact, Observation, Permits, Reading};
 
 /// A message that a node sends to a gateway or client. A node is allowed to send the message only
@@ -48,6 +49,7 @@ pub struct Permitted {
     /// The node whose disk was wiped, until it starts. Its last requests may still be on the wire.
     wiped: Option<String>,
     buffered: BufferedUplinks,
+    local: LocalJoins,
     cases: Cases,
 }
 
@@ -89,6 +91,7 @@ impl Invariant for Permitted {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.local.observe(&seen.fact);
         self.buffered.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
@@ -99,12 +102,20 @@ impl Invariant for Permitted {
             }
             Fact::Started { node } => drop(self.wiped.take_if(|wiped| wiped == node)),
             Fact::DownlinkSent { device, dev_addr, f_cnt, counter, acknowledges, .. } => {
-                self.left(seen.at, Effect::FCntDown(*device, *dev_addr, *counter, *f_cnt));
+                let is_local = self.local.has_session(*device, *dev_addr)
+                    && *counter == FCntKind::Network
+                    && *f_cnt < mac::FCntRange::of_local_join(mac::NodeId::default()).hi;
+                if !is_local {
+                    self.left(seen.at, Effect::FCntDown(*device, *dev_addr, *counter, *f_cnt));
+                }
                 if let Some(reading) = acknowledges
                     && self.buffered.is_accepted(&reading.into())
                 {
                     self.left(seen.at, Effect::Acknowledgement(reading.clone()));
                 }
+            }
+            Fact::JoinAcceptSent { .. } if self.local.owner(&seen.fact).is_some() => {
+                self.cases.judge(Rule::Effects);
             }
             Fact::JoinAcceptSent { dev_eui, join_nonce, rejoin: Some(_), .. } => {
                 self.left(seen.at, Effect::Rejoin(*dev_eui, *join_nonce));

@@ -41,7 +41,7 @@ pub struct NoUnauthenticatedWrite {
 
 impl NoUnauthenticatedWrite {
     fn proposed(&mut self, at: Duration, command: &Command) -> Option<String> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "five commands concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "six commands concern it")]
         match command {
             Command::PutGateway(put) => {
                 self.gateways.insert(put.value.gateway_id);
@@ -54,6 +54,10 @@ impl NoUnauthenticatedWrite {
             Command::AcceptJoin(join) => {
                 self.cases.judge(Rule::LoggedFrames);
                 self.join(join).or_else(|| self.receptions(&join.receptions))
+            }
+            Command::AcceptLocalJoin(local) => {
+                self.cases.judge(Rule::LoggedFrames);
+                self.join(&local.join).or_else(|| self.receptions(&local.join.receptions))
             }
             Command::PlanDownlink(plan) => self.plan(plan),
             Command::RecordTxAck(record) => self.report(at, record),

@@ -1,7 +1,8 @@
 //! S28, feature level: no command enters the Raft log before its feature level is switched on.
 //!
 //! A member that runs the previous release could not read such an entry. The checker knows the
-//! commands of conditional changes, batches, logouts, rejoins, multicast and firmware updates.
+//! commands of conditional changes, batches, logouts, rejoins, local joins, multicast and firmware
+//! updates.
 //!
 //! Source: CONTRIBUTING.md, "Change what the log does".
 
@@ -37,6 +38,7 @@ impl FeatureLevel {
             Command::SetMemberSite(..) => Feature::Sites,
             Command::Multicast(_) => Feature::Multicast,
             Command::Fuota(_) => Feature::Fuota,
+            Command::AcceptLocalJoin(_) => Feature::LocalJoins,
             Command::ForceRejoin(..) => Feature::LoRaWan1_1,
             _ => return None,
         };

@@ -7,6 +7,8 @@
 //!
 //! * Each combination of JoinEUI, DevEUI and DevNonce has at most one session. All join-accepts for
 //!   the same join-request are byte-for-byte identical.
+//! * A node without a quorum cannot know what the others have answered. It may answer a request
+//!   once more, with one join-accept of its own, and that join has at most one event.
 //! * Nodes create a session only for a join-request that the device really sent.
 //! * In LoRaWAN 1.0.4 and later, each new session has a higher DevNonce than the device's previous
 //!   session. The checker orders a device's sessions by the position of their join events in the
@@ -25,7 +27,7 @@ use lorawan::{DevAddr, DevEui, DevNonce, JoinEui};
 
 use store::{Command, Proposal, RequestId};
 
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Exemption, Invariant, LocalJoins, Rule, Violation, violation};
 use crate::oracle::{DeviceFact, Fact, Observation, deleted_by};
 
 type Request = (JoinEui, DevEui, DevNonce);
@@ -37,7 +39,10 @@ pub struct DevNonceOnce {
     /// Maps each join-request to the session that it created. A session is identified by the
     /// position of its join event in the event log, and by its DevAddr.
     sessions: BTreeMap<Request, (u64, DevAddr)>,
-    accepts: BTreeMap<Request, Bytes>,
+    /// By request, and by the member that has answered it without a quorum.
+    accepts: BTreeMap<(Request, Option<mac::NodeId>), Bytes>,
+    /// The position of the event of each local join.
+    local_events: BTreeMap<(DevEui, DevAddr), u64>,
     /// True if each device's DevNonce must increase with every join-request, as LoRaWAN 1.0.4
     /// requires.
     rising: bool,
@@ -49,6 +54,7 @@ pub struct DevNonceOnce {
     order: BTreeMap<(JoinEui, DevEui), BTreeMap<u64, DevNonce>>,
     /// The requests by which an operator has deleted each device's DevNonce history.
     flushes: BTreeMap<DevEui, BTreeSet<RequestId>>,
+    local: LocalJoins,
     cases: Cases,
 }
 
@@ -87,7 +93,8 @@ impl DevNonceOnce {
     }
 
     fn handed(&mut self, request: Request, bytes: &Bytes, fact: &Fact) -> Option<String> {
-        let first = self.accepts.entry(request).or_insert_with(|| bytes.clone());
+        let first =
+            self.accepts.entry((request, self.local.owner(fact))).or_insert_with(|| bytes.clone());
         (first != bytes).then(|| format!("{fact:02x?}, after {:02x?}", &first[..]))
     }
 
@@ -116,6 +123,7 @@ impl Invariant for DevNonceOnce {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.local.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         let wrong = match &seen.fact {
             Fact::Begins(setting) => {
@@ -136,6 +144,11 @@ impl Invariant for DevNonceOnce {
             Fact::JoinAcceptSent { join_eui, dev_eui, dev_nonce, rejoin: None, bytes, .. } => {
                 self.handed((*join_eui, *dev_eui, *dev_nonce), bytes, &seen.fact)
             }
+            Fact::Device(device, DeviceFact::JoinedLocally(index, dev_addr)) => {
+                self.cases.judge(Rule::DevNonces);
+                let first = *self.local_events.entry((*device, *dev_addr)).or_insert(*index);
+                (first != *index).then(|| format!("{dev_addr} has joined at {first} and {index}"))
+            }
             Fact::Logged { proposals, .. } => {
                 self.proposed(proposals);
                 None
@@ -143,6 +156,7 @@ impl Invariant for DevNonceOnce {
             Fact::DiskLost { wiped: true, .. } => {
                 self.sessions.clear();
                 self.accepts.clear();
+                self.local_events.clear();
                 self.order.clear();
                 None
             }

@@ -1,6 +1,8 @@
-//! S5, JoinNonce: every new join-accept for a device has a higher JoinNonce than all earlier
-//! join-accepts for this device. If the server used a JoinNonce twice, two sessions could get the
-//! same keys.
+//! S5, JoinNonce: no two join-accepts for a device have the same JoinNonce. If the server used a
+//! JoinNonce twice, two sessions could get the same keys.
+//!
+//! The JoinNonces of committed joins rise, and so do those that one member uses without a quorum.
+//! The sides of a partition cannot keep an order between them.
 //!
 //! The checker examines every join-accept that a node sends to a gateway. The invariant must hold
 //! across node restarts and snapshots. A node is allowed to repeat an earlier join-accept with the
@@ -11,19 +13,21 @@
 //!
 //! Source: LoRaWAN 1.0.4 §6.2.6.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use lorawan::{DevEui, JoinNonce};
+use mac::NodeId;
 
 use super::lateness::Lateness;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Exemption, Invariant, LocalJoins, Rule, Violation, violation};
 use crate::oracle::{Fact, Observation};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Accepts {
-    last: JoinNonce,
-    seen: BTreeSet<Bytes>,
+    /// By the member that has answered without a quorum; `None` stands for the log.
+    last: BTreeMap<Option<NodeId>, JoinNonce>,
+    seen: BTreeMap<JoinNonce, Bytes>,
 }
 
 /// Checks that each device's JoinNonce increases with every new join-accept (invariant S5).
@@ -31,22 +35,25 @@ struct Accepts {
 pub struct JoinNonceRises {
     devices: BTreeMap<DevEui, Accepts>,
     lateness: Lateness,
+    local: LocalJoins,
     cases: Cases,
 }
 
 impl JoinNonceRises {
-    fn left(&mut self, device: DevEui, nonce: JoinNonce, bytes: &Bytes) -> Option<String> {
-        let Some(accepts) = self.devices.get_mut(&device) else {
-            let seen = BTreeSet::from([bytes.clone()]);
-            self.devices.insert(device, Accepts { last: nonce, seen });
-            return None;
-        };
-        if !accepts.seen.insert(bytes.clone()) {
-            return None;
+    fn left(
+        &mut self,
+        device: DevEui,
+        nonce: JoinNonce,
+        bytes: &Bytes,
+        owner: Option<NodeId>,
+    ) -> Option<String> {
+        let accepts = self.devices.entry(device).or_default();
+        if let Some(first) = accepts.seen.insert(nonce, bytes.clone()) {
+            return (first != bytes).then(|| format!("{device} gets JoinNonce {} twice", nonce.0));
         }
-        let last = accepts.last;
-        accepts.last = last.max(nonce);
-        (nonce <= last).then(|| {
+        let last = accepts.last.entry(owner).or_insert(nonce);
+        *last = nonce.max(*last);
+        (nonce < *last).then(|| {
             format!("a join-accept for {device} with JoinNonce {} after {}", nonce.0, last.0)
         })
     }
@@ -62,11 +69,12 @@ impl Invariant for JoinNonceRises {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.local.observe(&seen.fact);
         self.lateness.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "two facts concern it")]
         let wrong = match &seen.fact {
             Fact::JoinAcceptSent { how, dev_eui, join_nonce, bytes, .. } => {
-                let wrong = self.left(*dev_eui, *join_nonce, bytes);
+                let wrong = self.left(*dev_eui, *join_nonce, bytes, self.local.owner(&seen.fact));
                 let late = Exemption::MissedWindow.when(self.lateness.is_late(seen.at, how));
                 let applies = self.cases.applies(Rule::JoinNonces, late);
                 wrong.filter(|_| applies)

@@ -7,6 +7,7 @@ use lorawan::{DevAddr, DevEui};
 use store::{Command, MemberStatus, Proposal};
 
 use super::Mark;
+use crate::invariants::LocalJoins;
 use crate::oracle::{Acceptance, Fact, FrameStep, RaftStep, Reading, Transmission, UplinkId};
 
 /// Tracks what happens to buffered uplinks during a simulation, and detects edge cases for the
@@ -29,11 +30,15 @@ pub(super) struct BufferedUplinks {
     /// When a node restarts, its entries move from the `spoke` set to this set.
     spoke_before: BTreeSet<(String, DevEui, DevAddr)>,
     last_index: u64,
+    local: LocalJoins,
+    /// The sessions of local joins in which each device has sent.
+    used: BTreeMap<DevEui, BTreeSet<DevAddr>>,
 }
 
 impl BufferedUplinks {
     /// Examines one simulation event, and returns the edge cases that it triggers.
     pub(super) fn observe(&mut self, fact: &Fact) -> Vec<Mark> {
+        self.local.observe(fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
             Fact::Raft { node, step: RaftStep::Started(member) } => {
@@ -42,6 +47,13 @@ impl BufferedUplinks {
                 let earlier = self.spoke.extract_if(.., |(speaker, ..)| speaker == node);
                 self.spoke_before.extend(earlier);
                 Vec::new()
+            }
+            Fact::UplinkSent { reading: Reading { device, dev_addr, .. }, .. }
+                if self.local.has_session(*device, *dev_addr) =>
+            {
+                let used = self.used.entry(*device).or_default();
+                used.insert(*dev_addr);
+                vec![if used.len() < 70 { Mark::LocalJoinUsed } else { Mark::LocalJoinsMany }]
             }
             Fact::Logged { index, proposals, .. } => self.logged(*index, proposals),
             Fact::Frame { step: FrameStep::Buffered { uplink, primary, .. }, .. } => {
@@ -108,6 +120,7 @@ impl BufferedUplinks {
         let spoke = (how.node.clone(), reading.device, reading.dev_addr);
         let marks = [
             (Mark::AckedWithoutLog, true),
+            (Mark::LocalJoinAcked, self.local.has_session(reading.device, reading.dev_addr)),
             (Mark::RestartedCutOff, has_restarted),
             (Mark::FCntsRecalled, has_restarted && self.spoke_before.contains(&spoke)),
         ];

@@ -1,4 +1,4 @@
-//! Observations of devices with LoRaWAN 1.1 or class B.
+//! Observations of local joins, and of devices with LoRaWAN 1.1 or class B.
 
 use lorawan::{DevAddr, GatewayEui, JoinReqType};
 use scenario::Capabilities;
@@ -21,6 +21,10 @@ pub enum DeviceFact {
     Registered(Capabilities),
     /// The event log has a session with this address that no join-request has begun.
     Rejoined(DevAddr),
+    /// This node writes a join to its disk, which it or another node answers without a quorum.
+    JoinBuffered(String, Box<mac::AcceptJoin>),
+    /// The event log has the `join` event of such a join at this index.
+    JoinedLocally(u64, DevAddr),
     /// It has sent an uplink with the ClassB bit.
     ClassBUplink(UplinkId),
     /// A gateway with true GPS time has received its uplink.

@@ -323,6 +323,7 @@ fn identity(device: &Device) -> impl PartialEq {
         session: None,
         pending_session: None,
         replaced_sessions: None,
+        local_joins: None,
         last_epoch: SessionEpoch(0),
         queue: Vec::new(),
         status: None,

@@ -8,7 +8,7 @@ use scenario::FaultKind;
 use store::Command;
 
 use crate::invariants::periods::Periods;
-use crate::invariants::{Cases, Exemption, Rule, Tampering};
+use crate::invariants::{Cases, Exemption, LocalJoins, Rule, Tampering};
 use crate::oracle::{
     Fact, FrameStep, MemberStep, Observation, RaftStep, Reading, ResettingDevices,
 };
@@ -40,6 +40,7 @@ pub(super) struct ReceivedUplinks {
     /// The index of the log entry that began each session.
     sessions: BTreeMap<(DevEui, DevAddr), u64>,
     applied: BTreeMap<String, u64>,
+    local: LocalJoins,
     /// The latest uplink of each device.
     latest: BTreeMap<DevEui, Reading>,
     /// The sessions whose devices have lost their frame counters. A node may refuse their uplinks.
@@ -59,6 +60,7 @@ pub(super) struct ReceivedUplinks {
 impl ReceivedUplinks {
     pub(super) fn observe(&mut self, seen: &Observation, cases: &mut Cases) {
         self.tampering.observe(seen);
+        self.local.observe(&seen.fact);
         let Observation { at, fact } = seen;
         if let Fact::Fault { begins, .. } = fact {
             self.faults.switch(*at, *begins);
@@ -128,13 +130,15 @@ impl ReceivedUplinks {
 
     fn exemption(&self, node: &str, reading: &Reading, at: Duration) -> Option<Exemption> {
         let begun = self.sessions.get(&(reading.device, reading.dev_addr));
+        let is_known = begun.is_some() && self.applied.get(node) >= begun
+            || self.local.is_known_to(node, reading.device, reading.dev_addr);
         let is_ending = self.failed_at.get(node).is_some_and(|then| at < *then + ENDS_WITHIN);
         let is_buffer_in_use = self.faults.touch(at.saturating_sub(BUFFER_EMPTY_AFTER), at);
         let is_awaited = |latest: &Reading| {
             latest == reading || self.takes_backlogs && latest.dev_addr == reading.dev_addr
         };
         Exemption::first([
-            (begun.is_none() || self.applied.get(node) < begun, Exemption::UnknownSession),
+            (!is_known, Exemption::UnknownSession),
             (!self.latest.get(&reading.device).is_some_and(is_awaited), Exemption::Overtaken),
             (self.reset.contains(&(reading.device, reading.dev_addr)), Exemption::CountersLost),
             (is_ending, Exemption::InMemory),
@@ -176,6 +180,8 @@ impl ReceivedUplinks {
 fn session_of(command: &Command) -> Option<(DevEui, DevAddr)> {
     if let Command::AcceptJoin(join) = command {
         Some((join.dev_eui, join.dev_addr))
+    } else if let Command::AcceptLocalJoin(local) = command {
+        Some((local.join.dev_eui, local.join.dev_addr))
     } else if let Command::Activate { dev_eui, session } = command {
         Some((*dev_eui, session.dev_addr))
     } else {

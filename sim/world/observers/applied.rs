@@ -18,8 +18,8 @@ use store::{Command, Reply, RequestId, State};
 
 use crate::node_world::ApplyObserver;
 use crate::oracle::{
-    Acceptance, DeliveryFact, Fact, FrameStep, ListedMember, MemberStep, MulticastFact, RaftStep,
-    UplinkId,
+    Acceptance, DeliveryFact, DeviceFact, Fact, FrameStep, ListedMember, MemberStep, MulticastFact,
+    RaftStep, UplinkId,
 };
 use crate::world::record::Record;
 
@@ -216,6 +216,11 @@ fn id_of(uplink: &AcceptUplink) -> UplinkId {
 /// Notifies the invariant checkers when a node buffers an uncommitted uplink on its disk, or
 /// deletes a buffered uplink.
 pub(crate) fn written_frame(node: &str, record: &Record, op: &Op) {
+    if let Op::PutLocalRecord { key, value } = op
+        && let Some(local) = ::node::buffered_join(key, value)
+    {
+        return written_join(node, record, local.join);
+    }
     let (text, step) = if let Op::PutLocalRecord { key, value } = op
         && let Some((primary, uplink)) = ::node::buffered_uplink(key, value)
     {
@@ -233,6 +238,22 @@ pub(crate) fn written_frame(node: &str, record: &Record, op: &Op) {
         return;
     };
     record.fact(node, &text, Fact::Frame { node: node.to_owned(), step });
+}
+
+/// Reports a local join, and the frame counters that its node may use without a reservation.
+fn written_join(node: &str, record: &Record, join: mac::AcceptJoin) {
+    let (device, dev_addr) = (join.dev_eui, join.dev_addr);
+    record.observe(Fact::FCntsReserved {
+        node: node.to_owned(),
+        index: 0,
+        device,
+        dev_addr,
+        counter: FCntKind::Network,
+        range: FCntRange::of_local_join(join.owner),
+    });
+    let text = format!("keeps join {} of {device} as {dev_addr}", join.dev_nonce.0);
+    let fact = DeviceFact::JoinBuffered(node.to_owned(), Box::new(join));
+    record.fact(node, &text, Fact::Device(device, fact));
 }
 
 /// Notifies the invariant checkers of a node's disk write. Only writes of the Raft log, the Raft

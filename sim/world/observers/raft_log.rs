@@ -258,6 +258,8 @@ impl Replay {
                 None => self.permits.joins.insert(nonces),
             };
             self.learn_addresses(join.dev_eui);
+        } else if let Command::AcceptLocalJoin(local) = command {
+            self.learn_addresses(local.join.dev_eui);
         } else if let Command::Activate { dev_eui, .. } = command {
             self.learn_addresses(*dev_eui);
         } else if let Command::FlushDevNonces(device) | Command::DeleteDeviceKeys(device) = command
@@ -406,6 +408,7 @@ const fn kind(command: &Command) -> &'static str {
         Command::Boot { .. } => "boot",
         Command::AcceptUplink(_) => "uplink",
         Command::AcceptJoin(_) => "join",
+        Command::AcceptLocalJoin(_) => "local_join",
         Command::PlanDownlink(_) => "plan",
         Command::RecordTxAck(_) => "tx_ack",
         Command::Enqueue { .. } => "enqueue",

@@ -45,6 +45,11 @@ impl Record {
     ///
     /// * `id`: the event's `deduplicationId`, which is computed from the accepted join-request.
     pub fn activated(&self, index: u64, dev_eui: DevEui, dev_addr: DevAddr, id: &str) {
+        if locked(&self.0).local_joins.has_session(dev_eui, dev_addr) {
+            let text = format!("event {index}: {dev_eui} joined as {dev_addr} without a quorum");
+            let fact = Fact::Device(dev_eui, DeviceFact::JoinedLocally(index, dev_addr));
+            return self.fact("audit", &text, fact);
+        }
         let request = {
             let inner = locked(&self.0);
             let first = JoinEui::from_be_bytes([0; 8]);

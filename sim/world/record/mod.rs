@@ -64,6 +64,7 @@ struct Inner {
     secrets: Secrets,
     delivered: BTreeMap<String, BTreeSet<String>>,
     join_requests: BTreeMap<(DevEui, JoinEui), BTreeSet<DevNonce>>,
+    local_joins: crate::invariants::LocalJoins,
     awaited: pushed::Awaited,
     clusters: Vec<[u8; 16]>,
     bootstraps: u32,
@@ -101,6 +102,7 @@ impl Inner {
     }
 
     fn fact(&mut self, at: Duration, fact: Fact) {
+        self.local_joins.observe(&fact);
         if let Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce, rejoin: None } = &fact {
             self.join_requests.entry((*dev_eui, *join_eui)).or_default().insert(*dev_nonce);
         }
@@ -190,6 +192,7 @@ impl Record {
             secrets: Secrets::default(),
             delivered: BTreeMap::new(),
             join_requests: BTreeMap::new(),
+            local_joins: crate::invariants::LocalJoins::default(),
             awaited: pushed::Awaited::new(),
             clusters: Vec::new(),
             bootstraps: 0,

@@ -148,6 +148,14 @@ bugs! {
     JoinNonceRepeats: "join-nonce-repeats", ["S5"], "join_storm";
     /// A join-request ends the pending session, although it may be older than that session.
     PendingSessionEnds: "pending-session-ends", ["S7", "V5"], "late_join_request";
+    /// A node without a quorum takes the next JoinNonce, as the other side does.
+    JoinLanesShared: "join-lanes-shared", ["S5"], "local_join_both_sides";
+    /// The log reserves the frame counters that a node has used after a local join.
+    LocalFCntsReserved: "local-f-cnts-reserved", ["S2"], "local_join";
+    /// A node that restarts forgets the joins that it has answered without a quorum.
+    LocalJoinNotRestored: "local-join-not-restored", ["S7"], "local_join_restart";
+    /// A buffered uplink after a local join ends the session that the other side has begun.
+    LocalJoinEndsSessions: "local-join-ends-sessions", ["S7"], "local_join_both_sides";
 
     // Planted bugs in the handling of downlinks.
     /// When a node restarts, its reserved downlink frame counters are wrongly issued again.

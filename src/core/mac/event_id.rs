@@ -76,8 +76,9 @@ pub enum EventSource {
         /// DevNonce of the join-request.
         dev_nonce: DevNonce,
     },
-    /// The rejoin-request that has begun this session. Its RJcount0 is not unique.
-    Rejoin(SessionEpoch),
+    /// The rejoin-request or the local join that has begun this session. An RJcount0 is not unique,
+    /// and both sides of a partition can answer the same DevNonce.
+    Session(SessionEpoch),
     /// The event is about a downlink.
     Downlink {
         /// Identifies the device session that the downlink belongs to.
@@ -132,7 +133,7 @@ pub fn event_id(
             hash.update(f_cnt_down.to_be_bytes());
             hash.update(downlink_id.to_be_bytes());
         }
-        EventSource::Rejoin(session_epoch) => {
+        EventSource::Session(session_epoch) => {
             hash.update([5]);
             hash.update(session_epoch.0.to_be_bytes());
         }

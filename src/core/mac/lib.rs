@@ -28,6 +28,7 @@ mod event_id;
 mod fixtures;
 mod keys;
 mod link;
+mod local_join;
 mod machine;
 pub mod multicast;
 mod plans;
@@ -49,13 +50,14 @@ pub use link::{
     AdrDecision, AdrOutcome, AdrSample, AdrState, ClassBCState, ClassBState, DeviceClass,
     ForceRejoin, LinkSettings, LinkState, RejoinState,
 };
+pub use local_join::{JoinLane, LOCAL_NONCE_WINDOW};
 pub use machine::{
     AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferStats,
     BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect,
     FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT,
-    GatewayAccess, GatewayView, JoinView, LinkView, LogCode, LogEvent, LogLevel, Mac, MacConfig,
-    Milestone, MulticastRequest, MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace,
-    SessionView, TurnGateway, UplinkContent, UplinkError, WrongPlan,
+    GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView, LogCode, LogEvent, LogLevel,
+    Mac, MacConfig, Milestone, MulticastRequest, MulticastTurn, NotSent, Owner, PersistedFCnt,
+    ReceptionTrace, SessionView, TurnGateway, UplinkContent, UplinkError, WrongPlan,
 };
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;

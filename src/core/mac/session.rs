@@ -38,6 +38,7 @@ pub enum MacVersion {
 
 /// A sequence number that distinguishes the successive sessions of one device. The number increases
 /// with each activation, and each time an ABP device resets its frame counter. It never decreases.
+/// The exception is [`SessionEpoch::local`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct SessionEpoch(#[n(0)] pub u32);

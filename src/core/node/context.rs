@@ -13,6 +13,7 @@ use secrets::Vault;
 use store::{Applied, Command, Entry, Id, NodeIdentity, Proposal, RequestId, State};
 
 use crate::effect::Effect;
+use crate::frames::local_sessions::LocalSessions;
 use crate::machine::drain::Drain;
 use crate::membership::rules::MemberSettings;
 use crate::metrics::Metrics;
@@ -50,6 +51,7 @@ pub(crate) struct Context {
     pub(crate) rules: MemberSettings,
     pub(crate) vault: Vault,
     pub(crate) state: State,
+    pub(crate) local_sessions: LocalSessions,
     pub(crate) phase: Phase,
     pub(crate) leader: Option<NodeId>,
     pub(crate) quorum: bool,
@@ -94,7 +96,17 @@ impl Context {
 
     /// Returns the MAC layer, and what it may read of the node.
     pub(crate) fn mac_with_view(&mut self, now: Now) -> (&mut Mac, StateView<'_>) {
-        (&mut self.mac, state_view(now, &self.state, &self.vault, &self.gateways, &self.peers))
+        (
+            &mut self.mac,
+            state_view(
+                now,
+                &self.state,
+                &self.vault,
+                &self.gateways,
+                &self.peers,
+                &self.local_sessions,
+            ),
+        )
     }
 
     /// Proposes a command under a new request ID.

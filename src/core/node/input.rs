@@ -18,8 +18,10 @@ pub enum Token {
     Mac(u64),
     /// Identifies a request to buffer an uplink on disk until the cluster can commit it.
     Buffer(u64),
-    /// Marks a write of air time, for which nothing waits.
-    Airtime,
+    /// Identifies the write of a join that is answered without a quorum.
+    Join(lorawan::DevEui, mac::SessionEpoch),
+    /// Marks a write for which nothing waits.
+    Unawaited,
     /// Identifies the uplink that a script decodes.
     Decode(mac::FrameId),
     /// Identifies the committed uplink that a script decodes.

@@ -6,13 +6,14 @@ use integration::payload_codec;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, Key};
 use mac::transition::{GapHorizon, QueueItem};
 use mac::{
-    DeviceSession, Devices, GatewayView, JoinView, NodeId, Owner, Sealed, SessionEpoch,
-    SessionKeys, SessionView,
+    DeviceSession, Devices, GatewayView, JoinLane, JoinView, LocalJoinView, NodeId, Owner, Sealed,
+    SessionEpoch, SessionKeys, SessionView,
 };
 use secrets::{Vault, aad_root, aad_session};
 use store::model::Device;
 use store::{SiteName, State};
 
+use crate::frames::local_sessions::LocalSessions;
 use crate::peers::Peers;
 use crate::peers::link::LinkEntry;
 
@@ -24,6 +25,7 @@ pub(crate) struct StateView<'a> {
     pub(crate) vault: &'a Vault,
     pub(crate) gateways: &'a Gateways,
     pub(crate) peers: &'a Peers,
+    pub(crate) local: &'a LocalSessions,
 }
 
 pub(crate) fn state_view<'a>(
@@ -32,8 +34,9 @@ pub(crate) fn state_view<'a>(
     vault: &'a Vault,
     gateways: &'a Gateways,
     peers: &'a Peers,
+    local: &'a LocalSessions,
 ) -> StateView<'a> {
-    StateView { now, state, vault, gateways, peers }
+    StateView { now, state, vault, gateways, peers, local }
 }
 
 impl<'a> StateView<'a> {
@@ -88,13 +91,15 @@ impl Devices for StateView<'_> {
 
     fn sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
         let sessions = self.state.sessions_by_addr(dev_addr);
-        sessions.filter_map(|(device, _, session)| self.view(device, session)).collect()
+        let committed = sessions.filter_map(|(device, _, session)| self.view(device, session));
+        let local = self.local.with_address(dev_addr);
+        committed.chain(local.filter_map(|(dev_eui, epoch)| self.session(dev_eui, epoch))).collect()
     }
 
     fn session(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<SessionView<'_>> {
         let device = self.state.device(dev_eui)?;
-        let session = device.sessions().find(|session| session.epoch == epoch)?;
-        self.view(device, session)
+        let session = device.sessions().find(|session| session.epoch == epoch);
+        self.view(device, session.or_else(|| self.local.session((dev_eui, epoch)))?)
     }
 
     fn ended_sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
@@ -152,16 +157,36 @@ impl Devices for StateView<'_> {
                 .filter(|key| *key.expose() != [0; 16]),
             last_join_eui: device.last_join_eui,
             rj_count1: keys.and_then(|keys| keys.rj_count1),
-            next_join_nonce: keys.map(|keys| keys.next_join_nonce).unwrap_or_default(),
+            next_join_nonce: keys
+                .map(|keys| self.state.committed_join_nonce(keys.next_join_nonce))
+                .unwrap_or_default(),
         })
     }
 
+    fn local_join(&self, dev_eui: DevEui) -> Option<LocalJoinView> {
+        self.local.view(self.state, self.peers.own(), dev_eui)
+    }
+
+    fn is_uncommitted(&self, dev_eui: DevEui, epoch: SessionEpoch) -> bool {
+        self.local.get((dev_eui, epoch)).is_some()
+    }
+
+    fn is_lane_of_peer(&self, lane: JoinLane) -> bool {
+        self.state.lane_holder(lane).is_some_and(|holder| holder != self.peers.own())
+    }
+
     fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool {
+        let rules_out = |join: &mac::AcceptJoin| {
+            let is_lower = join.mac_version.dev_nonce_rises() && nonce < join.dev_nonce;
+            join.join_eui == join_eui && (nonce == join.dev_nonce || is_lower)
+        };
         self.state.is_nonce_used(dev_eui, join_eui, nonce)
+            || self.local.of_device(dev_eui).any(|local| rules_out(&local.join))
     }
 
     fn is_dev_addr_taken(&self, dev_addr: DevAddr) -> bool {
         self.state.sessions_by_addr(dev_addr).next().is_some()
+            || self.local.with_address(dev_addr).next().is_some()
     }
 
     fn queue(&self, dev_eui: DevEui) -> Vec<QueueItem<'_>> {
@@ -199,7 +224,9 @@ impl Devices for StateView<'_> {
 
     fn owner(&self, dev_eui: DevEui) -> Owner {
         let own = self.peers.own();
-        let holder = self.state.owner_of(dev_eui).filter(|node| !self.state.is_in_memory(*node));
+        let joined_at = self.local.of_device(dev_eui).next_back().map(|local| local.join.owner);
+        let holder = joined_at.or_else(|| self.state.owner_of(dev_eui));
+        let holder = holder.filter(|node| !self.state.is_in_memory(*node));
         let can_decide = |node: &NodeId| match *node == own {
             true => self.peers.is_serving(),
             false => self.peers.serves(*node),

@@ -92,6 +92,8 @@ pub struct BufferedUplinks {
     /// `storage.hold` setting). The node drops only uplinks that it has not acknowledged to the
     /// device. The count resets when the node restarts.
     pub dropped: u64,
+    /// Number of joins that were answered without a quorum, and wait for their commit.
+    pub joins: u64,
 }
 
 /// The response to a request that adds a node to the cluster, makes a node leave, or removes a

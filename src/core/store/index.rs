@@ -7,6 +7,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::RequestId;
+use mac::SessionEpoch;
 
 use crate::broker::client_session::ClientSession;
 use crate::broker::queue_bytes::QueueBytes;
@@ -25,6 +26,8 @@ pub enum SessionSlot {
     Pending,
     /// The one at this place in [`Device::replaced_sessions`].
     Replaced(u8),
+    /// One of the candidates that local joins have left.
+    Candidate(SessionEpoch),
 }
 
 /// Lookup tables that are derived from the replicated state.
@@ -66,13 +69,14 @@ pub(crate) struct Index {
 
 /// The indexed fields of a device. `Index::device_changed` updates the lookup tables only if one of
 /// these fields has changed.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct IndexedFields {
     application: Id,
     profile: Id,
     /// In the order of [`SessionSlot`].
     addresses: [Option<DevAddr>; 2 + REPLACED_MAX],
     ended: [Option<DevAddr>; ENDED_MAX],
+    candidates: Vec<(DevAddr, SessionSlot)>,
 }
 
 impl IndexedFields {
@@ -81,11 +85,15 @@ impl IndexedFields {
         let mut sessions =
             [device.session.as_ref(), device.pending_session.as_ref()].into_iter().chain(replaced);
         let mut ended = device.kept_sessions();
+        let candidates = device.candidates().iter();
         Self {
             application: device.application_id,
             profile: device.device_profile_id,
             addresses: core::array::from_fn(|_| Some(sessions.next()??.dev_addr)),
             ended: core::array::from_fn(|_| Some(ended.next()?.dev_addr)),
+            candidates: candidates
+                .map(|one| (one.dev_addr, SessionSlot::Candidate(one.epoch)))
+                .collect(),
         }
     }
 }
@@ -114,7 +122,7 @@ impl Index {
             self.devices_of.remove(&(before.application, dev_eui));
             count(&mut self.device_counts, before.application, false);
             count(&mut self.profile_uses, before.profile, false);
-            for (address, slot) in Self::slots(before) {
+            for (address, slot) in Self::slots(&before) {
                 self.addresses.remove(&(address, dev_eui, slot));
             }
             for address in before.ended.into_iter().flatten() {
@@ -125,7 +133,7 @@ impl Index {
             self.devices_of.insert((after.application, dev_eui));
             count(&mut self.device_counts, after.application, true);
             count(&mut self.profile_uses, after.profile, true);
-            for (address, slot) in Self::slots(after) {
+            for (address, slot) in Self::slots(&after) {
                 self.addresses.insert((address, dev_eui, slot));
             }
             let ended = after.ended.into_iter().flatten();
@@ -151,11 +159,13 @@ impl Index {
         }
     }
 
-    fn slots(traits: IndexedFields) -> impl Iterator<Item = (DevAddr, SessionSlot)> {
+    fn slots(traits: &IndexedFields) -> impl Iterator<Item = (DevAddr, SessionSlot)> {
         let slots = [SessionSlot::Current, SessionSlot::Pending]
             .into_iter()
             .chain((0..).map(SessionSlot::Replaced));
-        traits.addresses.into_iter().zip(slots).filter_map(|(address, slot)| Some((address?, slot)))
+        let fixed = traits.addresses.into_iter().zip(slots);
+        let fixed = fixed.filter_map(|(address, slot)| Some((address?, slot)));
+        fixed.chain(traits.candidates.iter().copied())
     }
 
     pub(crate) fn gateway_added(&mut self, gateway: &Gateway) {

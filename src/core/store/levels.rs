@@ -150,6 +150,8 @@ features! {
     LEVEL_V0_4 {
         /// [`crate::model::Device::replaced_sessions`].
         ReplacedSessions: "keeping the session of a device whose old join-request arrives late",
+        /// [`mac::JoinLane`], the command `AcceptLocalJoin`, and more than four ended sessions.
+        LocalJoins: "joins that a node answers without a quorum",
         /// [`mac::Dialogue`].
         MacDialogue: "following a device that backs off, and MAC requests that pause and resume",
         /// [`crate::alerts::AlertKind::GatewayAirtime`].

@@ -423,6 +423,9 @@ impl State {
             let session = match slot {
                 SessionSlot::Current => device.session.as_ref(),
                 SessionSlot::Pending => device.pending_session.as_ref(),
+                SessionSlot::Candidate(epoch) => {
+                    device.candidates().iter().find(|one| one.epoch == *epoch)
+                }
                 SessionSlot::Replaced(place) => {
                     device.replaced_sessions.as_ref()?.get(usize::from(*place))
                 }

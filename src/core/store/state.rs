@@ -127,6 +127,9 @@ pub(crate) struct Core {
     /// The highest serial number that was given out; `None` before the first.
     #[n(15)]
     pub(crate) last_serial: Option<u32>,
+    /// The holder of each [`mac::JoinLane`] from 1 on; `None` until the cluster has two members.
+    #[n(17)]
+    pub(crate) join_lanes: Option<Vec<Option<NodeId>>>,
 }
 
 /// The downlink frame counters of a session that has ended. The counters are saved because a later

@@ -166,6 +166,7 @@ fn blank(value: &Device) -> Device {
         heard_by: None,
         ended_sessions: None,
         replaced_sessions: None,
+        local_joins: None,
         earlier_replies: None,
         ..value.clone()
     }

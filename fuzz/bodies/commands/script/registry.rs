@@ -245,6 +245,7 @@ impl Script<'_> {
             heard_by: None,
             ended_sessions: None,
             replaced_sessions: None,
+            local_joins: None,
             earlier_replies: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,

@@ -84,6 +84,7 @@ fn registry() -> Vec<Command> {
         heard_by: None,
         ended_sessions: None,
         replaced_sessions: None,
+        local_joins: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         codec_failures: None,

@@ -53,6 +53,9 @@ pub enum Effect {
     /// the MAC state machine that the uplink is on disk. If [`BufferWrite::replica`] is set, the
     /// caller must also send a backup copy of the frame to the node in that field.
     Buffer(BufferWrite),
+    /// Write this local join to disk, and propose it when there is a quorum. After the fsync, call
+    /// `handle_join_buffered`.
+    BufferJoin(Box<AcceptJoin>),
     /// Delete this buffered frame from disk, either because the cluster has accepted or rejected it
     /// or because the buffer is full.
     Unbuffer {
@@ -262,7 +265,7 @@ pub enum FrameOutcome {
         /// The application payload, as the uplink event contains it.
         data: Bytes,
     },
-    /// The cluster accepted a device's join-request, activating the device.
+    /// The cluster, or a node without a quorum, accepted a device's join-request.
     #[error("joined as {dev_addr}")]
     Joined {
         /// The address assigned to the activated device.

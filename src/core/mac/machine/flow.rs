@@ -146,7 +146,7 @@ pub(crate) struct DataBody {
 }
 
 /// A join-request that this node is handling.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct JoinBody {
     /// Data rate index of the join-request.
     pub(super) dr: u8,
@@ -157,6 +157,10 @@ pub(crate) struct JoinBody {
     /// Number of times the node has rebuilt the join-accept. The node must rebuild the join-accept
     /// if a concurrent activation has used the same JoinNonce.
     pub(super) rebuilt: u8,
+    /// When the node answers by itself, if it has no quorum.
+    pub(super) local_at: Option<Instant>,
+    /// The join-accept that waits for the disk, and the window to try first.
+    pub(super) local_accept: Option<(Bytes, u8)>,
 }
 
 /// The current stage in the processing of a frame.

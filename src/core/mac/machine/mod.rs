@@ -50,12 +50,16 @@ pub use receive::forward::Owner;
 pub use schedule::airtime::{AirtimeReport, AirtimeUse};
 pub use send::multicast::{MulticastRequest, MulticastTurn, TurnGateway};
 pub use trace::{AnswerTrace, AttemptTrace, FrameTrace, ReceptionTrace, UplinkContent};
-pub use views::{Devices, GatewayAccess, GatewayView, JoinView, LinkView, SessionView};
+pub use views::{
+    Devices, GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView, SessionView,
+};
 
 use crate::{NodeId, RequestId};
 use answer::f_cnt_allocator::FCntAllocator;
 use answer::requeue::OverduePlans;
 use buffer::buffering::LATE_AFTER;
+use buffer::channel_mask::ChannelMasks;
+use buffer::other_lanes::OtherLanes;
 use buffer::unverified::UnverifiedUplinks;
 use buffer::uplink_buffer::UplinkBuffer;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
@@ -149,6 +153,8 @@ pub struct Mac {
     flows: Flows,
     buffer: UplinkBuffer,
     unverified: UnverifiedUplinks,
+    other_lanes: OtherLanes,
+    masks: ChannelMasks,
     transmissions: Transmissions,
     f_cnts: FCntAllocator,
     downlinks: DownlinkCache,
@@ -189,6 +195,8 @@ impl Mac {
         Self {
             buffer: UplinkBuffer::new(config.buffer_bytes),
             unverified: UnverifiedUplinks::default(),
+            other_lanes: OtherLanes::default(),
+            masks: ChannelMasks::default(),
             config,
             flows: Flows::default(),
             transmissions: Transmissions::default(),
@@ -241,6 +249,10 @@ impl Mac {
     /// Does all work that is due by `now`.
     pub fn handle_timeout(&mut self, now: Now, devices: &impl Devices) {
         while let Some((id, mut flow)) = self.flows.take_due(now.instant) {
+            if self.handle_local_join_due(now, devices, &mut flow) {
+                self.flows.put(id, flow);
+                continue;
+            }
             let stage = core::mem::replace(&mut flow.stage, Stage::Done);
             match stage {
                 Stage::Forwarded { .. } => {
@@ -289,7 +301,7 @@ impl Mac {
         }
         self.handle_transmissions_due(now);
         self.retry_unverified(now, devices);
-        self.propose_buffered(now);
+        self.propose_buffered(now, devices);
         self.handle_class_b_c_due(now, devices);
         while let Some((request, record)) = self.records.take_due(now.instant) {
             self.effects.push_back(Effect::Record { request, record });
@@ -370,7 +382,7 @@ impl Mac {
             }
         }
         flow.stage = Stage::Committing { request, again: false, until, may_buffer: false };
-        flow.deadline = until;
+        flow.deadline = flow.commit_deadline(until);
     }
 
     fn draw_request(&mut self) -> RequestId {

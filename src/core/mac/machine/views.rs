@@ -7,7 +7,7 @@ use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Key};
 
 use super::receive::forward::Owner;
 use crate::transition::{GapHorizon, QueueItem};
-use crate::{DeviceSession, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
+use crate::{DeviceSession, JoinLane, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
 
 /// A device session, together with the device settings that affect how frames are handled.
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +45,15 @@ pub struct JoinView<'a> {
     pub rj_count1: Option<u16>,
     /// The JoinNonce for the device's next join-accept.
     pub next_join_nonce: JoinNonce,
+}
+
+/// How this node can answer a device's join-request without a quorum.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalJoinView {
+    /// The next JoinNonce of the node's lane; `None` beyond [`crate::LOCAL_NONCE_WINDOW`].
+    pub join_nonce: Option<JoinNonce>,
+    /// Whether an earlier local join of the device waits for the log.
+    pub has_joined: bool,
 }
 
 /// A registered gateway.
@@ -146,6 +155,24 @@ pub trait Devices {
 
     /// Finds the registered device with this DevEUI.
     fn join(&self, dev_eui: DevEui) -> Option<JoinView<'_>>;
+
+    /// Returns `None` if this node answers no join of the device without a quorum.
+    fn local_join(&self, dev_eui: DevEui) -> Option<LocalJoinView> {
+        let _ = dev_eui;
+        None
+    }
+
+    /// Returns whether a local join has begun this session, and the log may not have it yet.
+    fn is_uncommitted(&self, dev_eui: DevEui, epoch: SessionEpoch) -> bool {
+        let _ = (dev_eui, epoch);
+        false
+    }
+
+    /// Returns whether another node can answer joins in this lane.
+    fn is_lane_of_peer(&self, lane: JoinLane) -> bool {
+        let _ = lane;
+        false
+    }
 
     /// Returns whether the cluster would reject this DevNonce as already used.
     fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool;

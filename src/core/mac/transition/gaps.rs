@@ -37,6 +37,8 @@ pub struct GapHorizon {
     /// Whether an earlier session may have had the uplinks that are skipped now. They are then not
     /// accepted from a gateway, because a recording of them would give a second event.
     pub may_repeat: bool,
+    /// Whether more than four ended sessions wait for buffered uplinks, as from feature level 11.
+    pub keeps_many_sessions: bool,
 }
 
 impl GapHorizon {

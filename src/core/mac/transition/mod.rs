@@ -57,6 +57,7 @@ pub(crate) use pause::is_sticky;
 pub use pause::{Pause, PauseCause, review_requests};
 pub use plan::{DiscardReason, ItemState, Plan, QueueItem, assign, plan};
 pub use rejoin::{force_rejoin, note_rejoin};
+pub(crate) use requests::channel_mask_request;
 pub use requests::{downlink_dwell_time, request_name};
 pub use restart::{follow_restart, is_overtaken};
 pub(crate) use uplink::CONFIRMED_REPEATS;

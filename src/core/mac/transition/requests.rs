@@ -124,6 +124,23 @@ pub(super) fn wanted(
     requests
 }
 
+/// Returns the LinkADRReq commands that give a new session the channels of its profile, and keep
+/// the data rate `dr`. They have at most `space` bytes.
+pub(crate) fn channel_mask_request(
+    session: &DeviceSession,
+    profile: &MacProfile,
+    dr: u8,
+    now: WallTime,
+    space: usize,
+) -> Vec<u8> {
+    let Ok(region) = profile.region_table() else { return Vec::new() };
+    let session = &DeviceSession { dr, ..session.clone() };
+    let context = Context { session, profile, region, now, space: space.min(PORT_0_LEN_MAX) };
+    Some(DownlinkMacCommand::encode_all(&link_adr(&context)))
+        .filter(|bytes| bytes.len() <= space)
+        .unwrap_or_default()
+}
+
 /// Returns whether each pause ends, and a try counts at its gateway's TX_ACK and not already when
 /// it is planned.
 pub(super) fn never_gives_up(session: &DeviceSession) -> bool {

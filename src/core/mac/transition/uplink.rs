@@ -6,7 +6,7 @@
 use clock::{Duration, WallTime};
 use planted_bugs::Bug;
 
-use super::f_cnt_range::reserve_with_uplink;
+use super::f_cnt_range::{raise_next, reserve_with_uplink};
 use crate::region::default_channels;
 use crate::{
     AcceptUplink, DeviceSession, Digest, DownlinkCounter, MacProfile, NodeId, SessionEpoch,
@@ -201,6 +201,11 @@ pub fn accept_uplink(
     match classify(session, skip_f_cnt_check, uplink.f_cnt, uplink.digest) {
         FCntVerdict::New => {}
         FCntVerdict::Reset => {
+            if session.epoch.is_local() {
+                // A node counts for such a session apart, and would begin the range again.
+                let counter = &mut session.n_f_cnt_down;
+                raise_next(counter, counter.next);
+            }
             session.epoch = SessionEpoch(session.epoch.0.saturating_add(1));
             session.item_for = None;
             if planted_bugs::planted(Bug::ResetRestartsDownlinks) {

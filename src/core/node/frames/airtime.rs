@@ -32,7 +32,7 @@ pub(crate) fn persist(cx: &mut Context, now: Now, report: &AirtimeReport) {
     let mut value = vec![FORMAT];
     minicbor::encode((now.wall, report), &mut value).expect("writing to a vector cannot fail");
     let key = key_of(report.gateway, report.sub_band);
-    cx.effects.push_back(Effect::PersistRecord { token: Token::Airtime, key, value });
+    cx.effects.push_back(Effect::PersistRecord { token: Token::Unawaited, key, value });
 }
 
 pub(crate) fn delete(cx: &mut Context, gateway: GatewayEui, sub_band: DutyCycle) {

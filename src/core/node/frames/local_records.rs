@@ -1,18 +1,20 @@
 //! The records that a node keeps on its own disk: used downlink frame counters, air time, and the
-//! uplinks that the cluster has not committed yet.
-
-use std::collections::BTreeMap;
+//! uplinks and joins that the cluster has not committed yet.
 
 use bytes::Bytes;
 use clock::{Now, WallTime};
-use lorawan::DevEui;
+use lorawan::{DevEui, JoinNonce};
 use mac::{
     AcceptUplink, AirtimeReport, BufferWrite, CounterKind, FCntWrite, FrameId, NodeId,
     PersistedFCnt, SessionEpoch,
 };
+use planted_bugs::Bug;
 use store::Id;
+use store::model::LocalJoin;
 
 use super::airtime::{self, AIRTIME};
+use super::local_joins;
+use super::local_sessions::{JoinId, id_of};
 use crate::context::Context;
 use crate::effect::Effect;
 use crate::input::Token;
@@ -26,6 +28,11 @@ const USED: &[u8] = b"fcnt-down:";
 /// another cluster, the node's old buffered uplinks stay on disk under the old cluster ID. The node
 /// loads these uplinks again if it rejoins the old cluster.
 pub const BUFFERED: &[u8] = b"held:";
+/// Follows the cluster ID in the key of a local join. Such a key is shorter than an uplink's. It
+/// has the same prefix, so that the join goes wherever the uplinks of its session go.
+const JOIN: &[u8] = b"join";
+/// Key prefix of the highest JoinNonce that the node has used for a device in its own lane.
+const JOIN_NONCE: &[u8] = b"join-nonce:";
 /// Format version of the storage records that a node writes for itself.
 pub(super) const FORMAT: u8 = 1;
 
@@ -36,6 +43,8 @@ pub(crate) struct LocalRecords {
     /// joining node might have to buffer uplinks before it has received the replicated state. The
     /// node therefore keeps its own copy of the cluster ID.
     cluster: Id,
+    /// The sessions of local joins for which the disk had used frame counters at boot.
+    counted: Vec<JoinId>,
 }
 
 impl LocalRecords {
@@ -47,12 +56,17 @@ impl LocalRecords {
         records: impl IntoIterator<Item = (Bytes, Bytes)>,
     ) -> usize {
         self.cluster = cluster;
-        let mut used = BTreeMap::new();
+        let mut used = Vec::new();
         let mut airtime = Vec::new();
         let mut unknown = 0;
         for (key, value) in records {
             match read(&key, &value) {
-                LocalRecord::Used(dev_eui, f_cnts) => drop(used.insert(dev_eui, f_cnts)),
+                LocalRecord::Used(dev_eui, f_cnts) => used.push((dev_eui, f_cnts)),
+                LocalRecord::Join(_) if planted_bugs::planted(Bug::LocalJoinNotRestored) => {}
+                LocalRecord::Join(local) => cx.local_sessions.insert(&cx.state, *local),
+                LocalRecord::JoinNonce(dev_eui, last) => {
+                    cx.local_sessions.note_nonce(dev_eui, last);
+                }
                 LocalRecord::Frame(keeper, frame) => {
                     cx.mac.restore_buffered(now.instant, keeper, frame)
                 }
@@ -61,6 +75,8 @@ impl LocalRecords {
                 LocalRecord::Unknown => unknown += 1,
             }
         }
+        let sessions = used.iter().map(|(dev_eui, one)| (*dev_eui, one.session_epoch));
+        self.counted = sessions.filter(|(_, epoch)| epoch.is_local()).collect();
         cx.mac.restore_f_cnt(used);
         airtime::restore(cx, now, airtime);
         unknown
@@ -79,7 +95,43 @@ impl LocalRecords {
         let token = Token::Buffer(*token);
         cx.effects.push_back(Effect::PersistRecord { token, key, value });
         if let Some(second) = second {
+            // The copy is of no use without the join, whose first message may have been lost.
+            local_joins::share(cx, *second, (name.dev_eui, name.session_epoch));
             cx.peers.send(*second, PeerMessage::BufferUplink { frame: frame.to_vec() });
+        }
+    }
+
+    fn join_key(&self, (dev_eui, epoch): JoinId) -> Vec<u8> {
+        [BUFFERED, &self.cluster.0, JOIN, &dev_eui.to_be_bytes(), &epoch.0.to_be_bytes()].concat()
+    }
+
+    /// Writes a local join to disk, and its JoinNonce if this node has just chosen that.
+    pub(crate) fn buffer_join(&self, cx: &mut Context, local: &LocalJoin) {
+        let (dev_eui, epoch) = id_of(local);
+        let nonce = local.join.expected_join_nonce;
+        if local.join.owner == cx.node && cx.local_sessions.note_nonce(dev_eui, nonce) {
+            let (key, value) = ([JOIN_NONCE, &dev_eui.to_be_bytes()].concat(), encode(&nonce));
+            cx.effects.push_back(Effect::PersistRecord { token: Token::Unawaited, key, value });
+        }
+        let (token, key) = (Token::Join(dev_eui, epoch), self.join_key((dev_eui, epoch)));
+        cx.effects.push_back(Effect::PersistRecord { token, key, value: encode(local) });
+    }
+
+    pub(crate) fn forget_join(&self, cx: &mut Context, id: JoinId) {
+        cx.effects.push_back(Effect::DeleteRecord { key: self.join_key(id) });
+    }
+
+    /// Deletes the used frame counters of the local joins whose sessions are over. Call this when
+    /// the node has caught up with the log after its boot.
+    pub(crate) fn forget_ended_sessions(&mut self, cx: &mut Context) {
+        for (dev_eui, epoch) in core::mem::take(&mut self.counted) {
+            let is_over = cx.state.device(dev_eui).is_none_or(|device| {
+                device.has_local_join(epoch) && device.sessions().all(|one| one.epoch != epoch)
+            });
+            if is_over {
+                let key = used_key(dev_eui, epoch, CounterKind::Network);
+                cx.effects.push_back(Effect::DeleteRecord { key });
+            }
         }
     }
 
@@ -89,25 +141,40 @@ impl LocalRecords {
     }
 }
 
-pub(crate) fn prefixes(cluster: Id) -> [Vec<u8>; 3] {
-    [USED.to_vec(), AIRTIME.to_vec(), [BUFFERED, &cluster.0].concat()]
+pub(crate) fn prefixes(cluster: Id) -> [Vec<u8>; 4] {
+    [USED.to_vec(), JOIN_NONCE.to_vec(), AIRTIME.to_vec(), [BUFFERED, &cluster.0].concat()]
 }
 
 /// Writes a device's next unused downlink frame counter to disk. The counter comes from a range
 /// that is reserved for this node. Each of a device's downlink frame counters is stored in a
 /// separate record.
 pub(crate) fn persist_f_cnt(cx: &mut Context, write: &FCntWrite) {
-    let mut key = [USED, &write.dev_eui.to_be_bytes()].concat();
-    key.push(match write.counter {
-        CounterKind::Network => b'n',
-        CounterKind::Application => b'a',
-    });
+    let key = used_key(write.dev_eui, write.session_epoch, write.counter);
     let mut value = vec![FORMAT];
     for number in [write.session_epoch.0, write.owner_epoch, write.next_unused] {
         value.extend_from_slice(&number.to_le_bytes());
     }
     let token = Token::Mac(write.token);
     cx.effects.push_back(Effect::PersistRecord { token, key, value });
+}
+
+/// The sessions of a device share one record, but that of a local join has its own.
+fn used_key(dev_eui: DevEui, epoch: SessionEpoch, counter: CounterKind) -> Vec<u8> {
+    let mut key = [USED, &dev_eui.to_be_bytes()].concat();
+    if epoch.is_local() {
+        key.extend(epoch.0.to_be_bytes());
+    }
+    key.push(match counter {
+        CounterKind::Network => b'n',
+        CounterKind::Application => b'a',
+    });
+    key
+}
+
+fn encode(record: &impl minicbor::Encode<()>) -> Vec<u8> {
+    let mut value = vec![FORMAT];
+    minicbor::encode(record, &mut value).expect("writing to a vector cannot fail");
+    value
 }
 
 /// Called when an uncommitted uplink has been written to disk.
@@ -152,6 +219,10 @@ enum LocalRecord {
     /// An uplink that was buffered on disk. Two nodes can each hold a copy of the same uplink. The
     /// `NodeId` identifies the node that is primarily responsible for proposing the uplink.
     Frame(NodeId, Bytes),
+    /// A join that was answered without a quorum.
+    Join(Box<LocalJoin>),
+    /// The highest JoinNonce that this node has chosen for a device.
+    JoinNonce(DevEui, JoinNonce),
     /// The air time of a gateway in a sub-band, and when it was written.
     Airtime(WallTime, AirtimeReport),
     /// The record is unusable, for example because it is truncated, so the node ignores it.
@@ -172,6 +243,13 @@ fn read(key: &[u8], value: &Bytes) -> LocalRecord {
         let record = minicbor::decode(&value[1..]);
         return record
             .map_or(LocalRecord::Nothing, |(at, report)| LocalRecord::Airtime(at, report));
+    }
+    if let Some(dev_eui) = key.strip_prefix(JOIN_NONCE).and_then(<[u8]>::first_chunk) {
+        let record = |last| LocalRecord::JoinNonce(DevEui::from_be_bytes(*dev_eui), last);
+        return minicbor::decode(&value[1..]).map_or(LocalRecord::Nothing, record);
+    }
+    if after_cluster(key).is_some_and(|rest| rest.starts_with(JOIN) && rest.len() < FrameId::LEN) {
+        return minicbor::decode(&value[1..]).map_or(LocalRecord::Nothing, LocalRecord::Join);
     }
     match value.get(1..9) {
         Some(keeper) if key.starts_with(BUFFERED) && value.len() > 9 => {
@@ -194,21 +272,31 @@ pub fn buffered_uplink(key: &[u8], value: &Bytes) -> Option<(NodeId, AcceptUplin
     Some((keeper, minicbor::decode(&frame).ok()?))
 }
 
+/// Decodes a record of the node's storage, if it is a join that was answered without a quorum.
+#[must_use]
+pub fn buffered_join(key: &[u8], value: &Bytes) -> Option<Box<LocalJoin>> {
+    let LocalRecord::Join(local) = read(key, value) else { return None };
+    Some(local)
+}
+
 /// Extracts the identifier of a buffered uplink from its storage key. Returns `None` if the key
 /// belongs to another kind of record.
 #[must_use]
 pub fn buffered_name(key: &[u8]) -> Option<FrameId> {
-    FrameId::from_bytes(key.strip_prefix(BUFFERED)?.get(size_of::<Id>()..)?)
+    FrameId::from_bytes(after_cluster(key)?)
+}
+
+fn after_cluster(key: &[u8]) -> Option<&[u8]> {
+    key.strip_prefix(BUFFERED)?.get(size_of::<Id>()..)
 }
 
 /// Decodes a storage record that holds a device's next unused downlink frame counter. This function
 /// restores only the network downlink counter. The function returns `None` if the storage record is
 /// for AFCntDown, the LoRaWAN 1.1 application downlink counter.
 ///
-/// * `device`: the storage key without its prefix. The `device` bytes are the DevEUI followed by
-///   one letter: `n` for NFCntDown or `a` for AFCntDown.
+/// * `device`: the storage key without its prefix. See [`used_key`].
 fn used_of(device: &[u8], value: &[u8]) -> Option<(DevEui, PersistedFCnt)> {
-    let dev_eui = device.strip_suffix(b"n")?.try_into().ok().map(DevEui::from_be_bytes)?;
+    let dev_eui = DevEui::from_be_bytes(*device.strip_suffix(b"n")?.first_chunk()?);
     let number = |at: usize| {
         let bytes = value.get(at..at + 4)?.try_into().ok()?;
         Some(u32::from_le_bytes(bytes))

@@ -263,7 +263,8 @@ fn choose(
     let now = time.instant;
     let Sender { item, failing_since, gps_paused_until, .. } = sender;
     gps_paused_until.retain(|_, until| *until > now);
-    let devices = state_view(time, &cx.state, &cx.vault, &cx.gateways, &cx.peers);
+    let devices =
+        state_view(time, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
     item.coverage.take_if(|(at, _)| now.since(*at) >= COVERAGE_AGE_MAX);
     let (_, coverage) =
         item.coverage.get_or_insert_with(|| (now, cx.state.multicast_coverage(group)));

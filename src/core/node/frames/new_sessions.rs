@@ -17,7 +17,8 @@ pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
     });
     let sessions = changed.flat_map(|device| device.session.iter().chain(&device.pending_session));
     let error_us = if cx.is_leader() { 0 } else { CLOCK_ERROR_US };
-    let devices = state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers);
+    let devices =
+        state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
     let since = WallTime::from_unix_micros(entry.wall.unix_micros().saturating_sub(error_us));
     cx.mac.handle_new_sessions(now, &devices, sessions.map(|session| session.dev_addr), since);
 }

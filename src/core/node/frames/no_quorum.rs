@@ -89,6 +89,7 @@ impl QuorumLoss {
             acknowledged: number(stats.acked),
             since: stats.since,
             dropped: stats.dropped,
+            joins: number(cx.local_sessions.len()),
         };
         if stats.dropped > 0 {
             info.advice.push(format!(

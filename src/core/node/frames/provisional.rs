@@ -31,6 +31,7 @@ pub(crate) fn publish(cx: &mut Context, now: Now, accept: &AcceptUplink) {
         return;
     };
     let session = device.sessions().find(|session| session.epoch == accept.session_epoch);
+    let session = session.or(cx.local_sessions.session((accept.dev_eui, accept.session_epoch)));
     let up = UpEvent {
         dev_addr: session.map(|session| session.dev_addr).unwrap_or_default(),
         adr: accept.adr,

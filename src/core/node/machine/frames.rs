@@ -169,6 +169,9 @@ impl Node {
             mac::Effect::Buffer(write) => {
                 return self.local_records.buffer_uplink(&mut self.cx, &write);
             }
+            mac::Effect::BufferJoin(join) => {
+                return self.local_joins.buffer(&mut self.cx, &self.local_records, *join);
+            }
             mac::Effect::Unbuffer { id: name, outcome } => {
                 self.local_records.forget(&mut self.cx, &name);
                 return provisional::publish_outcome(&mut self.cx, now, &name, outcome);

@@ -59,6 +59,10 @@ impl Node {
         self.cx.mac.handle_log_time(now.instant, self.cx.state.frame_ticks());
         drops::follow(&mut self.cx, now, advance);
         self.alerts.follow(&mut self.cx, now, advance);
+        self.local_joins.follow(&mut self.cx, &self.local_records, now, advance);
+        if self.housekeeper.has_reported() {
+            self.local_records.forget_ended_sessions(&mut self.cx);
+        }
         new_sessions::follow(&mut self.cx, now, advance);
         class_b_c::follow(&mut self.cx, now, advance);
         self.multicast.follow(&self.cx, now, advance);
@@ -130,6 +134,7 @@ impl Node {
         self.cx.metrics.proposals_failed.count(why.reason());
         let retry = why != ProposalError::TooLarge;
         self.cx.mac.handle_proposal_failed(now, request, retry);
+        self.local_joins.handle_failure(now.instant, request);
         self.multicast.handle_reply(&mut self.cx, now, request, false);
         self.held.handle_outcome(now.instant, request, false);
         let view = BrokerView { now, state: &self.cx.state };

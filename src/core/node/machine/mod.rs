@@ -43,7 +43,9 @@ use crate::frames::codecs;
 use crate::frames::connections::{self, Stations};
 use crate::frames::gateway_reports::ProposedReports;
 use crate::frames::held_events::HeldDecoder;
+use crate::frames::local_joins::LocalJoins;
 use crate::frames::local_records::{self, LocalRecords};
+use crate::frames::local_sessions::LocalSessions;
 use crate::frames::multicast::Senders;
 use crate::frames::no_quorum::QuorumLoss;
 use crate::fuota::Fuota;
@@ -72,6 +74,7 @@ pub struct Node {
     broker_queries: BrokerQueries,
     housekeeper: Housekeeper,
     local_records: LocalRecords,
+    local_joins: LocalJoins,
     quorum_loss: QuorumLoss,
     partition: Partition,
     leader_checks: LeaderChecks,
@@ -122,6 +125,7 @@ impl Node {
             node: config.node,
             boot,
             identity: config.identity,
+            local_sessions: LocalSessions::new(config.rules.local_joins),
             rules: config.rules,
             vault: config.vault,
             state: State::new(),
@@ -153,6 +157,7 @@ impl Node {
             broker_queries: BrokerQueries::default(),
             housekeeper: Housekeeper::new(config.bootstrap),
             local_records: LocalRecords::default(),
+            local_joins: LocalJoins::default(),
             quorum_loss: QuorumLoss::default(),
             partition: Partition::default(),
             leader_checks: LeaderChecks::default(),
@@ -198,6 +203,7 @@ impl Node {
             self.housekeeper.poll_timeout(),
             self.liveness.poll_timeout(),
             self.quorum_loss.poll_timeout(),
+            self.local_joins.poll_timeout(),
             self.leader_checks.poll_timeout(),
             self.questions.poll_timeout(),
             self.history.poll_timeout(),
@@ -302,7 +308,11 @@ impl Node {
         match token {
             Token::Mac(number) => self.cx.mac.handle_f_cnt_persisted(now, number),
             Token::Buffer(number) => local_records::handle_buffered(&mut self.cx, now, number),
-            Token::Broker(_) | Token::Airtime | Token::Decode(_) | Token::HeldEvent(_) => {}
+            Token::Join(dev_eui, epoch) => {
+                let id = (dev_eui, epoch);
+                self.local_joins.handle_written(&mut self.cx, &self.local_records, now, id);
+            }
+            Token::Broker(_) | Token::Unawaited | Token::Decode(_) | Token::HeldEvent(_) => {}
         }
     }
 
@@ -330,6 +340,7 @@ impl Node {
         self.questions.end_overdue(&mut self.records, now);
         self.history.report_records(&mut self.cx, &mut self.records, now);
         self.history.report_links(&mut self.cx, &self.liveness);
+        self.local_joins.propose(&mut self.cx, &self.local_records, now.instant);
         self.send_path_updates(now);
         while let Some(proposal) = self.writes.poll_proposal() {
             self.cx.effects.push_back(Effect::Propose(proposal));
@@ -392,7 +403,7 @@ impl Node {
                     report,
                 );
             }
-            Token::Mac(_) | Token::Buffer(_) | Token::Airtime => {}
+            Token::Mac(_) | Token::Buffer(_) | Token::Join(..) | Token::Unawaited => {}
         }
     }
 

@@ -11,7 +11,7 @@ use mac::{FrameId, NodeId};
 use super::Node;
 use crate::context::Phase;
 use crate::effect::Effect;
-use crate::frames::{airtime, local_records};
+use crate::frames::{airtime, local_joins, local_records};
 use crate::membership::liveness::{self, PeerReport};
 use crate::peers::link::LinkEntry;
 use crate::peers::{DownlinkRequest, ForwardedUplink, PathEntry, PeerMessage};
@@ -110,6 +110,9 @@ impl Node {
             PeerMessage::BufferUplink { frame } => {
                 local_records::handle_buffer_request(&mut self.cx, now, from, frame.into())
             }
+            PeerMessage::LocalJoin(local) => {
+                local_joins::handle_shared(&mut self.cx, &self.local_records, now, *local)
+            }
             PeerMessage::UplinkBuffered { name } => {
                 if let Some(name) = FrameId::from_bytes(&name) {
                     self.cx.mac.handle_replica_stored(now, &name);
@@ -138,6 +141,7 @@ impl Node {
         self.cx.peers.handle_status(from, serving);
         if wants_reply {
             self.cx.peers.send_status(from);
+            self.local_joins.share_all(&mut self.cx, from);
             self.partition.report_reachable_to(&mut self.cx, from);
             self.send_paths(now.instant, from, None);
         }

@@ -153,6 +153,7 @@ impl Node {
                 acknowledged: buffer.acked as u64,
                 since: buffer.since,
                 dropped: buffer.dropped,
+                joins: self.cx.local_sessions.len() as u64,
             },
             gateways,
             exclusive_gateways,

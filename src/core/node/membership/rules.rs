@@ -38,6 +38,8 @@ pub struct MemberSettings {
     /// uplink event that is published before the commit is marked `provisional`, because the
     /// cluster might still reject the uplink.
     pub provisional: bool,
+    /// Whether this node answers join-requests while it has no quorum.
+    pub local_joins: bool,
 }
 
 impl Default for MemberSettings {
@@ -49,6 +51,7 @@ impl Default for MemberSettings {
             autoheal: Some(Duration::ZERO),
             heal_mode: HealMode::Merge,
             provisional: false,
+            local_joins: true,
         }
     }
 }

@@ -47,6 +47,7 @@ pub(crate) fn export(cx: &Context, now: Now) -> Vec<Metric> {
         catalog::FRAMES_IN_HAND.single(number(cx.mac.frames_in_progress())),
         catalog::FRAMES_KEPT.single(number(buffer.frames)),
         catalog::FRAMES_KEPT_BYTES.single(number(buffer.bytes)),
+        catalog::JOINS_KEPT.single(number(cx.local_sessions.len())),
     ]
 }
 

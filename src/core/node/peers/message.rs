@@ -132,6 +132,9 @@ pub(crate) enum PeerMessage {
     /// A message for the receiving node's MQTT broker.
     #[n(15)]
     Broker(#[n(0)] broker::Envelope),
+    /// A join that was answered without a quorum, and that the sender has not seen in the log.
+    #[n(19)]
+    LocalJoin(#[n(0)] Box<store::model::LocalJoin>),
     /// Asks for the receiving node's part of the response to an API call.
     #[n(16)]
     Question {

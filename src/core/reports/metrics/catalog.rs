@@ -78,6 +78,8 @@ metrics! {
         "Uplinks buffered on this node's disk until the cluster can commit them.";
     FRAMES_KEPT_BYTES: Gauge<0> = "tern_frames_kept_bytes" []
         "Memory and disk space of the frames that wait, in bytes.";
+    JOINS_KEPT: Gauge<0> = "tern_joins_kept" []
+        "Joins that were answered without a quorum, and wait on this node for their commit.";
     CLUSTER_MEMBERS: Gauge<1> = "tern_cluster_members" ["status"]
         "Members of the cluster, by status.";
     GATEWAY_CONNECTIONS: Gauge<1> = "tern_gateway_connections" ["protocol"]

@@ -276,6 +276,7 @@ impl State {
             C::FinishDecodes(answers) => self.finish_decodes(answers, applied),
             C::ReportGateway(id, report) => self.report_gateway(*id, report),
             C::AcceptJoin(join) => Ok(self.accept_join(request, join, applied)),
+            C::AcceptLocalJoin(local) => self.accept_local_join(local, applied),
             C::PlanDownlink(proposal) => Ok(self.plan_downlink(request, proposal, applied)),
             C::RecordTxAck(record) => Ok(self.record_tx_ack(request, record, applied)),
             C::PutTenant(put) => self.put_tenant(put, Names::Unique),

@@ -3,6 +3,7 @@
 pub mod alerts;
 pub(super) mod history_layout;
 pub(super) mod inventory;
+mod join_lanes;
 pub(super) mod member;
 pub(super) mod merge;
 pub(super) mod schema;

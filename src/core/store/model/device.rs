@@ -104,6 +104,9 @@ pub struct Device {
     /// Kept only with `skip_f_cnt_check`. Needs [`crate::Feature::RecentUplinks`].
     #[n(27)]
     pub recent_uplinks: Option<Box<super::RecentUplinks>>,
+    /// `None` until a node has answered a join without a quorum.
+    #[n(28)]
+    pub local_joins: Option<Box<super::LocalJoins>>,
 }
 
 /// A device's root keys, and the nonces that have been used with these keys.

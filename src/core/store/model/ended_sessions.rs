@@ -9,8 +9,10 @@ use minicbor::{Decode, Encode};
 
 use crate::model::Device;
 
-/// Maximum number of ended sessions that are remembered per device.
+/// So many ended sessions of a device keep their keys. Below feature level 11, no more are known.
 pub(crate) const ENDED_MAX: usize = 4;
+/// So many ended sessions of a device wait for the uplinks that a member may have buffered.
+const AWAITED_MAX: usize = 512;
 
 /// An ended session. A buffered uplink already includes its decrypted payload, so the cluster can
 /// accept it without the session keys.
@@ -97,8 +99,9 @@ impl Device {
         let mut all = self.ended_sessions.take().unwrap_or_default();
         all.retain(|one| one.ended > horizon.settled || one.awaited(horizon).is_some());
         all.push(ended);
-        let excess = all.len().saturating_sub(ENDED_MAX);
-        all.drain(..excess);
+        let limit = if horizon.keeps_many_sessions { AWAITED_MAX } else { ENDED_MAX };
+        all.drain(..all.len().saturating_sub(limit));
+        all.iter_mut().rev().skip(ENDED_MAX).for_each(|one| one.kept = None);
         self.ended_sessions = Some(all);
     }
 
@@ -117,6 +120,7 @@ impl Device {
     /// Call this when an operator's command ends all of the device's sessions.
     pub(crate) fn remember_sessions(&mut self, horizon: Option<GapHorizon>) {
         self.end_replaced(|_| true, horizon);
+        self.end_candidates(|_| true, horizon);
         self.drop_kept_sessions(|_| false);
         let Some(now) = horizon else { return };
         let sessions = [&self.session, &self.pending_session].map(Option::as_ref);

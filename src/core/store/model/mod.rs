@@ -9,6 +9,7 @@ mod earlier_replies;
 mod ended_sessions;
 mod gateway;
 mod gateway_credentials;
+mod local_joins;
 mod profile;
 mod recent_uplinks;
 mod replaced_sessions;
@@ -26,6 +27,7 @@ pub use gateway::{Gateway, GatewayPlan, GatewayReport};
 pub use gateway_credentials::{
     Credential, CredentialChange, CredentialCheck, CredentialKind, GatewayCredentials,
 };
+pub use local_joins::{LocalJoin, LocalJoins};
 pub use lorawan::Location;
 pub(crate) use mac::transition::GapHorizon;
 pub use profile::{

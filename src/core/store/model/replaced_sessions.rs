@@ -15,16 +15,17 @@ use super::{Device, EndedSession, GapHorizon};
 pub(crate) const REPLACED_MAX: usize = 7;
 
 impl Device {
-    /// Returns all sessions in which the device may send: the current one, the pending one, and
-    /// the replaced ones.
+    /// Returns all sessions in which the device may send: the current one, the pending one, the
+    /// replaced ones, and the candidates that local joins have left.
     pub fn sessions(&self) -> impl Iterator<Item = &DeviceSession> + Clone {
         let replaced = self.replaced_sessions.iter().flatten();
-        self.session.iter().chain(&self.pending_session).chain(replaced)
+        self.session.iter().chain(&self.pending_session).chain(replaced).chain(self.candidates())
     }
 
     pub(crate) fn sessions_mut(&mut self) -> impl Iterator<Item = &mut DeviceSession> {
         let replaced = self.replaced_sessions.iter_mut().flatten();
-        self.session.iter_mut().chain(&mut self.pending_session).chain(replaced)
+        let candidates = self.local_joins.iter_mut().flat_map(|local| &mut local.candidates);
+        self.session.iter_mut().chain(&mut self.pending_session).chain(replaced).chain(candidates)
     }
 
     /// Returns whether the next join ends a session that the device has not used.

@@ -75,6 +75,9 @@ pub enum Command {
     /// Accept a join-request whose MIC is valid.
     #[n(3)]
     AcceptJoin(#[n(0)] Box<AcceptJoin>),
+    /// Record a join that a node has answered without a quorum.
+    #[n(115)]
+    AcceptLocalJoin(#[n(0)] Box<crate::model::LocalJoin>),
     /// Choose which queue item and which MAC commands to send in a downlink.
     #[n(4)]
     PlanDownlink(#[n(0)] PlanDownlink),

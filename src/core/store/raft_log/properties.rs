@@ -41,6 +41,7 @@ impl Command {
             | Self::AcceptJoin(_)
             | Self::PlanDownlink(_)
             | Self::RecordTxAck(_) => (Frame, None, Single),
+            Self::AcceptLocalJoin(_) => (Frame, Some(F::LocalJoins), Single),
 
             Self::Bootstrap { .. } | Self::RaiseFeatureLevel(_) => (Write, None, Single),
             Self::Boot { .. } => (Boot, None, Single),

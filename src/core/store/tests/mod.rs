@@ -20,6 +20,7 @@ mod import;
 mod integrations;
 mod item_outcomes;
 mod late_uplinks;
+mod local_joins;
 mod logouts;
 mod merge;
 mod model;
@@ -312,6 +313,7 @@ fn device(dev_eui: DevEui) -> Device {
         heard_by: None,
         ended_sessions: None,
         replaced_sessions: None,
+        local_joins: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         codec_failures: None,

@@ -36,6 +36,7 @@ impl Values<'_> {
                 "reboot" => Ok(HealMode::Reboot),
                 _ => Err(format!("`{text}` is neither merge nor reboot")),
             })?,
+            local_joins: self.minority_joins.read(super::parse::on_or_off)?,
             provisional: self.minority_events.read(|text| match text {
                 "hold" => Ok(false),
                 "provisional" => Ok(true),

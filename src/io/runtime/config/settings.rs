@@ -68,6 +68,8 @@ settings! {
         => needs_second: bool = parse::is_two;
     "minority.events" = "hold", "events of a node without a quorum: hold them, or provisional"
         => minority_events;
+    "minority.joins" = "on", "whether a node without a quorum answers join-requests: on or off"
+        => minority_joins;
     "tls.certificate" = "", "PEM file with this node's certificate, followed by its chain"
         => tls_certificate;
     "tls.key" = "", "PEM file with the private key of this certificate"

@@ -1,6 +1,6 @@
 //! Handles over-the-air activation (OTAA) of devices. The node builds the join-accept before it
 //! proposes the activation to the Raft log. The node sends the join-accept only after the cluster
-//! has committed the activation.
+//! has committed the activation. Without a quorum, `local_join` takes over.
 //!
 //! Source: LoRaWAN 1.0.4 §6.2, 1.1 §6.2.
 
@@ -13,6 +13,7 @@ use lorawan::{
 use planted_bugs::Bug;
 use rand_chacha::rand_core::Rng as _;
 
+use super::local_join::local_join_time;
 use crate::machine::Mac;
 use crate::machine::answer::downlink::{data_windows, join_windows};
 use crate::machine::effect::{Effect, FrameOutcome};
@@ -24,8 +25,8 @@ use crate::machine::send::candidates::candidates;
 use crate::machine::send::outgoing::Outgoing;
 use crate::machine::views::{Devices, JoinView};
 use crate::{
-    AcceptJoin, EXTRA_CHANNELS_MAX, JoinReply, MacProfile, MacVersion, RECEPTIONS_MAX, Rejoin,
-    RequestId, RxWindows, SessionKeys,
+    AcceptJoin, EXTRA_CHANNELS_MAX, JoinLane, JoinReply, MacProfile, MacVersion, RECEPTIONS_MAX,
+    Rejoin, RequestId, RxWindows, SessionKeys,
 };
 
 /// The highest possible JoinNonce. JoinNonce is a 24-bit field.
@@ -51,12 +52,14 @@ impl Mac {
         flow: &mut Flow,
         nonce: Option<JoinNonce>,
     ) {
-        match self.build_join(devices, flow, nonce) {
+        match self.build_join(devices, flow, nonce, None) {
             Ok((join, join_accept)) => {
                 let request = self.draw_request();
+                let local_at = local_join_time(devices, flow);
                 if let Body::Join(body) = &mut flow.body {
                     body.join = Some(join.clone());
                     body.join_accept = join_accept;
+                    body.local_at = local_at.filter(|_| body.local_accept.is_none());
                 }
                 flow.await_commit(flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1, request);
                 self.effects.push_back(Effect::Join { request, join: Box::new(join) });
@@ -65,11 +68,13 @@ impl Mac {
         }
     }
 
-    fn build_join(
+    /// * `lane`: the lane of the DevAddr, for a local join.
+    pub(super) fn build_join(
         &mut self,
         devices: &impl Devices,
         flow: &Flow,
         nonce: Option<JoinNonce>,
+        lane: Option<JoinLane>,
     ) -> Result<(AcceptJoin, Bytes), UplinkError> {
         let (FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin }, Body::Join(body)) =
             (flow.key, &flow.body)
@@ -89,7 +94,7 @@ impl Mac {
             return Err(UplinkError::JoinNonceExhausted { dev_eui, next });
         }
         let region = region_of(dev_eui, profile)?;
-        let dev_addr = self.draw_dev_addr(devices);
+        let dev_addr = self.draw_dev_addr(devices, lane);
         let net_id = self.config.net_id;
         let app_key = app_key.filter(|_| profile.mac_version.is_1_1() && devices.supports_1_1());
         let keys = SessionKeys::from(match &app_key {
@@ -131,12 +136,13 @@ impl Mac {
     /// Picks a random device address from this network's address ranges. If every random pick is
     /// already in use, the function returns the last pick anyway, because LoRaWAN allows devices to
     /// share a DevAddr.
-    fn draw_dev_addr(&mut self, devices: &impl Devices) -> DevAddr {
+    fn draw_dev_addr(&mut self, devices: &impl Devices, lane: Option<JoinLane>) -> DevAddr {
         let prefixes = &self.config.dev_addr_prefixes;
         let mut drawn = DevAddr::default();
         for _ in 0..DRAWS_MAX {
             let which = self.rng.next_u32() as usize % prefixes.len().max(1);
             let random = self.rng.next_u32();
+            let random = lane.map_or(random, |lane| random - random % JoinLane::COUNT + lane.0);
             drawn = prefixes.get(which).map_or(drawn, |prefix| prefix.fill(random));
             if !devices.is_dev_addr_taken(drawn) {
                 break;
@@ -161,7 +167,7 @@ impl Mac {
                 return self.flows.put(id, flow);
             };
             match reply {
-                JoinReply::Accepted { .. } => self.send_join_accept(now, devices, &mut flow),
+                JoinReply::Accepted { .. } => self.send_join_accept(now, devices, &mut flow, 1),
                 JoinReply::JoinNonceMoved { next } if body.rebuilt < REBUILDS_MAX => {
                     body.rebuilt += 1;
                     self.propose_join(now, devices, &mut flow, Some(next));
@@ -183,7 +189,14 @@ impl Mac {
         self.flows.put(id, flow);
     }
 
-    fn send_join_accept(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+    /// * `first_window`: with 2, RX1 is tried only if no gateway takes the frame for RX2.
+    pub(super) fn send_join_accept(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        first_window: u8,
+    ) {
         let dev_eui = flow.key.dev_eui();
         let Body::Join(body) = &flow.body else { return };
         let Some(join) = &body.join else { return };
@@ -206,7 +219,7 @@ impl Mac {
             None => join_windows(flow.region, flow.frequency_hz, body.dr),
         };
         let (delay, bytes) = (self.config.gateway_delay, body.join_accept.clone());
-        let outgoing =
+        let mut outgoing =
             candidates(devices, &flow.copies, &windows, delay, (bytes.len(), Some(now.instant)))
                 .map(|candidates| Outgoing {
                     dev_eui,
@@ -216,6 +229,9 @@ impl Mac {
                     priority: Priority::JoinAccept,
                     candidates,
                 });
+        if let (Ok(outgoing), 2) = (&mut outgoing, first_window) {
+            outgoing.candidates.make_contiguous().sort_by_key(|one| one.window.number != 2);
+        }
         self.recent.note_flow(flow);
         flow.trace.decide(now, &joined);
         self.report_frame(now, dev_eui, best, joined);

@@ -2,4 +2,5 @@
 
 pub(super) mod dev_addr;
 mod join;
+mod local_join;
 pub(super) mod rejoin;

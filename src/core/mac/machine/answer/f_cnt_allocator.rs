@@ -27,17 +27,25 @@ use crate::{DeviceSession, FCntRange, NodeId, SessionEpoch};
 /// counters that are reserved for the evicted device.
 const DEVICES_MAX: usize = 131_072;
 
+/// A device's sessions follow each other, so one entry serves them all. But the session of a local
+/// join has an entry of its own, because a device can turn out to have it after it seemed over.
+type Key = (DevEui, Option<SessionEpoch>);
+
+fn key(dev_eui: DevEui, epoch: SessionEpoch) -> Key {
+    (dev_eui, epoch.is_local().then_some(epoch))
+}
+
 /// For each device, the next downlink frame counter that this node will use from its reserved
 /// range.
 #[derive(Debug, Default)]
 pub(crate) struct FCntAllocator {
-    by_device: BTreeMap<DevEui, LocalRange>,
+    by_device: BTreeMap<Key, LocalRange>,
     /// The highest AFCntDown that this node has sent to each device.
-    last_a_sent: BTreeMap<DevEui, (SessionEpoch, u32)>,
+    last_a_sent: BTreeMap<Key, (SessionEpoch, u32)>,
     /// Records, for each device, how far this node had advanced the downlink frame counter before
     /// it restarted. Consulted only for devices that are missing from `by_device`. `None` if the
     /// node does not have this information.
-    persisted: Option<BTreeMap<DevEui, PersistedFCnt>>,
+    persisted: Option<BTreeMap<Key, PersistedFCnt>>,
     has_evicted: bool,
 }
 
@@ -97,8 +105,9 @@ impl FCntAllocator {
     /// Allows a restarted node to keep using the downlink frame counters that were reserved for it
     /// before the restart. A node that cannot reach the cluster has no way to get new frame
     /// counters.
-    pub(crate) fn restore(&mut self, used: BTreeMap<DevEui, PersistedFCnt>) {
-        self.persisted = Some(used);
+    pub(crate) fn restore(&mut self, used: impl IntoIterator<Item = (DevEui, PersistedFCnt)>) {
+        let keyed = used.into_iter().map(|(dev_eui, one)| (key(dev_eui, one.session_epoch), one));
+        self.persisted = Some(keyed.collect());
     }
 
     /// Gives up all of this node's reserved ranges, because the cluster has recorded its restart. A
@@ -121,12 +130,13 @@ impl FCntAllocator {
     pub(crate) fn track(&mut self, dev_eui: DevEui, session: &DeviceSession, own: NodeId) {
         let reserved = session.n_f_cnt_down.range.filter(|range| range.owner == own);
         let (Some(range), Some(before)) = (reserved, &self.persisted) else { return };
-        let local = self.by_device.get(&dev_eui);
+        let key = key(dev_eui, session.epoch);
+        let local = self.by_device.get(&key);
         let known = local.map(|local| (local.epoch, local.range.owner_epoch));
         if known == Some((session.epoch, range.owner_epoch)) {
             return;
         }
-        let used = local.map(LocalRange::used).or_else(|| before.get(&dev_eui).copied());
+        let used = local.map(LocalRange::used).or_else(|| before.get(&key).copied());
         let Some(next) = first_unused(used, session.epoch, range) else { return };
         let local =
             LocalRange { epoch: session.epoch, range, next, last_sent: next.checked_sub(1) };
@@ -134,23 +144,24 @@ impl FCntAllocator {
     }
 
     fn insert(&mut self, dev_eui: DevEui, local: LocalRange) {
-        if self.by_device.len() >= DEVICES_MAX && !self.by_device.contains_key(&dev_eui) {
+        let key = key(dev_eui, local.epoch);
+        if self.by_device.len() >= DEVICES_MAX && !self.by_device.contains_key(&key) {
             self.by_device.pop_first();
             (self.persisted, self.has_evicted) = (None, true);
         }
-        self.by_device.insert(dev_eui, local);
+        self.by_device.insert(key, local);
     }
 
     /// Returns the downlink frame counter that this node would use next in the session, or `None`
     /// if the node has no reserved range.
     pub(crate) fn next(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<u32> {
-        let local = self.by_device.get(&dev_eui)?;
+        let local = self.by_device.get(&key(dev_eui, epoch))?;
         (local.epoch == epoch).then_some(local.next)
     }
 
     /// Returns whether this node has an unused downlink frame counter reserved for the session.
     pub(crate) fn has_f_cnt(&self, dev_eui: DevEui, epoch: SessionEpoch) -> bool {
-        let local = self.by_device.get(&dev_eui).filter(|local| local.epoch == epoch);
+        let local = self.by_device.get(&key(dev_eui, epoch)).filter(|local| local.epoch == epoch);
         local.is_some_and(|local| local.next < local.range.hi)
     }
 
@@ -158,7 +169,8 @@ impl FCntAllocator {
     /// the given session. Each new range has a higher `owner_epoch` than the device's previous
     /// range. Returns `None` if no downlink frame counters are reserved for this node.
     pub(crate) fn owner_epoch(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<u32> {
-        let local = self.by_device.get(&dev_eui).filter(|local| local.epoch == epoch)?;
+        let local =
+            self.by_device.get(&key(dev_eui, epoch)).filter(|local| local.epoch == epoch)?;
         Some(local.range.owner_epoch)
     }
 
@@ -182,7 +194,7 @@ impl FCntAllocator {
         epoch: SessionEpoch,
         range: FCntRange,
     ) {
-        let local = self.by_device.get(&dev_eui).copied();
+        let local = self.by_device.get(&key(dev_eui, epoch)).copied();
         let known = local.filter(|local| local.epoch == requested || local.epoch == epoch);
         let is_old = match (local, known) {
             (_, Some(known)) => known.range.owner_epoch > range.owner_epoch,
@@ -206,7 +218,8 @@ impl FCntAllocator {
     ///   already been sent. A device ignores a downlink whose frame counter is lower than the last
     ///   one it received.
     pub(crate) fn may_send(&mut self, dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32) -> bool {
-        let local = self.by_device.get_mut(&dev_eui).filter(|local| local.epoch == epoch);
+        let local =
+            self.by_device.get_mut(&key(dev_eui, epoch)).filter(|local| local.epoch == epoch);
         let Some(local) = local else { return true };
         if local.last_sent.is_some_and(|left| left > f_cnt) && !disordered() {
             return false;
@@ -220,7 +233,7 @@ impl FCntAllocator {
         if self.last_a_sent.len() >= DEVICES_MAX {
             self.last_a_sent.pop_first();
         }
-        let last = self.last_a_sent.entry(dev_eui).or_default();
+        let last = self.last_a_sent.entry(key(dev_eui, epoch)).or_default();
         *last = (epoch, f_cnt).max(*last);
         *last == (epoch, f_cnt)
     }
@@ -232,7 +245,8 @@ impl FCntAllocator {
         dev_eui: DevEui,
         epoch: SessionEpoch,
     ) -> Option<(u32, FCntRange)> {
-        let local = self.by_device.get_mut(&dev_eui).filter(|local| local.epoch == epoch)?;
+        let local =
+            self.by_device.get_mut(&key(dev_eui, epoch)).filter(|local| local.epoch == epoch)?;
         let f_cnt = local.next;
         let range = local.range;
         assert!(f_cnt >= range.lo, "a frame counter never lies below its range");
@@ -327,7 +341,7 @@ mod tests {
             let mut allocator = FCntAllocator::default();
             allocator.track(DEVICE, session, OWNER);
             assert_eq!(allocator.next(DEVICE, session.epoch), None, "it is not cut off");
-            allocator.restore(used.into_iter().collect());
+            allocator.restore(used);
             allocator.track(DEVICE, session, OWNER);
             allocator.allocate(DEVICE, session.epoch).map(|(f_cnt, _)| f_cnt)
         };

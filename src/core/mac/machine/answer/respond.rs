@@ -52,7 +52,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The data that this node needs to answer an uplink.
 pub(crate) struct DownlinkContext<'a> {
-    view: SessionView<'a>,
+    pub(crate) view: SessionView<'a>,
     pub(crate) windows: Vec<Window>,
     pub(crate) answers: MacAnswers,
     /// Whether the uplink requires a downlink even if there are no MAC requests or queued items to

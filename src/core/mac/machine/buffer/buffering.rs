@@ -9,8 +9,6 @@
 //! windows. MAC requests and queued downlinks must wait for a Raft commit. When the cluster regains
 //! a quorum, the node proposes its buffered uplinks to the Raft log, oldest first.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use lorawan::DevEui;
@@ -196,7 +194,7 @@ impl Mac {
 
     /// Allows a restarted node to keep using the downlink frame counters that were reserved for it
     /// before the restart. Call this if the node booted while partitioned from the cluster.
-    pub fn restore_f_cnt(&mut self, used: BTreeMap<DevEui, PersistedFCnt>) {
+    pub fn restore_f_cnt(&mut self, used: impl IntoIterator<Item = (DevEui, PersistedFCnt)>) {
         self.f_cnts.restore(used);
     }
 
@@ -276,13 +274,18 @@ impl Mac {
         let id = FrameId::of(&body.accept);
         let Some(entry) = self.buffer.get(&id) else { return self.done(now, flow) };
         let is_safe = entry.on_disk && entry.replica != ReplicaState::Requested;
+        let awaits_join = devices.is_uncommitted(id.dev_eui, id.session_epoch);
+        let mask = match awaits_join {
+            true => self.masks.request(now.wall, &context, &body.accept),
+            false => Vec::new(),
+        };
+        let is_due = context.due || !mask.is_empty();
         // A device repeats certain "sticky" MAC answers in every uplink until it receives a
         // downlink. Any downlink makes the device assume that its sticky answer was delivered. The
         // device then stops repeating the answer, so losing the buffered uplink would lose the
         // answer for good. If an uplink contains a sticky MAC answer, the node therefore sends no
         // downlink until the uplink is committed.
-        let can =
-            context.due && !context.answers.sticky && !body.resets && self.buffer.is_newest(&id);
+        let can = is_due && !context.answers.sticky && !body.resets && self.buffer.is_newest(&id);
         self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
         let proposal = self.plan_of(&context, body, false);
         let planned = expected_plan(now, devices, &context, &proposal);
@@ -290,7 +293,7 @@ impl Mac {
         let has_f_cnt = devices.has_disk()
             && self.owns_newest_range(&proposal, &context)
             && self.f_cnts.has_f_cnt(id.dev_eui, id.session_epoch);
-        let waits = !can || !is_safe || !has_f_cnt || !planned.is_empty();
+        let waits = !can || !is_safe || !has_f_cnt || !planned.is_empty() && !awaits_join;
         if waits && !is_last_call {
             flow.stage = Stage::Buffered { request, is_last_call: true };
             flow.deadline = context.latest.saturating_sub(RESPONSE_MARGIN).max(now.instant);
@@ -314,7 +317,11 @@ impl Mac {
         if let Some(why) = self.cannot_send(now, devices, flow, &context) {
             return self.leave_unanswered(now, flow, why);
         }
-        let content = bare(devices, &context, body);
+        let mut content = bare(devices, &context, body);
+        if !mask.is_empty() {
+            self.masks.note_sent(&body.accept);
+            content.mac_commands.extend(mask);
+        }
         if has_f_cnt && self.compose(now, devices, flow, &context, &content) {
             self.buffer.mark_acked(&id);
         } else {
@@ -451,7 +458,7 @@ impl Mac {
 
     /// If the cluster has a quorum, proposes the buffered uplinks that are ready for another
     /// attempt.
-    pub(crate) fn propose_buffered(&mut self, now: Now) {
+    pub(crate) fn propose_buffered(&mut self, now: Now, devices: &impl Devices) {
         if self.buffer.next_scan.is_none_or(|at| at > now.instant) {
             return;
         }
@@ -459,9 +466,11 @@ impl Mac {
         let Some(since) = self.buffer.quorum_since else { return };
         let own = self.config.owner;
         let quorum_for = now.instant.since(since);
-        let is_due = |entry: &BufferedUplink| {
+        let is_due = |id: &FrameId, entry: &BufferedUplink| {
             let patience = if entry.primary == own { CATCH_UP_DELAY } else { PRIMARY_TIMEOUT };
-            entry.due <= now.instant && quorum_for >= patience
+            // The log would refuse an uplink that comes before the join of its session.
+            let awaits_join = devices.is_uncommitted(id.dev_eui, id.session_epoch);
+            entry.due <= now.instant && quorum_for >= patience && !awaits_join
         };
         while let Some(id) = self.buffer.next(is_due) {
             let Some(entry) = self.buffer.get_mut(&id) else { break };

@@ -1,5 +1,7 @@
 //! Keeps the uplinks that the cluster cannot commit yet, or whose session this node does not know.
 
 pub(super) mod buffering;
+pub(super) mod channel_mask;
+pub(super) mod other_lanes;
 pub(super) mod unverified;
 pub(super) mod uplink_buffer;

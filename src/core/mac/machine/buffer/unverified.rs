@@ -80,13 +80,22 @@ impl UnverifiedUplinks {
 impl Mac {
     /// Saves an uplink that failed verification, if the uplink might belong to a session that this
     /// node does not know yet.
-    pub(crate) fn save_unverified(&mut self, now: Now, rx: &Uplink, error: &UplinkError) {
+    pub(crate) fn save_unverified(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        rx: &Uplink,
+        error: &UplinkError,
+    ) {
         let may_be_new = matches!(
             error,
             UplinkError::UnknownDevAddr { ours: true, .. }
                 | UplinkError::Mic { .. }
                 | UplinkError::MicContext { .. }
         );
+        if may_be_new {
+            self.other_lanes.note(now.wall, devices, rx);
+        }
         // After a network partition heals, the node can take a few seconds to learn about device
         // sessions that were created in the meantime.
         let [.., last] = RETRY_DELAYS;

@@ -378,14 +378,17 @@ impl UplinkBuffer {
     /// proposal in flight, so that the device's uplinks reach the Raft log in order.
     ///
     /// * `is_due`: a predicate that returns whether an uplink is ready to be proposed now.
-    pub(crate) fn next(&self, is_due: impl Fn(&BufferedUplink) -> bool) -> Option<FrameId> {
+    pub(crate) fn next(
+        &self,
+        is_due: impl Fn(&FrameId, &BufferedUplink) -> bool,
+    ) -> Option<FrameId> {
         if self.busy.len() >= PROPOSED_MAX {
             return None;
         }
         let mut first = self.waiting.iter().take(SCANNED_MAX).map(|(_, id)| *id);
         first.find(|id| {
             let uplink = self.frames.get(id);
-            !self.busy.contains(&id.dev_eui) && uplink.is_some_and(&is_due)
+            !self.busy.contains(&id.dev_eui) && uplink.is_some_and(|one| is_due(id, one))
         })
     }
 
@@ -456,14 +459,14 @@ mod tests {
             buffer.insert(id(device, f_cnt), uplink(at, 10));
         }
         let request = RequestId([1; 16]);
-        assert_eq!(buffer.next(|_| true), Some(id(1, 5)));
+        assert_eq!(buffer.next(|_, _| true), Some(id(1, 5)));
         buffer.proposed(&id(1, 5), request, None);
-        assert_eq!(buffer.next(|_| true), Some(id(2, 1)));
-        assert_eq!(buffer.next(|uplink| uplink.late), None);
+        assert_eq!(buffer.next(|_, _| true), Some(id(2, 1)));
+        assert_eq!(buffer.next(|_, uplink| uplink.late), None);
         assert_eq!(buffer.proposal_ended(request), Some(id(1, 5)));
         assert_eq!(buffer.proposal_ended(request), None);
         buffer.remove(&id(1, 5));
-        assert_eq!(buffer.next(|_| true), Some(id(1, 6)));
+        assert_eq!(buffer.next(|_, _| true), Some(id(1, 6)));
         assert!(!buffer.is_newest(&id(1, 5)) && buffer.is_newest(&id(1, 6)));
     }
 }

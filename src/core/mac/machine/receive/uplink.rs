@@ -5,7 +5,6 @@
 //! the cluster as a Raft proposal. Depending on the cluster's reply, the node either answers the
 //! device or rejects the frame.
 
-use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use lorawan::{CrcStatus, Direction, Frame, Signed, Uplink};
 use rand_chacha::rand_core::Rng as _;
@@ -92,7 +91,7 @@ impl Mac {
             return Ok(());
         }
         if let Some(error) = self.refusals.find(now.instant, &rx.phy_payload) {
-            self.save_unverified(now, &rx, &error);
+            self.save_unverified(now, devices, &rx, &error);
             return Err(error);
         }
         let frames = self.flows.len();
@@ -103,7 +102,7 @@ impl Mac {
         if let Err(error) = &taken {
             tracing::trace!(gateway = %rx.gateway, reason = error.reason(), "frame refused");
             let until = now.instant + self.config.dedup;
-            self.save_unverified(now, &rx, error);
+            self.save_unverified(now, devices, &rx, error);
             if !error.concerns_one_copy() {
                 self.refusals.insert(until, rx.phy_payload, error.clone());
             }
@@ -158,13 +157,13 @@ impl Mac {
             Frame::JoinRequest(signed) => {
                 let (region, dr, frequency_hz) = verify_join(devices, signed, rx)
                     .map_err(|error| self.recent.explain_join(now.instant, rx, error))?;
-                let body = JoinBody { dr, join: None, join_accept: Bytes::new(), rebuilt: 0 };
+                let body = JoinBody { dr, ..JoinBody::default() };
                 (join_key(signed), region, frequency_hz, Body::Join(Box::new(body)))
             }
             Frame::Rejoin(signed) => {
                 let (key, (region, dr, frequency_hz)) = verify_rejoin(devices, signed, rx)
                     .map_err(|error| self.recent.explain_join(now.instant, rx, error))?;
-                let body = JoinBody { dr, join: None, join_accept: Bytes::new(), rebuilt: 0 };
+                let body = JoinBody { dr, ..JoinBody::default() };
                 (key, region, frequency_hz, Body::Join(Box::new(body)))
             }
             Frame::Data(_) | Frame::JoinAccept(_) | Frame::Proprietary(_) => {
@@ -352,11 +351,19 @@ impl Mac {
                 let here = flow.copies.iter().any(|copy| copy.via.is_none());
                 let via = flow.copies.first().and_then(|best| best.via).filter(|_| !here);
                 accept.received_by = devices.better_owner(accept, via);
+                let awaits_join = devices.is_uncommitted(accept.dev_eui, accept.session_epoch);
+                accept.late |= awaits_join;
                 let accept = Box::new(accept.clone());
                 let request = self.draw_request();
                 flow.await_commit(now.instant + PROPOSAL_TIMEOUT, request);
-                flow.may_buffer_at(now.instant + BUFFER_AFTER);
-                self.effects.push_back(Effect::Accept { request, accept });
+                if !awaits_join {
+                    flow.may_buffer_at(now.instant + BUFFER_AFTER);
+                    self.effects.push_back(Effect::Accept { request, accept });
+                } else if !self.buffer_uplink(now, devices, flow, request, false) {
+                    // The buffer is full. This counts the loss.
+                    self.keep_late(now, &accept);
+                    self.give_up(now, flow);
+                }
             }
         }
     }
@@ -524,7 +531,7 @@ impl Flow {
     /// that arrives after the deadline is of no use.
     pub(crate) fn await_commit(&mut self, until: Instant, request: RequestId) {
         self.stage = Stage::Committing { request, again: false, until, may_buffer: false };
-        self.deadline = until;
+        self.deadline = self.commit_deadline(until);
         self.pending.push(Pending::Request(request));
     }
 

@@ -29,8 +29,14 @@ use crate::{
 pub(super) const GATEWAY: GatewayEui = GatewayEui::from_be_bytes([1, 2, 3, 4, 5, 6, 7, 8]);
 pub(super) const SECOND: GatewayEui = GatewayEui::from_be_bytes([2, 2, 3, 4, 5, 6, 7, 8]);
 /// Skipped uplinks are awaited for as long as a test lasts.
-pub(super) const HORIZON: GapHorizon =
-    GapHorizon { index: 1, settled: 0, clock_s: 0, late_max_s: 86_400, may_repeat: false };
+pub(super) const HORIZON: GapHorizon = GapHorizon {
+    index: 1,
+    settled: 0,
+    clock_s: 0,
+    late_max_s: 86_400,
+    may_repeat: false,
+    keeps_many_sessions: true,
+};
 /// The simulated wall-clock time at the start of each test, in seconds since the Unix epoch.
 const WALL_ORIGIN_SECS: i64 = 1_790_000_000;
 
@@ -416,6 +422,7 @@ impl World {
                     self.mac.handle_buffered(now, write.token);
                 }
             }
+            Effect::BufferJoin(_) => unreachable!("this node has no lane"),
             Effect::Unbuffer { id: name, outcome } => self.seen.forgotten.push((name, outcome)),
             Effect::AnnounceBuffered(accept) => self.seen.announced.push(FrameId::of(&accept)),
             Effect::Decode { id, .. } => self.seen.decodes.push(id),

@@ -85,6 +85,7 @@ impl State {
             applied.changes.push(Change::Member(node));
         }
         self.members.insert(node, Member { boot, feature_level, booted_at, identity, ..known });
+        self.assign_join_lanes();
         self.revoke_ranges(node);
         self.disconnect_clients_of(node, applied);
         Ok(Reply::Done)
@@ -131,6 +132,7 @@ impl State {
             self.events.count_ticks_from(self.core.ticks);
         }
         self.core.feature_level = level;
+        self.assign_join_lanes();
         Ok(Reply::Done)
     }
 }

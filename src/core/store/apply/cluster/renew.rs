@@ -15,7 +15,7 @@ use clock::{Duration, WallTime};
 use imbl::OrdMap;
 use lorawan::{DevEui, JoinNonce};
 use mac::transition::raise_next;
-use mac::{DeviceSession, DownlinkCounter, MacVersion, NodeId};
+use mac::{DeviceSession, DownlinkCounter, JoinLane, MacVersion, NodeId};
 use planted_bugs::Bug;
 
 use super::members::ADMITTED_ABOVE;
@@ -25,12 +25,13 @@ use crate::levels::RESTORED_LEVEL;
 use crate::limits::FEATURE_LEVEL;
 use crate::model::Device;
 use crate::state::{Cluster, Parent, RetiredFCnts};
-use crate::{Event, EventRecord, Id, Member, Reply, State};
+use crate::{Event, EventRecord, Feature, Id, Member, Reply, State};
 
 /// Minimum amount by which each downlink frame counter is advanced after a restore or recovery. A
 /// device must rejoin if it has already received frame counters higher than the advanced value.
 pub const SKIPPED_MIN: u32 = 4_096;
-/// Minimum amount by which each device's JoinNonce is advanced after a restore or recovery.
+/// Minimum amount by which each device's JoinNonce is advanced after a restore or recovery. It is
+/// twice [`mac::LOCAL_NONCE_WINDOW`].
 const JOIN_NONCES_SKIPPED: u32 = 4_096;
 /// A JoinNonce has 24 bits, so every valid JoinNonce is below this value. When a device's JoinNonce
 /// counter reaches this value, the device can no longer join.
@@ -156,6 +157,7 @@ impl State {
         // `log_end + 1` is in fact the one that starts the new leader's term. The leader's first
         // entry admits no member, so no other member can be assigned the same ID.
         self.members = OrdMap::unit(NodeId(ADMITTED_ABOVE + log_end + 1), member);
+        self.core.join_lanes = None;
         self.renew_history(renewal.elapsed);
         self.events.forget_below(renewal.first_event);
         let mut applied = Applied::default();
@@ -174,7 +176,8 @@ impl State {
         self.renew_retired(renewal.end_sessions);
         self.skip_multicast_f_cnts(renewal.elapsed, renewal.end_sessions);
         self.renew_fuota(&mut applied);
-        self.core.join_nonce_floor = later(self.core.join_nonce_floor, renewal.elapsed);
+        self.core.join_nonce_floor =
+            later(self.core.join_nonce_floor, self.join_nonces_to_skip(renewal.elapsed));
         renewed.events = applied.events;
         Some(renewed)
     }
@@ -188,11 +191,13 @@ impl State {
     ) {
         let Renewal { elapsed, end_sessions, .. } = *renewal;
         let expected = renewal.usage.expected(dev_eui, elapsed);
+        let join_nonces = self.join_nonces_to_skip(elapsed);
         let joined = self.change_device(dev_eui, |device| {
             if end_sessions {
                 (device.pending_session, device.replaced_sessions) = (None, None);
+                device.end_candidates(|_| true, None);
             }
-            device.skip_f_cnts(expected, elapsed, end_sessions);
+            device.skip_f_cnts(expected, elapsed, join_nonces, end_sessions);
             device.session.as_ref().is_some_and(|session| !session.abp)
         });
         if end_sessions && joined == Some(true) {
@@ -221,13 +226,22 @@ impl State {
         }
         self.core.copied_at = Some(copied_at);
         let elapsed = self.core.now.since(copied_at);
+        let join_nonces = self.join_nonces_to_skip(elapsed);
         for dev_eui in self.devices.keys().copied().collect::<Vec<_>>() {
-            self.change_device(dev_eui, |device| device.skip_f_cnts(0, elapsed, false));
+            self.change_device(dev_eui, |device| {
+                device.skip_f_cnts(0, elapsed, join_nonces, false)
+            });
         }
         self.renew_retired(false);
         self.skip_multicast_f_cnts(elapsed, false);
-        self.core.join_nonce_floor = later(self.core.join_nonce_floor, elapsed);
+        self.core.join_nonce_floor = later(self.core.join_nonce_floor, join_nonces);
         Ok(Reply::Done)
+    }
+
+    /// In a cluster with lanes, each join uses up one JoinNonce of every lane.
+    fn join_nonces_to_skip(&self, elapsed: Duration) -> u32 {
+        let per_join = if self.supports(Feature::LocalJoins) { JoinLane::COUNT } else { 1 };
+        JOIN_NONCES_SKIPPED + count(elapsed, JOIN_EVERY) * per_join
     }
 
     /// When a device session ends, the cluster remembers its downlink frame counters in case the
@@ -254,10 +268,10 @@ impl Device {
     /// * `mutes`: whether to block all further downlinks to the device if it uses ABP. OTAA devices
     ///   are not affected. If the server sends no downlinks, it cannot reuse a frame counter. To
     ///   block downlinks, this method sets the session's downlink frame counters to their maximum.
-    fn skip_f_cnts(&mut self, expected: u128, elapsed: Duration, mutes: bool) {
+    fn skip_f_cnts(&mut self, expected: u128, elapsed: Duration, join_nonces: u32, mutes: bool) {
         (self.last_owner, self.last_reply, self.earlier_replies) = (None, None, None);
         if let Some(keys) = &mut self.keys {
-            keys.next_join_nonce = later(keys.next_join_nonce, elapsed);
+            keys.next_join_nonce = later(keys.next_join_nonce, join_nonces);
         }
         for session in self.sessions_mut() {
             let mute = mutes && session.abp;
@@ -295,8 +309,7 @@ fn count(elapsed: Duration, every: Duration) -> u32 {
         .unwrap_or(u32::MAX)
 }
 
-fn later(nonce: JoinNonce, elapsed: Duration) -> JoinNonce {
-    let skipped = JOIN_NONCES_SKIPPED + count(elapsed, JOIN_EVERY);
+fn later(nonce: JoinNonce, skipped: u32) -> JoinNonce {
     JoinNonce(nonce.0.saturating_add(skipped).min(JOIN_NONCE_END))
 }
 

@@ -54,9 +54,10 @@ impl State {
             && leaves_open
             && !planted_bugs::planted(Bug::PendingSessionEnds);
         let is_full = keeps_unused && device.has_most_unused_sessions();
+        let next = device.keys.as_ref().map(|keys| self.committed_join_nonce(keys.next_join_nonce));
         let reply = self.change_device(join.dev_eui, |device| {
             let unused = device.pending_session.clone();
-            let reply = Reply::Join(accept(device, &profile, join, now));
+            let reply = Reply::Join(accept(device, &profile, join, next.unwrap_or_default(), now));
             if matches!(reply, Reply::Join(JoinReply::Accepted { .. })) {
                 match unused {
                     Some(unused) if keeps_unused => device.keep_replaced(unused, horizon),
@@ -89,7 +90,7 @@ impl State {
             }
             let (join_eui, dev_nonce) = (join.join_eui, join.dev_nonce);
             let source = match join.rejoin {
-                Some(_) => EventSource::Rejoin(session_epoch),
+                Some(_) => EventSource::Session(session_epoch),
                 None => EventSource::Join { join_eui, dev_nonce },
             };
             let mut events = EventWriter::of(self, applied, &device);
@@ -123,6 +124,7 @@ fn accept(
     device: &mut Device,
     profile: &DeviceProfile,
     join: &AcceptJoin,
+    next: JoinNonce,
     now: WallTime,
 ) -> JoinReply {
     let names_us = device.join_eui.is_none_or(|ours| ours == join.join_eui);
@@ -147,7 +149,6 @@ fn accept(
     if is_too_soon {
         return JoinReply::SessionPending;
     }
-    let next = keys.next_join_nonce;
     if next != join.expected_join_nonce {
         return JoinReply::JoinNonceMoved { next };
     }

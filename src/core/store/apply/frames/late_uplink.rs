@@ -25,6 +25,7 @@ impl State {
             clock_s: u32::try_from(self.core.ticks / 1_000_000).unwrap_or(u32::MAX),
             late_max_s: self.late_max_s(),
             may_repeat: false,
+            keeps_many_sessions: self.supports(Feature::LocalJoins),
         })
     }
 
@@ -113,9 +114,8 @@ pub(super) fn accept_behind(
     horizon: GapHorizon,
 ) -> Option<(UplinkReply, Option<Accepted>)> {
     let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
-    let spoke = |session: &&mut DeviceSession| session.epoch == session_epoch;
-    let current = device.session.as_mut().filter(spoke);
-    let (is_new, last, dev_addr) = match current.or(device.pending_session.as_mut().filter(spoke)) {
+    let live = device.sessions_mut().find(|session| session.epoch == session_epoch);
+    let (is_new, last, dev_addr) = match live {
         Some(session) => {
             let last = session.uplink.last.filter(|last| f_cnt <= *last)?;
             let is_last = f_cnt == last && session.uplink.digest == Some(digest);

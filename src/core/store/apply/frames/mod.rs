@@ -5,6 +5,7 @@ mod downlink;
 mod dropped_items;
 mod join;
 mod late_uplink;
+mod local_join;
 mod queue;
 mod unchecked_f_cnt;
 mod uplink;

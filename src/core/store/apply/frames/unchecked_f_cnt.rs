@@ -29,8 +29,8 @@ pub(super) fn apply_unchecked(
     let mut recent = device.recent_uplinks.take().unwrap_or_default();
     let epoch_before = device.session.as_ref().map(|session| session.epoch);
     let f_cnt_before = device.session.as_ref().and_then(|session| session.uplink.last);
-    let mut unused = device.pending_session.iter().chain(device.replaced_sessions.iter().flatten());
-    let activates = unused.any(|session| session.epoch == uplink.session_epoch);
+    let activates = epoch_before != Some(uplink.session_epoch)
+        && device.sessions().any(|session| session.epoch == uplink.session_epoch);
     let (reply, accepted) =
         if uplink.late && !activates && !planted_bugs::planted(Bug::ReusedFCntRefused) {
             accept_late(device, &recent, profile, uplink, time, horizon)

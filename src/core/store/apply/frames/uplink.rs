@@ -17,6 +17,7 @@ use planted_bugs::Bug;
 
 use super::downlink::item_view;
 use super::late_uplink;
+use super::local_join::accept_of_candidate;
 use super::unchecked_f_cnt::apply_unchecked;
 use crate::apply::event_writer::EventWriter;
 use crate::apply::registry::device::drop_in_flight;
@@ -101,7 +102,7 @@ impl State {
         // an ABP session, save its downlink frame counters. An operator might later restore the old
         // ABP keys. The device's downlink frame counters must then continue where they left off.
         let personalised = device.session.as_ref().is_some_and(|session| session.abp);
-        if personalised && device.pending_session.is_some() {
+        if personalised && (device.pending_session.is_some() || !device.candidates().is_empty()) {
             self.retire_sessions(uplink.dev_eui);
         }
         let time = FrameTime {
@@ -142,6 +143,8 @@ impl State {
                 if accepted.queue_changed {
                     self.log_dropped_items(uplink.dev_eui, &queue, applied);
                 }
+                let AcceptUplink { dev_eui, session_epoch, .. } = *uplink;
+                self.announce_local_join(dev_eui, session_epoch, accepted.dev_addr, applied);
                 self.write_uplink(uplink, &accepted, applied);
                 self.note_gateway_clocks(&uplink.receptions);
                 self.app_layer_uplink(uplink, applied);
@@ -260,6 +263,9 @@ pub(super) fn apply_uplink(
     uplink: &AcceptUplink,
     time: &FrameTime,
 ) -> (UplinkReply, Option<Accepted>) {
+    if let Some(result) = accept_of_candidate(device, profile, uplink, time) {
+        return result;
+    }
     if let Some(replaced) = device.take_replaced(uplink.session_epoch) {
         // The pending session stays pending: this uplink may be older than its join-request.
         let pending = device.pending_session.replace(replaced);
@@ -330,10 +336,7 @@ pub(crate) fn accept(
     let (outcome, warnings) = follow_link(session, &profile.mac, uplink, history, time);
     let items_before = device.queue.len();
     let mut settled = if activates {
-        let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
-        let ended = replaced.zip(horizon).map(|(old, now)| EndedSession::after_join(old, now));
-        device.remember_ended(ended, horizon);
-        device.end_replaced(|epoch| epoch < epoch_before, horizon);
+        device.activate_pending(epoch_before, horizon);
         drop_in_flight(device, profile.flush_queue_on_activate && !time.flushes_at_join)
     } else {
         let queue: Vec<_> = device.queue.iter().map(item_view).collect();
@@ -411,7 +414,8 @@ fn follow_link(
     let rekeys = commands.iter().any(|one| matches!(one, UplinkMacCommand::RekeyInd { .. }));
     let warnings = [
         (gives_up && !time.has_dialogue, IGNORES_ADR),
-        (is_1_1 && activates && !rekeys, NO_REKEY),
+        // The RekeyInd after a local join may still be in a buffer.
+        (is_1_1 && activates && !rekeys && !session.epoch.is_local(), NO_REKEY),
         (lacks_gps(session) && !lacked_gps, NO_GPS_TIME),
         (ignores_mask && !time.has_dialogue, IGNORES_MASK),
     ];

@@ -249,7 +249,7 @@ impl State {
 
     pub(crate) fn deactivate(&mut self, dev_eui: DevEui, applied: &mut Applied) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
-        if device.session.is_none() && device.pending_session.is_none() {
+        if device.sessions().next().is_none() {
             return Err(Refusal::NotFound(format!("activation of device {dev_eui}")));
         }
         self.retire_sessions(dev_eui);
@@ -417,6 +417,7 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
         ended_sessions: None,
         recent_uplinks: None,
         replaced_sessions: None,
+        local_joins: None,
         ..value.clone()
     }
 }

@@ -116,20 +116,23 @@ pub(crate) async fn run_pending<W: World>(
     Err(StartError::Ended(StopReason::Rejoin))
 }
 
-/// Applies the uplinks that the node had buffered to its copy of the state, and returns their
-/// events. Their own cluster will never commit them.
+/// Applies the joins and uplinks that the node had buffered to its copy of the state, and returns
+/// their events. Their own cluster will never commit them.
 fn accept_buffered(state: &mut State, frames: &[(bytes::Bytes, bytes::Bytes)]) -> Vec<EventRecord> {
     let mut uplinks: Vec<_> = frames
         .iter()
         .filter_map(|(key, value)| Some(node::buffered_uplink(key, value)?.1))
         .collect();
     uplinks.sort_by_key(|uplink| uplink.received_at);
-    let mut records = Vec::new();
-    for (number, mut uplink) in (0_u128..).zip(uplinks) {
+    let joins = frames.iter().filter_map(|(key, value)| node::buffered_join(key, value));
+    let joins = joins.map(|local| (local.join.received_at, Command::AcceptLocalJoin(local)));
+    let uplinks = uplinks.into_iter().map(|mut uplink| {
         uplink.late = true;
-        let (request, wall) = (RequestId(number.to_be_bytes()), uplink.received_at);
-        let proposals =
-            vec![Proposal { request, command: Command::AcceptUplink(Box::new(uplink)) }];
+        (uplink.received_at, Command::AcceptUplink(Box::new(uplink)))
+    });
+    let mut records = Vec::new();
+    for (number, (wall, command)) in (0_u128..).zip(joins.chain(uplinks)) {
+        let proposals = vec![Proposal { request: RequestId(number.to_be_bytes()), command }];
         let entry = Entry { wall, elapsed_micros: 0, proposals };
         let applied = state.apply(state.applied_index() + 1, &entry);
         records.extend(applied.expect("the index rises, and no feature level is asked for").events);

@@ -1,0 +1,40 @@
+//! Follows the joins that nodes have written to disk in order to answer them without a quorum.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lorawan::{DevAddr, DevEui, DevNonce, JoinNonce};
+use mac::NodeId;
+
+use crate::oracle::{DeviceFact, Fact};
+
+#[derive(Debug, Default)]
+pub(crate) struct LocalJoins {
+    owners: BTreeMap<(DevEui, DevNonce, JoinNonce), NodeId>,
+    /// The nodes that have written the join of each session.
+    disks: BTreeMap<(DevEui, DevAddr), BTreeSet<String>>,
+}
+
+impl LocalJoins {
+    pub(crate) fn observe(&mut self, fact: &Fact) {
+        if let Fact::Device(device, DeviceFact::JoinBuffered(node, join)) = fact {
+            self.owners.insert((*device, join.dev_nonce, join.expected_join_nonce), join.owner);
+            self.disks.entry((*device, join.dev_addr)).or_default().insert(node.clone());
+        }
+    }
+
+    /// Returns the member that has built a join-accept, if `fact` is one of a local join.
+    pub(super) fn owner(&self, fact: &Fact) -> Option<NodeId> {
+        let Fact::JoinAcceptSent { dev_eui, dev_nonce, join_nonce, rejoin: None, .. } = fact else {
+            return None;
+        };
+        self.owners.get(&(*dev_eui, *dev_nonce, *join_nonce)).copied()
+    }
+
+    pub(crate) fn has_session(&self, device: DevEui, dev_addr: DevAddr) -> bool {
+        self.disks.contains_key(&(device, dev_addr))
+    }
+
+    pub(super) fn is_known_to(&self, node: &str, device: DevEui, dev_addr: DevAddr) -> bool {
+        self.disks.get(&(device, dev_addr)).is_some_and(|nodes| nodes.contains(node))
+    }
+}

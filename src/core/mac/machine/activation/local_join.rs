@@ -1,0 +1,116 @@
+//! Answers a join-request that the cluster has not committed in time, because the node has no
+//! quorum.
+//!
+//! The node builds a second join-accept in its own [`crate::JoinLane`], and sends it when the join
+//! is on its disk. The caller then shows the session through [`Devices`] until the log has it.
+
+use clock::{Duration, Instant, Now};
+use rand_chacha::rand_core::Rng as _;
+
+use crate::machine::Mac;
+use crate::machine::effect::{Effect, LogLevel};
+use crate::machine::error::LogCode;
+use crate::machine::flow::{Body, Flow, FlowKey, Stage};
+use crate::machine::receive::forward::Owner;
+use crate::machine::views::Devices;
+use crate::{AcceptJoin, JoinLane};
+
+/// How long the device's owner waits for the commit. That leaves almost two seconds for the disk.
+const OWNER_WAITS: Duration = Duration::from_secs(3);
+/// Another node waits longer, so that it learns of the owner's answer and sends no second one.
+const OTHERS_WAIT: Duration = Duration::from_secs(4);
+
+const NONCES_USED_UP: &str = "the device has joined 128 times while this node had no quorum, and \
+    its next join waits for the quorum: it may not hear its join-accepts";
+
+/// Returns when this node stops waiting for the commit of a join; `None` if it never does. A
+/// rejoin-request can wait, because its device still has a session.
+pub(super) fn local_join_time(devices: &impl Devices, flow: &Flow) -> Option<Instant> {
+    let FlowKey::Join { dev_eui, rejoin: None, .. } = flow.key else { return None };
+    devices.local_join(dev_eui)?;
+    let is_owner = devices.owner(dev_eui) == Owner::Local;
+    Some(flow.opened_at + if is_owner { OWNER_WAITS } else { OTHERS_WAIT })
+}
+
+impl Flow {
+    /// Returns when to look at a frame whose proposal is of use `until` that time.
+    pub(crate) fn commit_deadline(&self, until: Instant) -> Instant {
+        match &self.body {
+            Body::Join(body) => body.local_at.map_or(until, |at| at.min(until)),
+            Body::Data(_) => until,
+        }
+    }
+}
+
+impl Mac {
+    /// Begins a local join if its time has come, and returns whether it had. The proposal stays
+    /// open, and wins if it is committed before the disk has answered.
+    pub(crate) fn handle_local_join_due(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+    ) -> bool {
+        let (Body::Join(body), &Stage::Committing { again, until, .. }) =
+            (&mut flow.body, &flow.stage)
+        else {
+            return false;
+        };
+        if body.local_at.take_if(|at| *at <= now.instant).is_none() {
+            return false;
+        }
+        flow.deadline = if again { now.instant } else { until };
+        if self.buffer.quorum_since.is_none() && now.instant < until {
+            self.buffer_join(now, devices, flow);
+        }
+        true
+    }
+
+    fn buffer_join(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        let FlowKey::Join { dev_eui, join_eui, dev_nonce, .. } = flow.key else { return };
+        let Some(view) = devices.local_join(dev_eui) else { return };
+        if devices.is_nonce_used(dev_eui, join_eui, dev_nonce) {
+            // Another node of this side has answered.
+            return self.done(now, flow);
+        }
+        let Some(nonce) = view.join_nonce else {
+            return self.log(now, dev_eui, LogLevel::Error, LogCode::Otaa, NONCES_USED_UP.into());
+        };
+        let lane = JoinLane(nonce.0 % JoinLane::COUNT);
+        let (join, join_accept) = match self.build_join(devices, flow, Some(nonce), Some(lane)) {
+            Ok(built) => built,
+            Err(error) => return self.refuse(now, flow, error),
+        };
+        // A majority that has heard the request answers in RX1, and the device never opens RX2. But
+        // two sides without a quorum drown each other out in RX2, so a retry gets a random window.
+        let prefers_rx2 = !view.has_joined || self.rng.next_u32().is_multiple_of(2);
+        if let Body::Join(body) = &mut flow.body {
+            body.local_accept = Some((join_accept, if prefers_rx2 { 2 } else { 1 }));
+            self.effects.push_back(Effect::BufferJoin(Box::new(join)));
+        }
+    }
+
+    /// Call this when the join of an [`Effect::BufferJoin`] is on disk.
+    ///
+    /// * Returns false if the join-accept is not sent. The caller then forgets the join.
+    pub fn handle_join_buffered(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        join: &AcceptJoin,
+    ) -> bool {
+        let AcceptJoin { dev_eui, join_eui, dev_nonce, rejoin, .. } = *join;
+        let key = FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin };
+        let Some((id, mut flow)) = self.flows.take_key(&key) else { return false };
+        let mut is_sent = false;
+        if let (Body::Join(body), Stage::Committing { .. }) = (&mut flow.body, &flow.stage)
+            && let Some((join_accept, first_window)) = body.local_accept.take()
+        {
+            (body.join, body.join_accept) = (Some(join.clone()), join_accept);
+            self.send_join_accept(now, devices, &mut flow, first_window);
+            is_sent = matches!(flow.stage, Stage::Sending);
+        }
+        self.flows.put(id, flow);
+        is_sent
+    }
+}

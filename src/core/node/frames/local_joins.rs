@@ -1,0 +1,187 @@
+//! Takes a join that was answered without a quorum to the disk, to the members that this node
+//! reaches, and in the end to the log.
+//!
+//! The other members need the session to verify its uplinks. They also propose the join, so that it
+//! outlives the node that has answered it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clock::{Duration, Instant, Now};
+use mac::{AcceptJoin, NodeId, RequestId};
+use secrets::aad_root;
+use store::model::LocalJoin;
+use store::{Change, Command, Reply};
+
+use super::local_records::LocalRecords;
+use super::local_sessions::{JoinId, id_of};
+use crate::context::{Advance, Context};
+use crate::peers::PeerMessage;
+
+/// So many joins are proposed at a time, which leaves the log room for new frames.
+const PROPOSED_MAX: usize = 64;
+/// A member that connects gets so many joins at once. Each other one comes with an uplink.
+const SHARED_MAX: usize = 256;
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// The writes and proposals of the joins in [`Context::local_sessions`].
+#[derive(Debug, Default)]
+pub(crate) struct LocalJoins {
+    /// The joins whose join-accept waits for the disk.
+    unsent: BTreeSet<JoinId>,
+    proposed: BTreeMap<RequestId, JoinId>,
+    retry_at: Option<Instant>,
+}
+
+impl LocalJoins {
+    /// Writes a join that this node is about to answer.
+    pub(crate) fn buffer(&mut self, cx: &mut Context, records: &LocalRecords, join: AcceptJoin) {
+        let Some(device) = cx.state.device(join.dev_eui) else { return };
+        let (Some(keys), Some(member)) = (&device.keys, cx.state.member(cx.node)) else { return };
+        let local = LocalJoin {
+            join,
+            after: device.last_epoch,
+            registered_at: device.created_at,
+            boot: member.boot,
+            nwk_key: keys.nwk_key.clone(),
+            other_key: None,
+        };
+        // Two requests of one device that were due at the same moment have got the same JoinNonce.
+        if cx.local_sessions.get(id_of(&local)).is_none() {
+            self.unsent.insert(id_of(&local));
+            records.buffer_join(cx, &local);
+            cx.local_sessions.insert(&cx.state, local);
+        }
+    }
+
+    /// Sends the join-accept of a join that is on disk now.
+    pub(crate) fn handle_written(
+        &mut self,
+        cx: &mut Context,
+        records: &LocalRecords,
+        now: Now,
+        id: JoinId,
+    ) {
+        let local = self.unsent.take(&id).and_then(|id| cx.local_sessions.get(id));
+        let Some(local) = local.cloned() else { return };
+        let (mac, devices) = cx.mac_with_view(now);
+        if mac.handle_join_buffered(now, &devices, &local.join) {
+            cx.metrics.uplinks.count("joined_without_quorum");
+            cx.peers.broadcast(&PeerMessage::LocalJoin(Box::new(local)));
+        } else {
+            forget(cx, records, id);
+        }
+    }
+
+    /// Sends the joins to a member that has just connected.
+    pub(crate) fn share_all(&self, cx: &mut Context, to: NodeId) {
+        let sent = cx.local_sessions.ids().filter(|id| !self.unsent.contains(id));
+        for id in sent.take(SHARED_MAX).collect::<Vec<_>>() {
+            share(cx, to, id);
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        self.retry_at.map(|at| (at, "local joins"))
+    }
+
+    /// Proposes joins while there is a quorum. Those of one device go in the order of their nonces.
+    pub(crate) fn propose(&mut self, cx: &mut Context, records: &LocalRecords, now: Instant) {
+        self.retry_at.take_if(|at| *at <= now);
+        if !cx.quorum || self.retry_at.is_some() {
+            return;
+        }
+        // Their writes have failed, or the log is the faster way by now.
+        for id in core::mem::take(&mut self.unsent) {
+            forget(cx, records, id);
+        }
+        let is_due = |id: &JoinId| !self.proposed.values().any(|other| other == id);
+        let due = cx.local_sessions.ids().filter(is_due).take(PROPOSED_MAX - self.proposed.len());
+        for id in due.collect::<Vec<_>>() {
+            let Some(mut local) = cx.local_sessions.get(id).cloned() else { continue };
+            compare_root_key(cx, &mut local);
+            self.proposed.insert(cx.propose(Command::AcceptLocalJoin(Box::new(local))), id);
+        }
+    }
+
+    pub(crate) fn handle_failure(&mut self, now: Instant, request: RequestId) {
+        if self.proposed.remove(&request).is_some() {
+            self.retry_at = Some(now + RETRY_AFTER);
+        }
+    }
+
+    /// Forgets the joins that the log has taken, and keeps the others in step with the state.
+    pub(crate) fn follow(
+        &mut self,
+        cx: &mut Context,
+        records: &LocalRecords,
+        now: Now,
+        advance: Advance<'_>,
+    ) {
+        let Advance::Entry { entry, applied } = advance else {
+            // The snapshot may have skipped the replies. To propose a join again does no harm.
+            self.proposed.clear();
+            cx.local_sessions.refresh(&cx.state, None);
+            let (mac, devices) = cx.mac_with_view(now);
+            return mac.find_local_sessions(now, &devices);
+        };
+        for change in &applied.changes {
+            if let Change::Device(dev_eui) = change {
+                cx.local_sessions.refresh(&cx.state, Some(*dev_eui));
+            }
+        }
+        for (proposal, (request, reply)) in entry.proposals.iter().zip(&applied.replies) {
+            match (&proposal.command, reply) {
+                (Command::Boot { node, .. }, _) if *node == cx.node => {
+                    cx.local_sessions.refresh(&cx.state, None);
+                }
+                (Command::AcceptLocalJoin(local), Reply::Done) => {
+                    self.proposed.remove(request);
+                    forget(cx, records, id_of(local));
+                    let (mac, devices) = cx.mac_with_view(now);
+                    mac.handle_local_session(now, &devices, local.join.dev_addr);
+                }
+                (Command::AcceptLocalJoin(_), _) => self.handle_failure(now.instant, *request),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Sends a member the join of a session, if the log does not have that session yet.
+pub(crate) fn share(cx: &mut Context, to: NodeId, id: JoinId) {
+    if let Some(local) = cx.local_sessions.get(id) {
+        cx.peers.send(to, PeerMessage::LocalJoin(Box::new(local.clone())));
+    }
+}
+
+/// Keeps a join that another member has sent.
+pub(crate) fn handle_shared(cx: &mut Context, records: &LocalRecords, now: Now, local: LocalJoin) {
+    let ((dev_eui, epoch), dev_addr) = (id_of(&local), local.join.dev_addr);
+    let is_committed = cx.state.device(dev_eui).is_some_and(|one| one.has_local_join(epoch));
+    if is_committed || cx.local_sessions.get((dev_eui, epoch)).is_some() {
+        return;
+    }
+    records.buffer_join(cx, &local);
+    cx.local_sessions.insert(&cx.state, local);
+    let (mac, devices) = cx.mac_with_view(now);
+    mac.handle_local_session(now, &devices, dev_addr);
+}
+
+fn forget(cx: &mut Context, records: &LocalRecords, id: JoinId) {
+    if cx.local_sessions.remove(id) {
+        records.forget_join(cx, id);
+    }
+}
+
+/// Tells the log whether the device still has the root key of the join. An import may have written
+/// the same key again, which changes its sealed bytes.
+fn compare_root_key(cx: &Context, local: &mut LocalJoin) {
+    let dev_eui = local.join.dev_eui;
+    let Some(keys) = cx.state.device(dev_eui).and_then(|one| one.keys.as_ref()) else { return };
+    let aad = aad_root(dev_eui);
+    if cx.vault.open(&aad, &keys.nwk_key) == cx.vault.open(&aad, &local.nwk_key) {
+        local.nwk_key = keys.nwk_key.clone();
+    } else {
+        local.other_key = Some(keys.nwk_key.clone());
+    }
+}

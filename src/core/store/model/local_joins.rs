@@ -1,0 +1,195 @@
+//! Joins that a node has answered without a quorum, and the order of their sessions.
+//!
+//! If both sides of a partition have answered joins of a device, no clock can say which session the
+//! device has. So sessions are only partly ordered: one *precedes* another if the node that began
+//! the other knew of it. An uplink ends the sessions that precede its own. All others stay
+//! *candidates*, whose uplinks are still accepted, and the one that was heard last gets downlinks.
+
+use clock::WallTime;
+use mac::transition::{activate_join, raise_next};
+use mac::{AcceptJoin, DeviceSession, FCntRange, MacProfile, NodeId, Sealed, SessionEpoch};
+use minicbor::{Decode, Encode};
+use planted_bugs::Bug;
+
+use super::{Device, EndedSession, GapHorizon};
+
+/// Twice the joins that one node can answer for a device in one partition.
+const CANDIDATES_MAX: usize = 256;
+/// So many joins of a device are remembered. One with a lower JoinNonce counts as committed.
+const COMMITTED_MAX: usize = 512;
+
+/// A join that a node has answered without a quorum, with what that node knew at the time.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LocalJoin {
+    /// The join, with a JoinNonce from the lane of its `owner`.
+    #[n(0)]
+    pub join: AcceptJoin,
+    /// The device's [`Device::last_epoch`].
+    #[n(1)]
+    pub after: SessionEpoch,
+    /// The device's [`Device::created_at`], which tells it from a later one with the same DevEUI.
+    #[n(2)]
+    pub registered_at: WallTime,
+    /// The owner's [`crate::Member::boot`]. A later one voids its frame counters.
+    #[n(3)]
+    pub boot: u64,
+    /// The root key that has signed the request. If the same key was sealed anew since, the
+    /// proposer puts the new bytes here, because applying cannot compare keys.
+    #[n(4)]
+    pub nwk_key: Sealed,
+    /// The device's present root key, if the proposer has found that it is another one.
+    #[n(5)]
+    pub other_key: Option<Sealed>,
+}
+
+impl LocalJoin {
+    /// Returns the epoch of the session.
+    pub const fn epoch(&self) -> SessionEpoch {
+        SessionEpoch::local(self.join.expected_join_nonce)
+    }
+
+    /// Returns the new session. Its first frame counters count as used.
+    pub fn session(&self, profile: &MacProfile) -> Option<DeviceSession> {
+        let mut session = activate_join(&self.join, profile, self.epoch()).ok()?;
+        let range = FCntRange::of_local_join(self.join.owner);
+        session.n_f_cnt_down.owner_epoch = range.owner_epoch;
+        if !planted_bugs::planted(Bug::LocalFCntsReserved) {
+            raise_next(&mut session.n_f_cnt_down, range.hi);
+        }
+        Some(session)
+    }
+}
+
+/// What a device keeps of its local joins.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LocalJoins {
+    /// In the order of their JoinNonces.
+    #[n(0)]
+    committed: Vec<CommittedJoin>,
+    /// The sessions that the device may have instead of its current one, oldest first.
+    #[n(1)]
+    pub(super) candidates: Vec<DeviceSession>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+struct CommittedJoin {
+    #[n(0)]
+    epoch: SessionEpoch,
+    #[n(1)]
+    owner: NodeId,
+    /// See [`LocalJoin::after`].
+    #[n(2)]
+    after: SessionEpoch,
+    /// The value of [`Device::last_epoch`] that the commit has used up.
+    #[n(3)]
+    position: SessionEpoch,
+    /// The time of the join-request, until the `join` event is written.
+    #[n(4)]
+    unannounced: Option<WallTime>,
+}
+
+impl Device {
+    /// Returns whether the log has the local join that began this session.
+    pub fn has_local_join(&self, epoch: SessionEpoch) -> bool {
+        let is_forgotten = self.local_joins.as_ref().is_some_and(|local| {
+            local.committed.len() >= COMMITTED_MAX && epoch < local.committed[0].epoch
+        });
+        is_forgotten || self.committed_join(epoch).is_some()
+    }
+
+    fn committed_join(&self, epoch: SessionEpoch) -> Option<&CommittedJoin> {
+        let all = &self.local_joins.as_ref()?.committed;
+        all.get(all.binary_search_by_key(&epoch, |one| one.epoch).ok()?)
+    }
+
+    pub(crate) fn note_local_join(&mut self, local: &LocalJoin) {
+        self.last_epoch = SessionEpoch(self.last_epoch.0.saturating_add(1));
+        let all = &mut self.local_joins.get_or_insert_default().committed;
+        all.push(CommittedJoin {
+            epoch: local.epoch(),
+            owner: local.join.owner,
+            after: local.after,
+            position: self.last_epoch,
+            unannounced: Some(local.join.received_at),
+        });
+        all.sort_by_key(|one| one.epoch);
+        all.drain(..all.len().saturating_sub(COMMITTED_MAX));
+    }
+
+    /// Returns the time of a local join, only once.
+    pub(crate) fn take_unannounced(&mut self, epoch: SessionEpoch) -> Option<WallTime> {
+        let mut all = self.local_joins.as_mut()?.committed.iter_mut();
+        all.rfind(|one| one.epoch == epoch)?.unannounced.take()
+    }
+
+    /// Returns whether a device that has sent in the session `later` has given up `earlier`.
+    pub(crate) fn precedes(&self, earlier: SessionEpoch, later: SessionEpoch) -> bool {
+        match (self.committed_join(earlier), self.committed_join(later)) {
+            (None, None) => earlier < later,
+            _ if planted_bugs::planted(Bug::LocalJoinEndsSessions) => earlier != later,
+            (Some(earlier), None) => earlier.position < later,
+            (None, Some(later)) => earlier <= later.after,
+            (Some(one), Some(other)) if one.owner == other.owner => earlier < later,
+            (Some(earlier), Some(later)) => earlier.position <= later.after,
+        }
+    }
+
+    pub(crate) fn candidates(&self) -> &[DeviceSession] {
+        self.local_joins.as_ref().map_or(&[], |local| &local.candidates)
+    }
+
+    /// Adds a candidate. Beyond the limit, the oldest one without an uplink ends.
+    pub(crate) fn keep_candidate(&mut self, mut session: DeviceSession, now: Option<GapHorizon>) {
+        // A node's restart voids only the ranges of current and pending sessions.
+        for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
+            raise_next(counter, counter.next);
+        }
+        let all = &mut self.local_joins.get_or_insert_default().candidates;
+        let ended = (all.len() >= CANDIDATES_MAX)
+            .then(|| all.remove(all.iter().position(|one| one.uplink.last.is_none()).unwrap_or(0)));
+        all.push(session);
+        self.remember_ended(ended.zip(now).map(|(one, now)| EndedSession::of(&one, now)), now);
+    }
+
+    pub(crate) fn take_candidate(&mut self, epoch: SessionEpoch) -> Option<DeviceSession> {
+        let all = &mut self.local_joins.as_mut()?.candidates;
+        Some(all.remove(all.iter().position(|one| one.epoch == epoch)?))
+    }
+
+    /// Ends some of the candidates. Their buffered uplinks are still accepted.
+    pub(crate) fn end_candidates(
+        &mut self,
+        ends: impl Fn(SessionEpoch) -> bool,
+        horizon: Option<GapHorizon>,
+    ) {
+        let Some(local) = &mut self.local_joins else { return };
+        let ended: Vec<_> = local.candidates.extract_if(.., |one| ends(one.epoch)).collect();
+        local.candidates.shrink_to_fit();
+        for session in ended {
+            self.remember_ended(horizon.map(|now| EndedSession::of(&session, now)), horizon);
+        }
+    }
+
+    /// Ends the pending session, if it precedes the one with this epoch.
+    pub(crate) fn end_pending_before(&mut self, epoch: SessionEpoch, horizon: GapHorizon) {
+        if self.pending_session.as_ref().is_some_and(|one| self.precedes(one.epoch, epoch)) {
+            let ended = self.pending_session.take().map(|one| EndedSession::of(&one, horizon));
+            self.remember_ended(ended, Some(horizon));
+        }
+    }
+
+    /// Makes the pending session, which had this epoch, the current one. Ends those before it.
+    pub(crate) fn activate_pending(&mut self, epoch: SessionEpoch, horizon: Option<GapHorizon>) {
+        if let Some(old) = core::mem::replace(&mut self.session, self.pending_session.take()) {
+            if (old.epoch.is_local() || epoch.is_local()) && !self.precedes(old.epoch, epoch) {
+                self.keep_candidate(old, horizon);
+            } else {
+                self.remember_ended(horizon.map(|now| EndedSession::after_join(old, now)), horizon);
+            }
+        }
+        let all = self.sessions().map(|one| one.epoch);
+        let earlier: Vec<_> = all.filter(|other| self.precedes(*other, epoch)).collect();
+        self.end_replaced(|other| earlier.contains(&other), horizon);
+        self.end_candidates(|other| earlier.contains(&other), horizon);
+    }
+}
