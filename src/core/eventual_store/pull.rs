@@ -139,7 +139,7 @@ impl EventualStore {
     }
 
     fn whole_tree(&self, shard: Shard) -> Step {
-        Step::Tree { from: self.local.tables[&shard.table].floor, to: u32::MAX }
+        Step::Tree { from: self.local.tables[&shard.table].undated_floor, to: u32::MAX }
     }
 
     fn request_for(&self, shard: Shard, step: Step) -> Result<PullRequest, StorageError> {

@@ -230,8 +230,8 @@ impl EventualStore {
         table: TableId,
         Rows(rows): Rows,
     ) -> Result<(), MessageError> {
-        let floor = self.local.tables.get(&table).ok_or(MessageError::Invalid)?.floor;
-        let is_kept = rows.first().is_none_or(|oldest| oldest.key.time >= floor);
+        let state = self.local.tables.get(&table).ok_or(MessageError::Invalid)?;
+        let is_kept = rows.iter().all(|row| state.keeps(row.key.time));
         let written = (!rows.is_empty()).then_some(table);
         let is_kept = self.take_all(now, table, rows) && is_kept;
         if let Some(request) = request.filter(|_| is_kept && self.writes.owed.len() < OWED_MAX) {

@@ -5,6 +5,7 @@
 
 use clock::{Duration, WallTime};
 
+use super::clock_steps::{self, Readings};
 use super::{Local, ShardState, TableState};
 use crate::row::Span;
 use crate::table::TableId;
@@ -31,7 +32,7 @@ impl TableState {
     }
 
     /// Returns whether the rows of this second are kept.
-    pub(super) fn keeps(&self, time: u32) -> bool {
+    pub(crate) fn keeps(&self, time: u32) -> bool {
         time >= if time < self.dated_from { self.undated_floor } else { self.floor }
     }
 
@@ -56,6 +57,7 @@ impl Local {
     /// Lets the ages follow the wall clock, `elapsed` after the last call.
     pub(crate) fn advance_ages(&mut self, wall: WallTime, elapsed: Duration) {
         let step = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
+        self.note_step(millis(wall), step);
         let step = step.saturating_mul(AGEING_SPEED_MAX);
         let earliest = self.record.age_clock_ms.unwrap_or(u64::MAX).min(millis(wall));
         // It does not follow the wall clock back, for it would take long to catch up again.
@@ -63,16 +65,28 @@ impl Local {
             Some(at) if at >= PLAUSIBLE_FROM_MS => millis(wall).clamp(at, at.saturating_add(step)),
             Some(_) | None => millis(wall),
         });
-        if earliest < PLAUSIBLE_FROM_MS || !self.is_set(wall) {
+        if earliest < PLAUSIBLE_FROM_MS || !self.is_set(millis(wall)) {
             self.record.clock_set_ms = self.record.age_clock_ms;
             let until = earliest.saturating_add(UNDATED_MARGIN_MS);
             self.record.undated_until_ms = self.record.undated_until_ms.max(Some(until));
         }
     }
 
-    fn is_set(&self, wall: WallTime) -> bool {
-        let behind = self.record.age_clock_ms.unwrap_or(0).saturating_sub(millis(wall));
-        millis(wall) >= PLAUSIBLE_FROM_MS && behind <= BEHIND_MS_MAX
+    fn note_step(&mut self, wall_ms: u64, elapsed_ms: u64) {
+        let mut readings = self.readings.unwrap_or(Readings::new(wall_ms));
+        if !self.is_set(readings.last) {
+            // The rows so far are undated.
+            self.record.wall_set_ms = Some(wall_ms);
+            readings = Readings::new(wall_ms);
+        } else if let Some(step) = readings.advance(wall_ms, elapsed_ms) {
+            clock_steps::remember(self.record.clock_steps.get_or_insert_default(), step);
+        }
+        self.readings = Some(readings);
+    }
+
+    fn is_set(&self, wall_ms: u64) -> bool {
+        let behind = self.record.age_clock_ms.unwrap_or(0).saturating_sub(wall_ms);
+        wall_ms >= PLAUSIBLE_FROM_MS && behind <= BEHIND_MS_MAX
     }
 
     /// Sets the floor of each table. Returns the tables whose floor has sunk.
@@ -81,9 +95,12 @@ impl Local {
         // As long as the clock is not set, it measures the age of its own rows. Otherwise
         // nothing would expire on a machine that never gets the time.
         let clock_set = self.record.clock_set_ms.filter(|_| millis(wall) >= PLAUSIBLE_FROM_MS);
-        let undated_until = self.record.undated_until_ms.filter(|_| self.is_set(wall));
+        let undated_until = self.record.undated_until_ms.filter(|_| self.is_set(millis(wall)));
         let undated_until = undated_until.unwrap_or(0).max(PLAUSIBLE_FROM_MS);
         let undated_age = clock_set.map(|at| aged_to.saturating_sub(seconds(at)));
+        // The ages catch up with the time without power, which undated rows have not been through.
+        let since_set = self.record.wall_set_ms.and_then(|at| millis(wall).checked_sub(at));
+        let undated_age = undated_age.map(|age| age.min(since_set.map_or(age, seconds)));
         let mut sunk = Vec::new();
         for (id, table) in &mut self.tables {
             let before = (table.record.cut_before, table.record.bytes_max);
@@ -101,8 +118,11 @@ impl Local {
             }
             let Some(age_max) = table.spec.age_max else { continue };
             let age_max = u32::try_from(age_max.as_secs()).unwrap_or(u32::MAX);
-            let floor = aged_to.saturating_sub(age_max).max(table.record.cut_before);
-            let floor = table.spec.leaf(floor);
+            let steps = self.record.clock_steps.iter().flatten();
+            let kept =
+                steps.filter_map(|one| one.keeps_from(millis(wall), u64::from(age_max) * 1_000));
+            let floor = kept.map(seconds).fold(aged_to.saturating_sub(age_max), u32::min);
+            let floor = table.spec.leaf(floor.max(table.record.cut_before));
             sunk.extend((floor < table.floor).then_some(*id));
             table.floor = floor;
             table.dated_from =

@@ -6,6 +6,7 @@
 //! Digests and versions cover only what is flushed. Reads also see the rows that wait.
 
 mod bounds;
+mod clock_steps;
 mod edit;
 mod keys;
 mod media;
@@ -56,6 +57,12 @@ pub(crate) struct MemberRecord {
     /// A clock that was not set has shown no later time than this.
     #[n(7)]
     undated_until_ms: Option<u64>,
+    /// What the wall clock showed at `clock_set_ms`.
+    #[n(8)]
+    wall_set_ms: Option<u64>,
+    /// The steps of a clock that seemed to be set.
+    #[n(9)]
+    clock_steps: Option<Vec<clock_steps::ClockStep>>,
 }
 
 /// What a copy says about its table. It is lost with a copy in RAM.
@@ -129,7 +136,7 @@ pub(crate) struct TableState {
     /// Rows before this second are not kept. It is the start of a leaf.
     pub(crate) floor: u32,
     /// Takes the place of `floor` for undated rows (see [`bounds`]), and is never above it.
-    undated_floor: u32,
+    pub(crate) undated_floor: u32,
     /// Rows before this second count as undated. It is the start of a leaf.
     dated_from: u32,
     /// The last commit of its move from memory to the file; 0 if there was none since the start.
@@ -147,6 +154,7 @@ pub(crate) struct Progress {
 pub(crate) struct Local {
     media: Media,
     pub(crate) record: MemberRecord,
+    readings: Option<clock_steps::Readings>,
     /// The bookmark as the caller has set it.
     pub(crate) bookmark: u64,
     pub(crate) tables: BTreeMap<TableId, TableState>,
@@ -173,6 +181,7 @@ impl Local {
             media,
             bookmark: record.bookmark,
             record,
+            readings: None,
             changed_tables: BTreeSet::new(),
             processed: BTreeMap::new(),
             pending_bytes: 0,

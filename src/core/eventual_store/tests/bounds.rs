@@ -75,6 +75,46 @@ fn undated_rows_age_from_when_the_clock_is_set_and_hold_up_no_others() {
 }
 
 #[test]
+fn rows_from_before_a_clock_step_stay_for_their_whole_time() {
+    // The power was off for ten days. The clock begins at its saved time, or in 1970.
+    for behind in [0, START] {
+        let mut cluster = Cluster::new(1, 1, 1, &[SHORT]);
+        cluster.node(1).skew_secs = -i64::from(behind);
+        cluster.run(10);
+        cluster.put(1, (FRAMES.id, key(START - behind + 10, 1)), 1);
+        cluster.run(10);
+        cluster.node(1).skew_secs = 10 * 86_400;
+        cluster.run(150);
+        assert_eq!(rows(&cluster, 1), 1);
+        cluster.run(90);
+        assert_eq!(rows(&cluster, 1), 0);
+    }
+}
+
+#[test]
+fn a_holder_fetches_undated_rows_after_the_clocks_are_set() {
+    let mut cluster = Cluster::new(1, 2, 2, &[SHORT]);
+    for id in [1, 2] {
+        cluster.node(id).skew_secs = -i64::from(START);
+    }
+    cluster.run(10);
+    cluster.isolate(2);
+    cluster.put(1, (FRAMES.id, key(10, 1)), 1);
+    cluster.run(20);
+    for id in [1, 2] {
+        cluster.node(id).skew_secs = 0;
+    }
+    // The restart loses the hints, so only the hash tree shows the row.
+    cluster.kill(1);
+    cluster.start(1);
+    cluster.run(10);
+    assert_eq!([1, 2].map(|id| rows(&cluster, id)), [1, 0]);
+    cluster.heal();
+    cluster.run(30);
+    assert_eq!([1, 2].map(|id| rows(&cluster, id)), [1, 1]);
+}
+
+#[test]
 fn a_holder_whose_clock_was_wrong_from_its_start_makes_nobody_drop_rows() {
     let mut cluster = Cluster::new(1, 2, 1, &[FRAMES]);
     cluster.node(2).skew_secs = 100_000_000;
