@@ -93,6 +93,7 @@ marks! {
     RetainedKept "retained-kept": "a retained message reached a later subscriber";
     Restarted "restarted": "a node started again";
     TimeSetBack "time-set-back": "the log set the time of the state back";
+    TimeSetForward "time-set-forward": "the log followed a step of the leader's clock";
     CutWhileRecovering "cut-while-recovering": "power was cut before a node had recovered";
     TornWrite "torn-write": "a power cut left a part of a write";
     LostWrite "lost-write": "a power cut lost a write";
@@ -315,6 +316,9 @@ impl Marks {
                 let mut commands = proposals.iter().map(|proposal| &proposal.command);
                 let is_back = commands.any(|command| matches!(command, Command::SetTimeBack(_)));
                 self.hit_if(Mark::TimeSetBack, is_back);
+                let is_step =
+                    proposals.iter().any(|one| matches!(one.command, Command::SetTimeForward(_)));
+                self.hit_if(Mark::TimeSetForward, is_step);
             }
             Fact::Started { node } => {
                 let again = !self.starts.insert(node.clone());

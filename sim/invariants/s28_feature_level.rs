@@ -30,6 +30,7 @@ impl FeatureLevel {
             }
             Command::UpdateIfUnchanged { .. } => Feature::ConditionalUpdates,
             Command::MoveDevices { .. } | Command::DeleteDeviceBatch(_) => Feature::DeviceBatches,
+            Command::SetTimeForward(_) => Feature::ClockSteps,
             Command::LogOut { .. } => Feature::Logouts,
             Command::SetReplicationFactor(_)
             | Command::SetCopy { .. }

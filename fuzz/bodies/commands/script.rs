@@ -383,6 +383,7 @@ impl Script<'_> {
             correlation_data: bit(flags, 6).then(|| vec![topic]),
             user_properties: vec![(text("key", flags), String::new())],
             is_utf8: bit(flags, 7),
+            lifetime: None,
             publisher: client(self.pick(3)),
             fence: None,
         })

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::{Duration, WallTime};
+use clock::{Duration, Instant, Now, WallTime};
 use integration::event_json;
 use mqtt::{
     Delivery, MessageProperties, OWN_PACKET_ID_MAX, PacketId, Publish, Qos, TopicName, Will,
 };
-use store::{EventRecord, MqttMessage};
+use store::{EventRecord, Lifetime, MqttMessage};
 
 /// A published message and the name of its publisher.
 #[derive(Clone, Debug, PartialEq)]
@@ -129,7 +129,13 @@ impl Message {
             is_utf8: properties.payload_is_utf8 == Some(true),
             publisher: self.publisher.clone(),
             fence,
+            lifetime: properties.message_expiry_secs.map(Lifetime::from_secs),
         }
+    }
+
+    /// Returns when the message expires by the monotonic clock, which no step of the time moves.
+    pub(crate) fn deadline(&self, now: Now) -> Option<Instant> {
+        self.expires_at.map(|at| now.instant + at.since(now.wall))
     }
 }
 
@@ -142,6 +148,8 @@ fn expiry(now: WallTime, properties: &MessageProperties) -> Option<WallTime> {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct QueuedMessage {
     pub(crate) message: Arc<Message>,
+    /// See [`Message::deadline`].
+    pub(crate) deadline: Option<Instant>,
     /// Position of the message in the client's replicated queue. The message is removed from that
     /// queue after the client has acknowledged it.
     pub(crate) position: Option<u64>,
@@ -163,12 +171,12 @@ impl QueuedMessage {
     /// Builds the PUBLISH packet for the client. Returns `None` if the message has expired.
     pub(crate) fn packet(
         &self,
-        now: WallTime,
+        now: Instant,
         delivery: Delivery,
         is_strict: bool,
     ) -> Option<Publish> {
         let mut properties = self.message.properties.clone();
-        if let Some(expires_at) = self.message.expires_at {
+        if let Some(expires_at) = self.deadline {
             if expires_at <= now {
                 return None;
             }

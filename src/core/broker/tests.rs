@@ -13,6 +13,7 @@ use store::{Command, Entry, EventRecord, Id, Proposal, ProposalError, Put, Reply
 
 use super::*;
 
+mod clock_step;
 mod drain;
 mod missed;
 mod order;
@@ -37,6 +38,7 @@ struct Fixture {
     state: State,
     index: u64,
     millis: u64,
+    wall: WallTime,
     peers: BTreeMap<StreamId, Peer>,
     /// The unread bytes of each scripted client.
     scripted: BTreeMap<StreamId, Vec<u8>>,
@@ -69,6 +71,7 @@ impl Fixture {
             state: State::new(),
             index: 0,
             millis: 1_000,
+            wall: WallTime::from_unix_secs(1_790_000_000),
             peers: BTreeMap::new(),
             scripted: BTreeMap::new(),
             proposed: Vec::new(),
@@ -143,8 +146,7 @@ impl Fixture {
     }
 
     fn now(&self) -> Now {
-        let wall = WallTime::from_unix_secs(1_790_000_000);
-        Now { instant: Instant::from_millis(self.millis), wall }
+        Now { instant: Instant::from_millis(self.millis), wall: self.wall }
     }
 
     fn with(&mut self, act: impl FnOnce(&mut Broker, BrokerView<'_>)) {

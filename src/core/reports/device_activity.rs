@@ -53,23 +53,24 @@ pub enum BatteryState {
 
 /// Tells the states of many devices at one moment.
 #[derive(Debug)]
-pub struct Activity {
+pub struct Activity<'a> {
+    state: &'a State,
     now: WallTime,
     /// [`silent_after_s`] of each device profile.
     limits_s: BTreeMap<Id, u32>,
 }
 
-impl Activity {
+impl<'a> Activity<'a> {
     /// Reads the uplink intervals of all device profiles.
-    pub fn new(state: &State, now: WallTime) -> Self {
+    pub fn new(state: &'a State, now: WallTime) -> Self {
         let own = state.tenants().flat_map(|tenant| state.profiles_of(tenant.id));
         let profiles = own.chain(state.global_profiles());
-        Self { now, limits_s: profiles.map(|one| (one.id, silent_after_s(one))).collect() }
+        Self { state, now, limits_s: profiles.map(|one| (one.id, silent_after_s(one))).collect() }
     }
 
     /// Returns the state of a device.
     pub fn state(&self, device: &Device) -> DeviceState {
-        state_of(device, self.now, self.limit_s(device))
+        state_of(self.state, device, self.now, self.limit_s(device))
     }
 
     /// Returns how long after its last frame a device is silent.
@@ -83,8 +84,14 @@ impl Activity {
 
     /// The age of the device's last frame; `None` if it has never sent one.
     pub fn silence(&self, device: &Device) -> Option<Duration> {
-        device.last_seen_at.map(|at| self.now.since(at))
+        silence(self.state, device, self.now)
     }
+}
+
+fn silence(state: &State, device: &Device, now: WallTime) -> Option<Duration> {
+    // A correction into the future comes from a leader whose clock has stepped to a wrong time.
+    let corrected = state.last_seen_at(device).filter(|at| *at <= now);
+    corrected.or(device.last_seen_at).map(|at| now.since(at))
 }
 
 /// Returns after how many seconds without a frame a device of this profile is silent.
@@ -96,7 +103,7 @@ pub const fn silent_after_s(profile: &DeviceProfile) -> u32 {
 }
 
 /// Returns the state of a device that is silent after `limit_s` seconds.
-pub fn state_of(device: &Device, now: WallTime, limit_s: u32) -> DeviceState {
+pub fn state_of(state: &State, device: &Device, now: WallTime, limit_s: u32) -> DeviceState {
     if device.is_disabled {
         return DeviceState::Disabled;
     }
@@ -104,7 +111,7 @@ pub fn state_of(device: &Device, now: WallTime, limit_s: u32) -> DeviceState {
         return DeviceState::NoKeys;
     }
     let Some(seen_at) = device.last_seen_at else { return DeviceState::NeverSeen };
-    if now.since(seen_at) > Duration::from_secs(limit_s.into()) {
+    if silence(state, device, now) > Some(Duration::from_secs(limit_s.into())) {
         return DeviceState::Silent;
     }
     // A device that missed its join-accept can go on in the old session, and the new one stays

@@ -181,6 +181,8 @@ features! {
         LastMemberStays: "refusing to remove the last two members at the same moment",
         /// An AppTimeReq from before [`mac::CLOCK_SET_AFTER`] gets no answer.
         UnsetClock: "withholding AppTimeAns while the server's clock is not set",
+        /// The command `SetTimeForward`, and [`crate::Lifetime`].
+        ClockSteps: "expiry intervals and firmware updates that outlast a step of the clock",
     }
 }
 

@@ -27,6 +27,7 @@
 mod apply;
 mod broker;
 mod cbor_arc;
+mod clock_step;
 mod cluster;
 mod delivery;
 mod events;
@@ -56,6 +57,7 @@ pub use broker::mqtt_limits::MqttLimit;
 pub use broker::qos2::{Qos2Ack, Qos2Publish, Qos2State};
 pub use broker::retained::{RetainedDiff, RetainedScan, ScanStep};
 pub use broker::shares::{ShareGroup, ShareStrategy};
+pub use clock_step::{ClockStep, Lifetime};
 pub use cluster::alerts;
 pub use cluster::history_layout::LayoutUpdate;
 pub use cluster::inventory::Inventory;

@@ -127,6 +127,9 @@ pub(crate) struct Core {
     /// The highest serial number that was given out; `None` before the first.
     #[n(15)]
     pub(crate) last_serial: Option<u32>,
+    /// The latest step of a leader's clock and the ticks then, unless the time was set back since.
+    #[n(16)]
+    pub(crate) clock_step: Option<(crate::ClockStep, u64)>,
 }
 
 /// The downlink frame counters of a session that has ended. The counters are saved because a later

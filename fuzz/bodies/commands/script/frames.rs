@@ -329,6 +329,7 @@ impl Script<'_> {
             },
             created_at: WallTime::UNIX_EPOCH,
             timeouts: None,
+            lifetime: None,
         };
         Command::Enqueue { dev_eui, item }
     }

@@ -119,7 +119,11 @@ impl Broker {
     pub(crate) fn forwarded(&self, view: BrokerView<'_>, message: &Message) -> Forwarded {
         let lasts = message.expires_at.map(|at| at.since(view.now.wall).as_millis());
         Forwarded {
-            message: MqttMessage { expires_at: None, ..message.to_stored(false, None) },
+            message: MqttMessage {
+                expires_at: None,
+                lifetime: None,
+                ..message.to_stored(false, None)
+            },
             lasts_ms: lasts.and_then(|lasts| u64::try_from(lasts).ok()),
             after: self.retained.index_to_follow(view.state, message.topic.as_str()),
             member: None,

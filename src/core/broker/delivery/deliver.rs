@@ -188,6 +188,7 @@ impl Broker {
         }
         let queued = QueuedMessage {
             message: Arc::clone(message),
+            deadline: message.deadline(view.now),
             position: None,
             subscription_ids: found.identifiers,
             retain: found.retain_as_published && message.retain,
@@ -256,7 +257,7 @@ impl Broker {
                 Outgoing::Publish { message, delivery } => {
                     let account = client.identity.as_ref().map(|identity| &identity.account);
                     let is_strict = account.is_some_and(|account| account.is_strict.is_some());
-                    let sent = match message.packet(view.now.wall, delivery, is_strict) {
+                    let sent = match message.packet(view.now.instant, delivery, is_strict) {
                         Some(publish) => {
                             client.connection.send(view.now.instant, Packet::Publish(publish))
                         }
@@ -319,8 +320,13 @@ impl Broker {
             let marks = queued.options.map(|marks| (marks.identifiers, marks.retain));
             let (subscription_ids, retain) = marks.unwrap_or_default();
             let message = Arc::new(message);
-            let entry =
-                QueuedMessage { message, position: Some(position), subscription_ids, retain };
+            let entry = QueuedMessage {
+                deadline: message.deadline(view.now),
+                message,
+                position: Some(position),
+                subscription_ids,
+                retain,
+            };
             let qos = Qos::from_u8(queued.qos).unwrap_or(Qos::AtLeastOnce);
             if qos == Qos::AtMostOnce {
                 mark_acked(client, Some(position), view.now.instant);

@@ -156,7 +156,13 @@ impl Slices {
             let qos = message.qos.min(wants.qos);
             let message = Arc::new(message);
             let subscription_ids = Vec::from_iter(wants.identifier);
-            let entry = QueuedMessage { message, position: None, subscription_ids, retain: true };
+            let entry = QueuedMessage {
+                deadline: message.deadline(view.now),
+                message,
+                position: None,
+                subscription_ids,
+                retain: true,
+            };
             let _ = client.session.enqueue(entry, qos);
         }
         if client.pending_retained.is_empty() {

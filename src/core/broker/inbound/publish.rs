@@ -268,6 +268,7 @@ impl Broker {
             state: ItemState::Queued,
             created_at: view.now.wall,
             timeouts: None,
+            lifetime: None,
         })
     }
 

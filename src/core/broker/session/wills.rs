@@ -169,7 +169,7 @@ impl Broker {
         };
         let message = Message::from_will(view.now.wall, will.clone(), name).to_stored(true, None);
         let will = Box::new(MqttWill {
-            message: MqttMessage { expires_at: None, ..message },
+            message: MqttMessage { expires_at: None, lifetime: None, ..message },
             account: account.name.clone(),
             stamp: *stamp,
             boot: self.boot,

@@ -24,6 +24,7 @@ fn full() -> Fixture {
         correlation_data: None,
         user_properties: vec![],
         is_utf8: false,
+        lifetime: None,
         publisher: String::new(),
         fence: None,
     };

@@ -355,6 +355,7 @@ impl State {
             C::RecordAlerts(steps) => self.record_alerts(steps),
             C::RecordAlertDelivery(channel, to) => self.record_alert_delivery(*channel, to),
             C::SetTimeBack(to) => self.set_time_back(*to),
+            C::SetTimeForward(step) => self.set_time_forward(*step),
             C::SkipFCnts(copied_at) => self.skip_f_cnts(*copied_at),
             C::Settled { node, index } => self.settle(*node, *index),
             C::SetClusterSettings(settings) => self.set_cluster_settings(settings),

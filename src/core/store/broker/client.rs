@@ -83,6 +83,9 @@ pub struct MqttMessage {
     /// field is `None`, the state machine skips the fencing check.
     #[n(12)]
     pub fence: Option<u64>,
+    /// The duration from which `expires_at` was computed, if it was.
+    #[n(13)]
+    pub lifetime: Option<crate::Lifetime>,
 }
 
 /// Identifies an MQTT connection across the cluster by the time at which it was accepted and the

@@ -87,6 +87,7 @@ impl Core {
             applied: _,
             now: _,
             ticks: _,
+            clock_step: _,
             feature_level: _,
             last_fence: _,
             last_message: _,

@@ -13,6 +13,7 @@ mod due;
 mod edit;
 mod jobs;
 mod model;
+mod postpone;
 mod progress;
 mod requests;
 mod rounds;

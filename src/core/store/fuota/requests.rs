@@ -66,6 +66,7 @@ impl State {
             state: ItemState::Queued,
             created_at: self.time(),
             timeouts: None,
+            lifetime: None,
         }
     }
 

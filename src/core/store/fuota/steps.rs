@@ -74,7 +74,7 @@ impl State {
                 let (f_port, expires_at) = (run.target.ts004.f_port, Some(run.round.session_end));
                 self.enqueue_multicast(
                     id,
-                    &MulticastItem { f_port, data: data.clone(), expires_at },
+                    &MulticastItem { f_port, data: data.clone(), expires_at, lifetime: None },
                     applied,
                 )?;
                 self.change_run(id, |run| run.round.queued += 1);

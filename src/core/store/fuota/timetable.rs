@@ -32,7 +32,7 @@ const PERIOD_MIN: Duration = Duration::from_secs(10);
 const CLASS_C_PERIOD: Duration = Duration::from_secs(30);
 /// Time from one class C device to the next, so that their answers do not collide.
 const CLASS_C_SPACING: Duration = Duration::from_secs(3);
-const BEACON_PERIOD: Duration = Duration::from_secs(128);
+pub(super) const BEACON_PERIOD: Duration = Duration::from_secs(128);
 /// Time from the start of a session to its first fragment. It covers the error of a device's clock.
 pub(super) const LEAD: Duration = Duration::from_secs(10);
 /// Allows for the commits around a gateway's turn.

@@ -258,4 +258,7 @@ pub struct QueueItem {
     /// How often it has timed out in class B or C. The count outlasts a change of class or session.
     #[n(8)]
     pub timeouts: Option<u8>,
+    /// The duration from which `expires_at` was computed, if it was.
+    #[n(9)]
+    pub lifetime: Option<crate::Lifetime>,
 }

@@ -103,6 +103,9 @@ pub struct MulticastItem {
     /// The time after which no gateway is asked to send it.
     #[n(2)]
     pub expires_at: Option<WallTime>,
+    /// The duration from which `expires_at` was computed, if it was.
+    #[n(3)]
+    pub lifetime: Option<crate::Lifetime>,
 }
 
 /// A change to a group. Adding a member or gateway twice, or removing it twice, changes nothing.

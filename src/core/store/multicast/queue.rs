@@ -55,7 +55,9 @@ impl State {
             let text = "the group's frame counter is used up: give the group new keys";
             return Err(Refusal::LimitReached(text.into()));
         }
-        self.multicast_items.insert((id, f_cnt), item.clone());
+        let (expires_at, lifetime) = self.begin_expiry((item.expires_at, item.lifetime));
+        self.multicast_items
+            .insert((id, f_cnt), MulticastItem { expires_at, lifetime, ..item.clone() });
         self.change_multicast_group(id, |group| {
             group.f_cnt += 1;
             group.queue.len += 1;

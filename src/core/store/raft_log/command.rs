@@ -399,6 +399,9 @@ pub enum Command {
     /// leader proposes `SetTimeBack` if most members' system clocks are behind the cluster's time.
     #[n(42)]
     SetTimeBack(#[n(0)] WallTime),
+    /// Follow a step of the leader's wall clock, in which no time has passed.
+    #[n(120)]
+    SetTimeForward(#[n(0)] crate::ClockStep),
     /// Advance the downlink frame counters and the JoinNonce of every device. This command is used
     /// when a node boots from a copy of its data folder. Without this command, a node with an
     /// outdated copy could reuse frame counters and JoinNonces. The argument is the cluster's

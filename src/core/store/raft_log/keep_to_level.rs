@@ -29,6 +29,8 @@ impl Command {
             }
             Self::AcceptJoin(join) => strip(&mut join.receptions),
             Self::RecordTxAck(record) if lacks(Feature::ItemOutcomes) => record.requeue_for = None,
+            Self::PublishMessage(message) if lacks(Feature::ClockSteps) => message.lifetime = None,
+            Self::PublishQos2(one) if lacks(Feature::ClockSteps) => one.message.lifetime = None,
             Self::SetWill { will, .. } if lacks(Feature::WillKeepAlive) => will.keep_alive_s = None,
             Self::CloseClientSession { expiry_s, .. } if lacks(Feature::SessionLimits) => {
                 *expiry_s = None;

@@ -50,6 +50,7 @@ impl Command {
             }
             Self::SetMemberStatus { status, .. } => (status.class(), None, Single),
             Self::SetTimeBack(_) => (Write, Some(F::ClockJumps), Single),
+            Self::SetTimeForward(_) => (Maintenance, Some(F::ClockSteps), Single),
             Self::SkipFCnts(_) => (Maintenance, Some(F::SkipFCnts), Single),
             Self::Settled { .. } => (Write, Some(F::LateUplinks), Single),
             Self::SetClusterSettings(_) => (Write, Some(F::ClusterSettings), Single),

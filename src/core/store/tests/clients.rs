@@ -62,6 +62,7 @@ pub(super) fn message(topic: &str, payload: &[u8], qos: u8, retain: bool) -> Mqt
         correlation_data: None,
         user_properties: vec![],
         is_utf8: false,
+        lifetime: None,
         publisher: "publisher".into(),
         fence: None,
     }

@@ -37,6 +37,7 @@ pub(super) fn samples() -> Vec<Command> {
         correlation_data: Some(vec![1, 2]),
         user_properties: vec![("k".into(), "v".into())],
         is_utf8: true,
+        lifetime: None,
         publisher: "c".into(),
         fence: None,
     };
@@ -63,6 +64,7 @@ pub(super) fn samples() -> Vec<Command> {
             guard: None,
             updated_at: None,
         }]),
+        Command::SetTimeForward(crate::ClockStep { from: wall(0), to: wall(1), led_micros: 2 }),
         Command::SetTimeBack(wall(0)),
         Command::SkipFCnts(wall(0)),
         groups::set_will(1, 5, true),
@@ -151,7 +153,12 @@ pub(super) fn samples() -> Vec<Command> {
         ),
         Command::Multicast(Box::new(MulticastCommand::Enqueue(
             id(5),
-            MulticastItem { f_port: 1, data: Bytes::from_static(b"x"), expires_at: None },
+            MulticastItem {
+                f_port: 1,
+                data: Bytes::from_static(b"x"),
+                expires_at: None,
+                lifetime: None,
+            },
         ))),
         Command::Fuota(Box::new(FuotaCommand::Create { id: id(5), settings: Settings::default() })),
         Command::Fuota(Box::new(FuotaCommand::Step {
@@ -218,6 +225,8 @@ const BYTES: &[&str] = &[
      01010101010101010101010101010101010101010101010101010101010101010101010101010101010101010101\
      0101010101010101010101010101010101010101f6818850010101010101010101010101010101010af44101f6f6\
      82008000",
+    // SetTimeForward
+    "82187881831b00065bfeda25e0001b00065bfeda35224002",
     // SetTimeBack
     "82182a811b00065bfeda25e000",
     // SkipFCnts

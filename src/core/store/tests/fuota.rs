@@ -196,6 +196,27 @@ fn an_update_keeps_its_timetable_and_cleans_up() {
 }
 
 #[test]
+fn an_update_outlasts_a_clock_step_in_each_phase() {
+    let step = |update: &mut Update| {
+        update.log.step_clock(3_000, 1);
+        update.lead()
+    };
+    let mut update = Update::started(2);
+    update.accept_group();
+    step(&mut update);
+    update.send(FRAGMENTS, &[2, 0]);
+    update.accept_session(0);
+    let mut sent = update.run_until(Phase::Transfer);
+    sent.extend(step(&mut update));
+    sent.extend(update.run_until(Phase::Status));
+    assert!(sent.into_iter().eq(1..=25));
+    step(&mut update);
+    assert_eq!(update.send(1, &[]), [FRAGMENTS, 1, 1]);
+    update.send(FRAGMENTS, &[1, 0, 22, 0, 0]);
+    assert_eq!((update.progress().devices_completed, update.progress().round), (1, 0));
+}
+
+#[test]
 fn repairs_send_new_parity_and_come_to_an_end() {
     let mut update = Update::started(2);
     update.round([1, 0, 16, 0, 4]);

@@ -7,6 +7,7 @@ mod channel_plans;
 mod class_b_c;
 mod client_bounds;
 mod clients;
+mod clock_steps;
 mod codec;
 mod command_bytes;
 mod dissolve;
@@ -432,6 +433,7 @@ fn item(number: u8, confirmed: bool, bytes: usize) -> QueueItem {
         state: ItemState::Queued,
         created_at: WallTime::UNIX_EPOCH,
         timeouts: None,
+        lifetime: None,
     }
 }
 

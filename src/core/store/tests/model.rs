@@ -126,6 +126,7 @@ fn message(topic: u8) -> crate::MqttMessage {
         correlation_data: None,
         user_properties: vec![],
         is_utf8: false,
+        lifetime: None,
         publisher: String::new(),
         fence: None,
     }

@@ -41,7 +41,12 @@ pub(super) fn put(value: MulticastGroup) -> Command {
 }
 
 fn queue(log: &mut Log) -> u32 {
-    let item = MulticastItem { f_port: 1, data: Bytes::from_static(b"on"), expires_at: None };
+    let item = MulticastItem {
+        f_port: 1,
+        data: Bytes::from_static(b"on"),
+        expires_at: None,
+        lifetime: None,
+    };
     let (Reply::FCnt(f_cnt), _) = log.propose(mc(Mc::Enqueue(GROUP, item))) else {
         panic!("refused")
     };
@@ -135,7 +140,8 @@ fn a_member_with_a_dwell_time_cannot_enter_behind_a_longer_item() {
     class_b_c::set_dwell_time(&mut log);
     let channel = MulticastChannel { region: "AS923".into(), dr: 2, ..MulticastChannel::default() };
     log.done(put(MulticastGroup { channel, ..group(1) }));
-    let item = MulticastItem { f_port: 1, data: vec![0; 12].into(), expires_at: None };
+    let item =
+        MulticastItem { f_port: 1, data: vec![0; 12].into(), expires_at: None, lifetime: None };
     log.propose(mc(Mc::Enqueue(GROUP, item)));
     let add = mc(Mc::AddDevices(GROUP, vec![DEVICE]));
     assert!(log.refused(add.clone()).to_string().contains("11 bytes"));

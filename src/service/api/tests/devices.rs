@@ -177,6 +177,24 @@ fn activating_anew_with_the_same_keys_never_lowers_the_downlink_counter() {
 }
 
 #[test]
+fn a_downlink_with_a_duration_outlasts_a_clock_step() {
+    let mut world = Fixture::new();
+    world.network();
+    world.device(EUI, "abp");
+    world.ok(activation(0));
+    let item = wire::QueueItem { expires_in_seconds: Some(60), ..item(1, "") };
+    world.ok(ops::Enqueue { item, flush: false });
+    let to = "2026-11-20T12:00:00Z".parse().unwrap();
+    let step = store::ClockStep { from: world.now().wall, to, led_micros: 1 };
+    world.apply(Proposal {
+        request: RequestId([77; 16]),
+        command: store::Command::SetTimeForward(step),
+    });
+    let queue = world.ok(ops::GetQueue { device: EUI.into(), count_only: false });
+    assert_eq!(queue["result"][0]["expiresAt"], "2026-11-20T12:01:00Z");
+}
+
+#[test]
 fn a_queue_holds_what_was_asked_and_refuses_what_no_frame_carries() {
     let mut world = Fixture::new();
     world.network();

@@ -242,6 +242,10 @@ pub struct QueueItem {
     /// downlink.
     #[schemars(with = "Option<Time>")]
     pub expires_at: Option<WallTime>,
+    /// In a request: the seconds after which the downlink expires, even if the server's clock is
+    /// set meanwhile. It wins over `expiresAt`. ChirpStack's API does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_in_seconds: Option<u32>,
 }
 
 /// The downlink queue of a device. The first downlink in the queue is sent first.

@@ -114,6 +114,10 @@ pub struct MulticastQueueItem {
     /// When the item is dropped if it has not been sent.
     #[schemars(with = "Option<Time>")]
     pub expires_at: Option<WallTime>,
+    /// In a request: the seconds after which the downlink expires, even if the server's clock is
+    /// set meanwhile. It wins over `expiresAt`. ChirpStack's API does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_in_seconds: Option<u32>,
 }
 
 /// The response to a request that queues a multicast downlink.

@@ -105,6 +105,7 @@ async fn enqueue<W: World>(
         state: ItemState::Queued,
         created_at: world.now().wall,
         timeouts: None,
+        lifetime: None,
     };
     let commands = vec![Command::Enqueue { dev_eui, item }];
     let written = context.with_node(|node, now| node.propose_all(now, commands)).await?;

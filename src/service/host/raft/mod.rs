@@ -15,6 +15,7 @@
 //! The version of openraft is pinned.
 
 mod cache;
+mod clock_watch;
 pub(crate) mod codec;
 mod consensus;
 pub(crate) mod early_election;

@@ -11,18 +11,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::{Duration, Instant};
+use clock::{Duration, Instant, Now, WallTime};
 use node::Input;
-use store::{Entry, Proposal, ProposalError, RequestId};
+use store::{Command, Entry, Feature, Proposal, ProposalError, RequestId, State};
 
 use crate::env::mailbox::{Inbox, Mailbox};
-use crate::env::runtime::{AsyncRuntime, OnceTx, OneshotSender, Select3, WatchReceiver, detach};
+use crate::env::runtime::{
+    AsyncRuntime, OnceTx, OneshotSender, Select3, WatchReceiver, detach, once,
+};
 use crate::env::world::World;
 use crate::event_loop::message::{ForwardError, Local, ProposerMessage};
 use crate::event_loop::metrics::ProposalStats;
 use crate::peer::Peers;
 use crate::peer::link::RequestError;
 use crate::peer::message::{Rejection, Request, Response};
+use crate::raft::clock_watch::ClockWatch;
 use crate::raft::{ConsensusOf, Pending, ProposeError, RaftStatus};
 
 /// Maximum number of commands in one log entry. Any further commands go into the next log entry.
@@ -216,10 +219,9 @@ impl<W: World> Proposer<W> {
     async fn run(mut self) {
         let mut health = self.consensus.leadership();
         let mut outstanding = Outstanding::default();
-        let mut clock = ElapsedClock::new(self.world.now().instant, 0);
+        let mut clock = ElapsedClock::new(self.world.now());
         loop {
-            let now = self.world.now().instant;
-            clock.advance(now, self.consensus.status().term);
+            let now = self.read_clocks(&mut clock).await.instant;
             let next_check = now + CHECK_INTERVAL;
             let can_send = self.can_send(&outstanding);
             let deadline =
@@ -389,6 +391,31 @@ impl<W: World> Proposer<W> {
         }
     }
 
+    /// Reads the clocks. A leader logs a step of its wall clock before any entry has the new time.
+    async fn read_clocks(&self, clock: &mut ElapsedClock) -> Now {
+        let (now, status) = (self.world.now(), self.consensus.status());
+        clock.advance(now.instant, status.term);
+        if let Some(mut step) = clock.watch.step(now)
+            && status.leader == Some(status.id)
+            && self.supports(Feature::ClockSteps).await
+        {
+            step.led_micros += clock.passed_micros();
+            let request = RequestId(self.world.seed().first_chunk().copied().unwrap_or_default());
+            let proposals = vec![Proposal { request, command: Command::SetTimeForward(step) }];
+            let is_logged = self.append_at(step.from, proposals, clock).await.is_ok();
+            tracing::info!(from = %step.from, to = %step.to, is_logged, "the clock has stepped");
+        }
+        now
+    }
+
+    async fn supports(&self, feature: Feature) -> bool {
+        let (sender, response) = once::<W::Runtime, bool>();
+        self.local.push(Local::WithState(Box::new(move |state: &State| {
+            sender.send(state.supports(feature)).ok();
+        })));
+        response.await.unwrap_or(false)
+    }
+
     /// Appends one entry to this node's Raft log. The entry contains the proposals and the current
     /// time.
     async fn append(
@@ -396,11 +423,19 @@ impl<W: World> Proposer<W> {
         proposals: Vec<Proposal>,
         clock: &mut ElapsedClock,
     ) -> Result<Pending<W::Runtime>, ProposeError> {
+        let now = self.read_clocks(clock).await;
+        self.append_at(now.wall, proposals, clock).await
+    }
+
+    async fn append_at(
+        &self,
+        wall: WallTime,
+        proposals: Vec<Proposal>,
+        clock: &mut ElapsedClock,
+    ) -> Result<Pending<W::Runtime>, ProposeError> {
         let pass = proposals.iter().all(|proposal| proposal.command.passes_full_disks());
-        let now = self.world.now();
-        clock.advance(now.instant, self.consensus.status().term);
-        let elapsed_micros = u64::try_from(clock.passed.as_micros()).unwrap_or(0);
-        let entry = Entry { wall: now.wall, elapsed_micros, proposals };
+        let elapsed_micros = clock.passed_micros();
+        let entry = Entry { wall, elapsed_micros, proposals };
         let bytes = store::encode_entry(&entry)
             .map_err(|_| ProposeError::TooLarge { bytes: usize::MAX, limit: ENTRY_BYTES })?;
         let command = Bytes::from(bytes);
@@ -412,6 +447,7 @@ impl<W: World> Proposer<W> {
         // zero again. A failed append skips this reset, so the next log entry also covers the time
         // elapsed so far.
         clock.passed = Duration::ZERO;
+        clock.watch.led_micros += elapsed_micros;
         Ok(pending)
     }
 
@@ -482,11 +518,16 @@ struct ElapsedClock {
     at: Instant,
     term: u64,
     passed: Duration,
+    watch: ClockWatch,
 }
 
 impl ElapsedClock {
-    const fn new(at: Instant, term: u64) -> Self {
-        Self { at, term, passed: Duration::ZERO }
+    const fn new(now: Now) -> Self {
+        Self { at: now.instant, term: 0, passed: Duration::ZERO, watch: ClockWatch::new(now) }
+    }
+
+    fn passed_micros(&self) -> u64 {
+        u64::try_from(self.passed.as_micros()).unwrap_or(0)
     }
 
     /// Adds the time elapsed since the last call to the running total in the `passed` field. The
@@ -494,7 +535,7 @@ impl ElapsedClock {
     /// added the same period to the cluster's elapsed time, and no period must count twice.
     fn advance(&mut self, now: Instant, term: u64) {
         if self.term != term {
-            *self = Self::new(now, term);
+            (self.at, self.term, self.passed) = (now, term, Duration::ZERO);
         }
         self.passed += now.since(self.at).min(ELAPSED_MAX);
         self.at = now;
@@ -532,7 +573,7 @@ mod tests {
     fn costly_proposals_are_spread_over_several_entries() {
         let mut outstanding = Outstanding::default();
         for (name, steps) in (0..).zip([1, ENTRY_STEPS - 1, 1, 5 * ENTRY_STEPS, 1, 1]) {
-            let command = store::Command::RaiseFeatureLevel(2);
+            let command = Command::RaiseFeatureLevel(2);
             let proposal = Proposal { request: RequestId([name; 16]), command };
             outstanding.push(proposal, steps, Instant::ZERO);
         }

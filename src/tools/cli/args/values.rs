@@ -61,9 +61,20 @@ pub(crate) fn past_time(text: &str) -> Result<WallTime, String> {
     time(text, Duration::saturating_sub)
 }
 
+/// When a downlink expires.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Expiry {
+    /// By this machine's clock. An older server reads only this.
+    pub(crate) at: WallTime,
+    /// Set if it was given as a duration.
+    pub(crate) in_seconds: Option<u32>,
+}
+
 /// Reads a time, a day, or a duration that begins now.
-pub(crate) fn future_time(text: &str) -> Result<WallTime, String> {
-    time(text, Duration::saturating_add)
+pub(crate) fn expiry(text: &str) -> Result<Expiry, String> {
+    let duration = user_text::duration(text.trim()).ok();
+    let in_seconds = duration.and_then(|one| u32::try_from(one.as_millis().div_ceil(1_000)).ok());
+    Ok(Expiry { at: time(text, Duration::saturating_add)?, in_seconds })
 }
 
 fn time(text: &str, shift: fn(Duration, Duration) -> Duration) -> Result<WallTime, String> {
@@ -107,7 +118,9 @@ mod tests {
         assert!(["-1", "869525", "nan", ""].iter().all(|text| hertz(text).is_err()));
         assert_eq!([seconds::<u32>("600"), seconds("10m")], [Ok(600), Ok(600)]);
         assert!(seconds::<u8>("10m").is_err() && seconds::<u8>("1500ms").is_err());
-        assert_eq!(past_time("2026-11-20").unwrap(), future_time("2026-11-20T00:00:00Z").unwrap());
-        assert!(past_time("1h").unwrap() < future_time("1h").unwrap());
+        assert_eq!(past_time("2026-11-20").unwrap(), expiry("2026-11-20T00:00:00Z").unwrap().at);
+        assert!(past_time("1h").unwrap() < expiry("1h").unwrap().at);
+        let durations = ["1h", "2026-11-20"].map(|text| expiry(text).unwrap().in_seconds);
+        assert_eq!(durations, [Some(3_600), None]);
     }
 }

@@ -4,12 +4,11 @@ use api::ops;
 use api::wire::{ListQuery, MulticastGroup, MulticastQueueItem, MulticastStatus};
 use clap::{Args, Subcommand, value_parser};
 use client::{Call, CliError, Client};
-use clock::WallTime;
 use runtime::world::random_bytes;
 use serde_json::json;
 
 use crate::args::options::{ListArgs, set};
-use crate::args::values::future_time;
+use crate::args::values::{Expiry, expiry};
 use crate::delete::Confirmation;
 use crate::device::fleet::post_devices;
 use crate::device::parents::Parent;
@@ -169,8 +168,8 @@ pub(crate) struct SendArgs {
     #[command(flatten)]
     payload: PayloadArgs,
     /// Discard the downlink if it has not been sent by this time, like 2026-11-20T18:00:00Z or 2h.
-    #[arg(long, value_name = "TIME", value_parser = future_time)]
-    expires_at: Option<WallTime>,
+    #[arg(long, value_name = "TIME", value_parser = expiry)]
+    expires_at: Option<Expiry>,
 }
 
 pub(crate) fn run(
@@ -338,7 +337,8 @@ fn send(args: &SendArgs, client: &Client, out: &Printer) -> Result<(), CliError>
         multicast_group_id: group.clone(),
         f_port: args.fport,
         data: args.payload.base64()?,
-        expires_at: args.expires_at,
+        expires_at: args.expires_at.map(|one| one.at),
+        expires_in_seconds: args.expires_at.and_then(|one| one.in_seconds),
         ..MulticastQueueItem::default()
     };
     let status = client.call(ops::GetMulticastStatus(group.clone()))?;

@@ -6,11 +6,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand, value_parser};
 use client::{CliError, Client};
-use clock::WallTime;
 use serde_json::Value;
 
 use crate::args::examples;
-use crate::args::values::future_time;
+use crate::args::values::{Expiry, expiry};
 use crate::print::{Printer, cells};
 
 #[derive(Debug, Subcommand)]
@@ -44,8 +43,8 @@ pub(crate) struct PushArgs {
     #[arg(long)]
     confirmed: bool,
     /// Discard the downlink if it has not been sent by this time, like 2026-11-20T18:00:00Z or 2h.
-    #[arg(long, value_name = "TIME", value_parser = future_time)]
-    expires_at: Option<WallTime>,
+    #[arg(long, value_name = "TIME", value_parser = expiry)]
+    expires_at: Option<Expiry>,
     /// Discard the device's queued downlinks before adding the new one.
     #[arg(long)]
     flush: bool,
@@ -91,7 +90,8 @@ pub(crate) fn run(command: QueueCommand, client: &Client, out: &Printer) -> Resu
                 data: args.payload.base64()?,
                 object: args.object,
                 confirmed: args.confirmed,
-                expires_at: args.expires_at,
+                expires_at: args.expires_at.map(|one| one.at),
+                expires_in_seconds: args.expires_at.and_then(|one| one.in_seconds),
                 ..QueueItem::default()
             };
             let queued = client.call(ops::Enqueue { item, flush: args.flush })?;

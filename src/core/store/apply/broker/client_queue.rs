@@ -110,7 +110,8 @@ impl State {
             && places > 0
         {
             self.core.last_message = number;
-            let stored = StoredMessage { message: message.clone(), places, at: self.time() };
+            let stored =
+                StoredMessage { message: self.message_to_store(message), places, at: self.time() };
             self.messages.insert(number, Arc::new(stored));
             self.index.queued_bytes = self.index.queued_bytes.saturating_add(weight);
             for (client_id, place) in receivers {
@@ -177,7 +178,7 @@ impl State {
             self.retained.remove(topic)
         } else {
             self.index.retained_bytes += message.weight();
-            let retained = Retained { message: message.clone(), at: self.time() };
+            let retained = Retained { message: self.message_to_store(message), at: self.time() };
             self.retained.insert(topic.clone(), Arc::new(retained))
         };
         let freed = old.map_or(0, |old| old.message.weight());

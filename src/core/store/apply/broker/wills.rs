@@ -12,7 +12,8 @@ use mac::RequestId;
 
 use crate::apply::{Applied, ApplyResult, Change, Dropped};
 use crate::{
-    MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State, client_id_in,
+    Feature, Lifetime, MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State,
+    client_id_in,
 };
 
 impl State {
@@ -88,7 +89,9 @@ impl State {
             applied.dropped.push(Dropped::NotRetained { topic: will.message.topic.clone() });
         }
         let expires_at = will.expiry_s.map(after);
-        let message = MqttMessage { expires_at, retain, ..will.message.clone() };
+        let lifetime =
+            will.expiry_s.filter(|_| self.supports(Feature::ClockSteps)).map(Lifetime::from_secs);
+        let message = MqttMessage { expires_at, lifetime, retain, ..will.message.clone() };
         if self.publish_message(request, &message, applied).is_ok() && !retain {
             applied.retained.push((request, Arc::new(message)));
         }

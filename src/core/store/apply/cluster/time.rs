@@ -26,7 +26,9 @@ impl State {
         if to >= self.core.now {
             return Ok(Reply::Done);
         }
-        self.core.now = to;
+        let old_time = core::mem::replace(&mut self.core.now, to);
+        self.core.clock_step = None;
+        self.recompute_expiries(old_time, u64::MAX);
         let ahead = self.devices.values().filter(|device| device.waits_since_after(to));
         for dev_eui in ahead.map(|device| device.dev_eui).collect::<Vec<_>>() {
             self.change_device(dev_eui, |device| device.wait_since(to));

@@ -27,8 +27,9 @@ impl State {
             return Err(Refusal::LimitReached(text));
         }
         let created_at = self.time();
+        let (expires_at, lifetime) = self.begin_expiry((item.expires_at, item.lifetime));
         self.change_device(dev_eui, |device| {
-            device.queue.push(QueueItem { created_at, ..item.clone() });
+            device.queue.push(QueueItem { created_at, expires_at, lifetime, ..item.clone() });
             if planted_bugs::planted(Bug::QueueLifo) {
                 device.queue.rotate_right(1);
             }

@@ -221,7 +221,7 @@ impl Replay {
         if !self.send_multicast_item(GROUP) || self.one_in(4) {
             let data = vec![1; self.draw(130).into()].into();
             let expires_at = self.one_in(3).then(|| wall(self.log.now + 60));
-            let item = MulticastItem { f_port: 1, data, expires_at };
+            let item = MulticastItem { f_port: 1, data, expires_at, lifetime: None };
             self.multicast(MulticastCommand::Enqueue(GROUP, item));
         }
     }

@@ -43,7 +43,7 @@ async fn list_devices(
         dev_eui: one.dev_eui.to_string(),
         created_at: Some(one.created_at),
         updated_at: Some(one.updated_at),
-        last_seen_at: one.last_seen_at,
+        last_seen_at: state.last_seen_at(one),
         name: one.name.clone(),
         description: one.description.clone(),
         device_profile_id: one.device_profile_id.to_string(),
@@ -126,7 +126,7 @@ impl DeviceFilter<'_> {
                 let all = state.devices().filter(|one| self.covers(one));
                 self.page(state, query, all.map(|one| one.dev_eui))
             }
-            "LAST_SEEN_AT" => self.ranked(state, query, |one| one.last_seen_at),
+            "LAST_SEEN_AT" => self.ranked(state, query, |one| state.last_seen_at(one)),
             "DEVICE_PROFILE_NAME" => self.ranked(state, query, |one| profile_name(state, one)),
             _ if self.needs_records() => self.ranked(state, query, |one| one.name.as_str()),
             _ => {

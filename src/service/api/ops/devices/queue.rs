@@ -7,7 +7,7 @@ use integration::payload_codec::{self, NO_CODEC};
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 use store::model::{ItemState, QueueItem};
-use store::{Command, Id};
+use store::{Command, Feature, Id, Lifetime};
 
 use crate::ApiError;
 use crate::context::{RequestContext, created, missing};
@@ -89,6 +89,7 @@ async fn get_queue(cx: RequestContext, call: GetQueue) -> ApiResult<QueueItems> 
         },
         is_encrypted: item.encrypted_f_cnt.is_some(),
         expires_at: item.expires_at,
+        expires_in_seconds: None,
     };
     let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
     Ok(QueueItems { total_count, result })
@@ -171,13 +172,15 @@ impl RequestContext {
                 .parse()
                 .map_err(|error: store::ParseIdError| ApiError::invalid("id", error.to_string()))?,
         };
+        let lifetime = item.expires_in_seconds.map(Lifetime::from_secs);
         Ok(QueueItem {
             id,
             f_port,
             confirmed: item.confirmed,
             data: Bytes::from(data),
             encrypted_f_cnt: item.is_encrypted.then_some(item.f_cnt_down),
-            expires_at: item.expires_at,
+            expires_at: lifetime.map(|one| one.end(self.now.wall)).or(item.expires_at),
+            lifetime: lifetime.filter(|_| self.state.supports(Feature::ClockSteps)),
             state: ItemState::Queued,
             created_at: self.now.wall,
             timeouts: None,

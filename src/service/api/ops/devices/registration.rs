@@ -54,7 +54,7 @@ async fn get_device(cx: RequestContext, id: String) -> ApiResult<wire::DeviceDet
         },
         created_at: Some(one.created_at),
         updated_at: Some(one.updated_at),
-        last_seen_at: one.last_seen_at,
+        last_seen_at: cx.state.last_seen_at(one),
         device_status: one.status.map(status_to_wire),
         class_enabled: class_name(one.session.as_ref(), profile),
     })

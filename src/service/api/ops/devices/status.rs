@@ -99,7 +99,7 @@ async fn get_device_state(cx: RequestContext, id: String) -> ApiResult<wire::Dev
     let mac = profile.map(|profile| &profile.mac);
     let nonces = one.keys.iter().flat_map(|keys| &keys.dev_nonces);
     Ok(wire::DeviceStateDetails {
-        device: summary_of(state, one, state_of(one, cx.now.wall, silent_after)),
+        device: summary_of(state, one, state_of(state, one, cx.now.wall, silent_after)),
         region: profile.map_or_else(String::new, |profile| profile.mac.region.clone()),
         supports_otaa: profile.is_some_and(|profile| profile.mac.supports_otaa),
         silent_after,
@@ -137,7 +137,7 @@ fn summary_of(state: &State, one: &Device, device_state: DeviceState) -> wire::D
         state: device_state,
         battery: battery_of(one),
         device_status: one.status.map(status_to_wire),
-        last_seen_at: one.last_seen_at,
+        last_seen_at: state.last_seen_at(one),
         dev_addr: session.map_or_else(String::new, |session| session.dev_addr.to_string()),
         queued: counted(one.queue.len()),
         tags: one.tags.clone(),

@@ -54,7 +54,7 @@ async fn get_summary(cx: RequestContext, tenant: String) -> ApiResult<Summary> {
     Ok(summary)
 }
 
-fn count_device(summary: &mut Summary, activity: &Activity, device: &Device) {
+fn count_device(summary: &mut Summary, activity: &Activity<'_>, device: &Device) {
     let Summary { devices, battery, silence, .. } = summary;
     devices.total += 1;
     match activity.state(device) {

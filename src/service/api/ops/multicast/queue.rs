@@ -28,9 +28,20 @@ async fn enqueue_multicast(
     item: wire::MulticastQueueItem,
 ) -> ApiResult<wire::MulticastEnqueued> {
     let id = cx.group_to_change(&item.multicast_group_id)?.id;
-    let wire::MulticastQueueItem { f_port, data, expires_at, .. } = item;
-    let checked = cx.item_of_wire(wire::QueueItem { f_port, data, ..Default::default() })?;
-    let item = MulticastItem { f_port: checked.f_port, data: checked.data, expires_at };
+    let wire::MulticastQueueItem { f_port, data, expires_at, expires_in_seconds, .. } = item;
+    let checked = cx.item_of_wire(wire::QueueItem {
+        f_port,
+        data,
+        expires_at,
+        expires_in_seconds,
+        ..Default::default()
+    })?;
+    let item = MulticastItem {
+        f_port: checked.f_port,
+        data: checked.data,
+        expires_at: checked.expires_at,
+        lifetime: checked.lifetime,
+    };
     let command = Command::Multicast(Box::new(MulticastCommand::Enqueue(id, item)));
     let Reply::FCnt(f_cnt) = cx.commit_with_reply(vec![command]).await? else {
         return Err(ApiError::UnknownOutcome);
@@ -53,6 +64,7 @@ async fn get_multicast_queue(cx: RequestContext, id: String) -> ApiResult<wire::
         f_port: item.f_port.into(),
         data: if shows_data { STANDARD.encode(&item.data) } else { String::new() },
         expires_at: item.expires_at,
+        expires_in_seconds: None,
     };
     let items = cx.state.multicast_queue(group.id).map(item).collect();
     Ok(wire::MulticastQueue { items })
