@@ -31,6 +31,7 @@ impl FeatureLevel {
             }
             Command::UpdateIfUnchanged { .. } => Feature::ConditionalUpdates,
             Command::MoveDevices { .. } | Command::DeleteDeviceBatch(_) => Feature::DeviceBatches,
+            Command::SetTimeForward(_) => Feature::ClockSteps,
             Command::LogOut { .. } => Feature::Logouts,
             Command::SetReplicationFactor(_)
             | Command::SetCopy { .. }
