@@ -2,6 +2,7 @@
 //! settings of the page. The tests of the page are in `web/test`.
 
 mod cookies;
+mod other_servers;
 mod settings;
 
 use std::io::{Read as _, Write as _};
@@ -14,6 +15,8 @@ const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 /// The response to an HTTP request.
 struct Response {
     status: u16,
+    /// The status line and the headers.
+    head: String,
     /// The values of all `Set-Cookie` headers.
     cookies: Vec<String>,
     body: String,
@@ -35,6 +38,7 @@ fn request(node: &Tern, line: &str, headers: &[&str], body: &str) -> Response {
     let cookies = head.lines().filter_map(|line| line.strip_prefix("set-cookie: "));
     Response {
         status: head[9..12].parse().unwrap(),
+        head: head.to_owned(),
         cookies: cookies.map(str::to_owned).collect(),
         body: body.to_owned(),
     }

@@ -83,6 +83,11 @@ pub(super) fn add_routes(mut router: Router, app: &Arc<App>) -> Router {
             router = router.route(path, get(explain));
         }
     }
+    // lorawan-server and ejabberd have their pages there.
+    for (path, root) in [("/admin", "./"), ("/admin/", "../")] {
+        let location = [(header::LOCATION, root)];
+        router = router.route(path, get(move || async move { (StatusCode::FOUND, location) }));
+    }
     let policy = app.page.policy();
     for file in app.page.files {
         let (app, policy) = (Arc::clone(app), policy.clone());
