@@ -1,11 +1,11 @@
 //! Checks the parsers around payloads: Cayenne LPP, the numbers of an object, the URL of an
-//! integration, and the framing of gRPC.
+//! integration, a Basic login, and the framing of gRPC.
 
 use codec::{Output, Task, cayenne_lpp};
 use integration::target::{Kind, Target};
 use proto::framing::{frame, take_message};
 
-/// Takes the input as a payload, as JSON, as a URL and as the body of a call.
+/// Takes the input as a payload, as JSON, as a URL, as a login and as the body of a call.
 pub fn run(bytes: &[u8]) {
     let decode = |bytes| cayenne_lpp::run(&Task::Decode { bytes, f_port: 1 }).result;
     let payload = bytes.iter().copied().take(codec::PAYLOAD_BYTES_MAX).collect();
@@ -16,6 +16,7 @@ pub fn run(bytes: &[u8]) {
     }
     let url = String::from_utf8_lossy(bytes).into_owned();
     assert!(codec::numbers(&url).iter().all(|(_, number)| number.is_finite()));
+    assert!(secrets::basic_login(&url).is_none_or(|(name, _)| !name.contains(':')));
     for kind in [Kind::InfluxDb, Kind::PostgreSql, Kind::Mqtt, Kind::Kafka] {
         let target = Target { kind, url: url.clone(), ..Target::default() };
         if let (Ok(()), Ok(parts)) = (target.check(), target.url()) {

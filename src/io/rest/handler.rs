@@ -25,7 +25,8 @@ use super::page::{self, Page};
 use super::response::{error_response, json_response, outcome_response, plain_error, with_type};
 use super::upload::{self, UnreadFile};
 use super::{
-    backup, cookie, export_file, grpc, history_file, openapi, servers, stale, stream, websocket,
+    backup, basic_auth, cookie, export_file, grpc, history_file, openapi, servers, stale, stream,
+    websocket,
 };
 use crate::node_handle::{CallResult, NodeHandle};
 
@@ -131,7 +132,7 @@ pub(super) fn router(app: &Arc<App>) -> Router {
 async fn respond(app: Arc<App>, route: Arc<Route>, mut request: Request<Body>) -> Response<Body> {
     let (begun, mut waits) = (Instant::now(), false);
     let file = UnreadFile::take(&route, &mut request, app.body_time_max);
-    let response = match translate(&app, &route, request).await {
+    let mut response = match translate(&app, &route, request).await {
         Ok(request) => {
             waits = file.is_some() || request.operation.timeout_response().is_some();
             match file {
@@ -148,6 +149,7 @@ async fn respond(app: Arc<App>, route: Arc<Route>, mut request: Request<Body>) -
             plain_error(status, 8, &reason.replace('_', " "))
         }
     };
+    basic_auth::offer(&route, &mut response);
     let took = (!waits).then(|| begun.elapsed());
     app.counts.record_request(route.verb.name(), route.path, response.status().as_u16(), took);
     response
@@ -286,13 +288,16 @@ pub(super) fn credentials(
     if let Some(token) = in_cookie {
         return Ok(Credentials::Bearer(Secret::new(token.to_owned())));
     }
-    let Some((_, token)) = given.filter(|_| is_bearer || !route.is_public) else {
+    let Some((scheme, token)) = given.filter(|_| is_bearer || !route.is_public) else {
         return Ok(match origin {
             Some(Origin::Socket) => Credentials::Local,
             Some(Origin::Network(_)) | None => Credentials::Anonymous,
         });
     };
     let token = token.trim();
+    if scheme.eq_ignore_ascii_case("basic") && basic_auth::is_taken_by(route) {
+        return basic_auth::credentials(token, origin);
+    }
     if !is_bearer || token.is_empty() || token.len() > 1_024 {
         let why = "give a token: Authorization: Bearer TOKEN".to_owned();
         return Err(ApiError::Unauthenticated(why));

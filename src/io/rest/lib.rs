@@ -5,6 +5,7 @@
 //! limits. The web layer counts rejected requests, grouped by reason.
 
 mod backup;
+mod basic_auth;
 mod connection_limit;
 mod cookie;
 mod export_file;

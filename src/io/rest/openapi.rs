@@ -13,7 +13,7 @@ use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
-use super::{cookie, servers};
+use super::{basic_auth, cookie, servers};
 
 /// Suffix for the schema names of types that are used in requests. A field can be optional in a
 /// request but always present in a response. A type that is used in both requests and responses
@@ -201,6 +201,7 @@ pub(super) fn document(routes: &[&Route]) -> Value {
         "components": {
             "schemas": schemas,
             "securitySchemes": {
+                "basic": {"type": "http", "scheme": "basic"},
                 "bearer": {"type": "http", "scheme": "bearer"},
                 "cookie": {
                     "type": "apiKey",
@@ -251,6 +252,8 @@ fn operation(route: &Route, responses: &mut Schemas, requests: &mut Schemas) -> 
     }
     if route.is_public {
         operation["security"] = json!([]);
+    } else if basic_auth::is_taken_by(route) {
+        operation["security"] = json!([{"bearer": []}, {"cookie": []}, {"basic": []}]);
     }
     operation
 }

@@ -30,6 +30,7 @@ fn node(
             Credentials::Anonymous | Credentials::AnonymousFrom(_) => "nobody".to_owned(),
             Credentials::Local => "local".to_owned(),
             Credentials::Bearer(token) => token.expose().to_owned(),
+            Credentials::Password { name, .. } => name.clone(),
         };
         let result = respond(&operation);
         // Do not record `NoteRefusals` operations, because the web layer sends them in the

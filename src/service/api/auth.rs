@@ -92,7 +92,7 @@ pub(super) fn verify_generated_secret(verifier: &PasswordHash, secret: &[u8]) ->
     }
 }
 
-/// Authenticates a caller.
+/// Authenticates a caller who needs no check of a password.
 ///
 /// * Errors: [`ApiError::Unauthenticated`] if the token is missing, unknown or has expired.
 pub(super) fn identify(
@@ -103,7 +103,7 @@ pub(super) fn identify(
     now: Now,
 ) -> Result<Principal, ApiError> {
     let token = match credentials {
-        Credentials::Anonymous | Credentials::AnonymousFrom(_) => {
+        Credentials::Anonymous | Credentials::AnonymousFrom(_) | Credentials::Password { .. } => {
             let why = "log in first, or give a token: Authorization: Bearer";
             return Err(ApiError::Unauthenticated(why.to_owned()));
         }

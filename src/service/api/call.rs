@@ -20,6 +20,15 @@ pub enum Credentials {
     Local,
     /// The caller has supplied a login token or an API key.
     Bearer(Secret),
+    /// The caller has supplied a password with the call. A wrong one counts as a failed login.
+    Password {
+        /// Login name of the user.
+        name: String,
+        /// Password of the user.
+        password: Secret,
+        /// The caller's IP address.
+        from: core::net::IpAddr,
+    },
 }
 
 /// Selects the events that a call reads from the event log.

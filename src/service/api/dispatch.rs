@@ -70,13 +70,23 @@ impl Api {
         if is_starting && kind != Kind::AlwaysLocal && !accepts_stale {
             return Err(ApiError::Unavailable(Unavailable::Starting));
         }
-        let caller = if operation.access() == Access::Public {
+        let has_password = matches!(credentials, Credentials::Password { .. });
+        // Until the node knows its users, a right password would count as a failed login.
+        if has_password && snapshot.state.cluster().is_none() {
+            return Err(ApiError::Unavailable(Unavailable::Starting));
+        }
+        let caller = if has_password || operation.access() == Access::Public {
             Principal::default()
         } else {
             identify(credentials, &snapshot.state, &snapshot.vault, &self.memory, snapshot.now)?
         };
         let (backend, memory) = (Arc::clone(&self.backend), Arc::clone(&self.memory));
         let mut cx = RequestContext::new(backend, memory, snapshot, caller, credentials, kind);
+        if let Credentials::Password { name, password, .. } = credentials {
+            let user = cx.user_with_password(name, password.clone()).await?;
+            let (is_admin, user) = (user.is_admin, Some(user.id));
+            cx.caller = Principal { is_admin, user, ..Principal::default() };
+        }
         cx.require(operation.access())?;
         if kind == Kind::ListWithPaths {
             cx.gateway_paths = self.backend.with_node(|node, now| node.gateway_paths(now)).await?;

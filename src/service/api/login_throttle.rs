@@ -35,7 +35,9 @@ pub(super) type ClientIp = Option<IpAddr>;
 pub(super) fn source_of(credentials: &Credentials) -> ClientIp {
     let address = match credentials {
         Credentials::Local => return None,
-        Credentials::AnonymousFrom(address) => address.to_canonical(),
+        Credentials::AnonymousFrom(address) | Credentials::Password { from: address, .. } => {
+            address.to_canonical()
+        }
         Credentials::Anonymous | Credentials::Bearer(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     Some(match address {

@@ -3,7 +3,7 @@
 use planted_bugs::Bug;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use secrets::Secret;
-use store::model::{PasswordHash, TenantUser};
+use store::model::{PasswordHash, TenantUser, User};
 use store::{Command, Id};
 
 use super::users::user_to_wire;
@@ -48,27 +48,7 @@ impl Login {
 })]
 async fn login(cx: RequestContext, call: Login) -> ApiResult<wire::LoginToken> {
     let Login { email, password } = call;
-    let attempt = LoginAttempt::new(cx.client_ip, &email);
-    if let Some(wait) = cx.memory.failed_logins().must_wait(&attempt, cx.now.instant) {
-        return Err(ApiError::ResourceExhausted(format!(
-            "too many failed logins from this address: wait {} s, or use the command line on \
-             the server's own host",
-            wait.as_secs().max(1)
-        )));
-    }
-    if password.expose().len() > 1_024 {
-        return Err(ApiError::invalid("password", "at most 1,024 bytes"));
-    }
-    let user = cx.state.user_named(email.trim()).filter(|user| user.is_active);
-    let fits = match user.map(|user| &user.password) {
-        Some(PasswordHash::Phc(phc)) => cx.verify_password(password, Some(phc.clone())).await?,
-        Some(generated) if verify_generated_secret(generated, password.expose().as_bytes()) => true,
-        Some(PasswordHash::Sha256(_)) | None => cx.verify_password(password, None).await?,
-    };
-    let Some(user) = user.filter(|_| fits) else {
-        cx.memory.failed_logins().failed(attempt, cx.now.instant);
-        return Err(ApiError::Unauthenticated("wrong name or password".to_owned()));
-    };
+    let user = cx.user_with_password(&email, password).await?;
     let ends = cx.now.wall.saturating_add(LOGIN_LIFETIME);
     let login = crate::login::Login { user: user.id, generation: user.generation, ends };
     let jwt = login.token(&cx.vault, cx.random_bytes());
@@ -117,6 +97,40 @@ async fn logout(cx: RequestContext) -> ApiResult<Empty> {
 }
 
 impl RequestContext {
+    /// Returns the active user with this name and password. Failures are counted and limited.
+    pub(crate) async fn user_with_password(
+        &self,
+        email: &str,
+        password: Secret,
+    ) -> ApiResult<&User> {
+        let attempt = LoginAttempt::new(self.client_ip, email);
+        if let Some(wait) = self.memory.failed_logins().must_wait(&attempt, self.now.instant) {
+            return Err(ApiError::ResourceExhausted(format!(
+                "too many failed logins from this address: wait {} s, or use the command line on \
+                 the server's own host",
+                wait.as_secs().max(1)
+            )));
+        }
+        if password.expose().len() > 1_024 {
+            return Err(ApiError::invalid("password", "at most 1,024 bytes"));
+        }
+        let user = self.state.user_named(email.trim()).filter(|user| user.is_active);
+        let fits = match user.map(|user| &user.password) {
+            Some(PasswordHash::Phc(phc)) => {
+                self.verify_password(password, Some(phc.clone())).await?
+            }
+            Some(generated) if verify_generated_secret(generated, password.expose().as_bytes()) => {
+                true
+            }
+            Some(PasswordHash::Sha256(_)) | None => self.verify_password(password, None).await?,
+        };
+        let Some(user) = user.filter(|_| fits) else {
+            self.memory.failed_logins().failed(attempt, self.now.instant);
+            return Err(ApiError::Unauthenticated("wrong name or password".to_owned()));
+        };
+        Ok(user)
+    }
+
     /// Returns the caller's rights in each tenant.
     fn profile_tenants(&self) -> Vec<wire::ProfileTenant> {
         let state = &self.state;
