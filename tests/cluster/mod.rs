@@ -36,6 +36,7 @@ mod schema;
 mod sessions;
 mod split;
 mod stop;
+mod stopped_node;
 mod strangers;
 mod tables;
 mod targets;

@@ -89,6 +89,17 @@ pub enum DataError {
         /// Name of a key file that was found in the data folder.
         key: &'static str,
     },
+    /// A member of a cluster is started without any cookie.
+    #[error(
+        "this node belongs to a cluster with other nodes, but no cookie is given, and with a new \
+         one it would reach none of them. Give it the cluster's cookie as before (--cookie, \
+         cluster.cookie or TERN_CLUSTER__COOKIE), or put that into {path} or ~/.erlang.cookie, \
+         with mode 600"
+    )]
+    NoCookie {
+        /// Path of the missing cookie file.
+        path: PathBuf,
+    },
     /// The cluster cookie is malformed or easy to guess.
     #[error("{path}: {why}")]
     Cookie {

@@ -145,6 +145,7 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     if setting.is_none() {
         // Check the cookie file first, so that an invalid cookie aborts startup before any storage
         // is created.
+        check_member_has_cookie(settings, &folder, &world)?;
         crate::cookies::adopt_erlang_cookie(&folder, &settings.cluster)?;
         folder.cookie(random_bytes)?;
     }
@@ -179,6 +180,29 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let cookies =
         Cookies::open(DataFolder::open(&settings.data)?, setting, &settings.cluster_name)?;
     Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })
+}
+
+/// Refuses a start at which a member would make up a cookie, and keep it from then on.
+fn check_member_has_cookie(
+    settings: &ServeSettings,
+    folder: &DataFolder,
+    world: &RealWorld,
+) -> Result<(), ServeError> {
+    let (path, erlang) = (folder.cookie_file(), crate::cookies::erlang_cookie(&settings.cluster));
+    if path.exists() || matches!(erlang, Ok(Some(_))) {
+        return Ok(());
+    }
+    let mut is_member = service::joins_at_start(world).map_err(StartError::Bootstrap)?;
+    if !is_member && folder.has_data() {
+        let disk = FileDisk::open(folder.path(), settings.reserve_bytes)?;
+        let stored = service::StoppedNode::read(disk.database());
+        disk.close();
+        is_member = !stored?.other_members.is_empty();
+    }
+    if is_member {
+        return Err(erlang.err().unwrap_or(DataError::NoCookie { path }).into());
+    }
+    Ok(())
 }
 
 /// Starts a node, and waits indefinitely until the node is a member of a cluster.

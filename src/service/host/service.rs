@@ -8,3 +8,4 @@ pub use crate::membership::schema::starts_in_memory;
 pub use crate::membership::start::{has_cluster, must_be_set_aside, note_removal, start};
 pub use crate::recovery::merge::MERGING;
 pub use crate::recovery::saved_uplinks::export_uplinks;
+pub use crate::recovery::stopped_node::{StoppedNode, joins_at_start};

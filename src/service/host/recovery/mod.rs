@@ -20,4 +20,5 @@ pub(crate) mod parent_check;
 pub mod parent_cluster;
 pub(crate) mod rollback_check;
 pub(crate) mod saved_uplinks;
+pub(crate) mod stopped_node;
 pub(crate) mod stored_log;
