@@ -19,3 +19,43 @@ fn a_member_does_not_start_without_its_cookie() {
     nodes.iter_mut().for_each(Tern::wait_ready);
     members_are(&nodes[1], &[1, 2]);
 }
+
+#[test]
+fn a_member_is_reset_only_by_force() {
+    reproduce("stopped_node::a_member_is_reset_only_by_force");
+    let [_n1, mut n2] = cluster_of();
+    n2.kill();
+    let said = refused(&n2, &["node", "reset", "--yes"]);
+    assert!(said.contains("with n1@127.0.0.1, which") && !set_aside(&n2, "reset"), "{said}");
+    n2.ok(&["node", "reset", "--yes", "--force"]);
+    assert!(set_aside(&n2, "reset"));
+}
+
+#[test]
+fn a_reset_asks_keeps_the_cookie_and_can_be_undone() {
+    reproduce("stopped_node::a_reset_asks_keeps_the_cookie_and_can_be_undone");
+    const DEVICE: &str = "70b3d57ed0001234";
+    const RESET: [&str; 3] = ["node", "reset", "--yes"];
+    let [mut node] = singles();
+    add_device(&node, DEVICE);
+    assert!(refused(&node, &RESET).contains("must be stopped"));
+    node.kill();
+    let said = refused(&node, &["node", "reset"]);
+    assert!(said.contains("1 device") && said.contains("--yes"), "{said}");
+    let done = node.json(&RESET);
+    assert!(node.json(&RESET)["archive"].is_null());
+    for file in std::fs::read_dir(done["archive"].as_str().unwrap()).unwrap() {
+        let file = file.unwrap();
+        std::fs::rename(file.path(), node.data().join(file.file_name())).unwrap();
+    }
+    // A single server may make up a cookie.
+    node.set("cluster.cookie", "");
+    node.start_again();
+    devices_are(&node, &[DEVICE]);
+
+    node.kill();
+    node.ok(&RESET);
+    assert!(node.data().join("cluster.cookie").exists());
+    node.start_again();
+    devices_are(&node, &[]);
+}

@@ -15,6 +15,7 @@
 //!                  where a node with its schema in RAM finds its cluster
 //! data.pre-join-.. storage that the node had before it joined a cluster as a new member
 //! data.removed-..  storage of a cluster that the node has left
+//! data.reset-..    what the node had before `tern node reset`
 //! admin.password   first admin password, until an operator deletes the file
 //! gateways.seen    when each gateway was last heard
 //! tern.sock        socket for the local command line (made by the HTTP listener)
@@ -299,8 +300,8 @@ impl DataFolder {
     /// subfolder of the data folder. No data is deleted.
     ///
     /// * `why`: a short label to include in the name of the new subfolder. The label is
-    ///   `"pre-join"` if the node is about to join a cluster, and `"removed"` if the node is no
-    ///   longer a member.
+    ///   `"pre-join"` if the node is about to join a cluster, `"removed"` if the node is no
+    ///   longer a member, and `"reset"` if the operator empties the folder.
     /// * Returns the path of the new folder.
     pub fn set_aside(&self, why: &str) -> Result<PathBuf, DataError> {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -369,7 +370,7 @@ impl DataFolder {
 }
 
 /// Returns the name of the file that stores the given secret.
-const fn file_of(what: StateFile) -> &'static str {
+pub(crate) const fn file_of(what: StateFile) -> &'static str {
     match what {
         StateFile::NodeKey => "node.key",
         StateFile::DataKey => "data.key",

@@ -20,7 +20,7 @@ use crate::local_node::LocalNode;
 
 /// Name of the file that stores the gateways' last-seen times. Each line contains a gateway EUI and
 /// a timestamp in microseconds since the Unix epoch.
-const FILE: &str = "gateways.seen";
+pub(crate) const FILE: &str = "gateways.seen";
 /// Interval at which the gateways' last-seen times are saved to disk.
 const NOTE_EVERY: Duration = Duration::from_secs(20);
 /// Number of gateways to request from the node per page.

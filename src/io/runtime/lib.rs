@@ -25,6 +25,7 @@ mod node_config;
 mod partition;
 mod port_owner;
 mod recent_log;
+pub mod reset;
 mod start;
 pub mod start_error;
 mod supervisor;

@@ -64,20 +64,22 @@ impl Confirmation {
         for line in &lost {
             eprintln!("  {}", clean(line));
         }
-        if self.yes {
-            return Ok(());
-        }
-        eprint!("Delete? [y/N] ");
-        // Flush the prompt, so that it is visible before the command waits for input.
-        let _ = io::stderr().flush();
-        let mut input = String::new();
-        let read = io::stdin().lock().read_line(&mut input);
-        read.map_err(|error| CliError::Usage(format!("no answer: {error}")))?;
-        if matches!(input.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
+        if self.yes || ask("Delete?")? {
             return Ok(());
         }
         Err(CliError::Usage("nothing was deleted".to_owned()))
     }
+}
+
+/// Asks a question at the terminal, and returns whether the answer is yes.
+pub(crate) fn ask(question: &str) -> Result<bool, CliError> {
+    eprint!("{question} [y/N] ");
+    // Flush the prompt, so that it is visible before the command waits for input.
+    let _ = io::stderr().flush();
+    let mut input = String::new();
+    let read = io::stdin().lock().read_line(&mut input);
+    read.map_err(|error| CliError::Usage(format!("no answer: {error}")))?;
+    Ok(matches!(input.trim().to_ascii_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Lists what is deleted together with an application.

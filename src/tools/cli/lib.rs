@@ -37,7 +37,7 @@ use crate::device::{fleet, profile};
 use crate::downlink::{fuota, multicast, queue};
 use crate::gateway::channel_plan;
 use crate::monitor::{alert, events, history, traffic};
-use crate::node::{bench, doctor, install, serve, signals};
+use crate::node::{bench, doctor, install, reset, serve, signals};
 use crate::print::Printer;
 
 /// The parsed arguments of the `tern` command. This wrapper adds default argument descriptions to
@@ -194,7 +194,7 @@ enum Command {
     /// Decode a LoRaWAN frame, or check a file of frames.
     #[command(subcommand)]
     Frame(frame::command::FrameCommand),
-    /// Show the state of a node, or take it out of service.
+    /// Show the state of a node, take it out of service, or reset it.
     #[command(subcommand)]
     Node(account::NodeCommand),
     /// Show the members of the cluster, and add or remove nodes.
@@ -285,6 +285,9 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         }
         Command::Cluster(cluster::ClusterCommand::Cookie { command }) => {
             return cookie::cookie(command.as_ref(), &common, &out).map(|()| ok());
+        }
+        Command::Node(account::NodeCommand::Reset(args)) => {
+            return reset::run(args, &common, &out).map(|()| ok());
         }
         Command::Watch(_)
         | Command::Summary(_)

@@ -23,7 +23,7 @@ use super::restore;
 use crate::world::RealWorld;
 
 /// The file in the data folder with the rows that the restored cluster has not taken yet.
-const WAITING_FILE: &str = "history.restore";
+pub(crate) const WAITING_FILE: &str = "history.restore";
 /// How long a history may be closed or busy. A backup then goes on without it, and a restore warns.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 /// Pause before the history is asked again.

@@ -373,6 +373,8 @@ pub(crate) enum NodeCommand {
     },
     /// Move gateways, devices and MQTT clients to other nodes before shutting this node down.
     Drain(DrainArgs),
+    /// Empty the data folder of a stopped node. The data is archived, and the cookie stays.
+    Reset(crate::node::reset::ResetArgs),
 }
 
 #[derive(Clone, Copy, Debug, Args)]
@@ -396,6 +398,8 @@ pub(crate) fn node(command: NodeCommand, client: &Client, out: &Printer) -> Resu
             let reply = client.call(ops::EndDrain)?;
             out.done("the node serves again", &reply.json)
         }
+        // It needs no server, so it has run before.
+        NodeCommand::Reset(_) => Ok(()),
     }
 }
 

@@ -171,7 +171,8 @@ fn show(common: &Common, out: &Printer) -> Result<(), CliError> {
     out.line(&format!("  scp -p {shown} HOST:{shown}"))
 }
 
-fn folder_of(common: &Common) -> Result<DataFolder, CliError> {
+/// Finds the data folder of the node on this machine, which need not run.
+pub(crate) fn folder_of(common: &Common) -> Result<DataFolder, CliError> {
     let usual = [Path::new("tern-data"), Path::new("/var/lib/tern")];
     let state = std::env::var_os("STATE_DIRECTORY").map(PathBuf::from);
     let found = common.data.clone().or(state);

@@ -1,7 +1,8 @@
-//! The commands that install, run, diagnose and measure a node.
+//! The commands that install, run, diagnose, measure and reset a node.
 
 pub(crate) mod bench;
 pub(crate) mod doctor;
 pub(crate) mod install;
+pub(crate) mod reset;
 pub(crate) mod serve;
 pub(crate) mod signals;
