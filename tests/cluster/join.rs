@@ -293,6 +293,11 @@ fn what_is_said_of_a_cluster() {
     let (_, list) = n1.call("GET", "/api/servers", "");
     assert_eq!(list[1]["health_alerts"], json!(["disconnected"]));
     assert_eq!(list[1]["health_decay"], json!(100));
+    let list = n1.ok(&["cluster", "list", "--detailed"]);
+    let rows: Vec<Vec<_>> = list.lines().map(|row| row.split_whitespace().collect()).collect();
+    assert_eq!(rows[0][9..], ["STATE", "UPTIME", "GATEWAYS", "CLIENTS"]);
+    assert_eq!(rows[1][11..], ["0", "0"]);
+    assert_eq!(rows[2][9..], ["unreachable", "-", "-", "-"]);
     let cookie = n1.ok(&["cluster", "cookie", "new"]);
     assert!(cookie.trim().len() >= 43, "{cookie}");
 }

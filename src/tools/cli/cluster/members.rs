@@ -58,6 +58,35 @@ pub(crate) fn list(client: &Client, out: &Printer) -> Result<(), CliError> {
     })
 }
 
+/// Prints the columns of `tern cluster status`, and then what `list_cluster_detailed` adds in
+/// `src/ejabberd_admin.erl` of processone/ejabberd. Gateways take the place of Erlang's processes.
+pub(crate) fn list_detailed(client: &Client, out: &Printer) -> Result<(), CliError> {
+    let cluster = client.call(ops::ListMembers)?;
+    let heads = [
+        "NAME", "STATUS", "RUNNING", "ROLE", "ID", "ADDRESS", "STARTS", "LAG", "HERE", "STATE",
+        "UPTIME", "GATEWAYS", "CLIENTS",
+    ];
+    let lines = table_lines(&cluster.members, heads, |member| {
+        let (info, report) = (&member.info, member.report.as_ref());
+        cells![
+            info.name,
+            info.status,
+            info.running,
+            super::role(info),
+            info.node_id,
+            info.address,
+            info.boot,
+            info.lag,
+            info.node_id == cluster.node_id,
+            report.map_or_else(|| json!(member.contact), |report| json!(report.state)),
+            report.map(|report| format!("{}s", report.uptime)),
+            report.map(|report| report.gateways),
+            report.map(|report| report.mqtt_clients),
+        ]
+    });
+    out.done(&lines.join("\n"), &cluster.json["members"])
+}
+
 pub(crate) fn ping(node: &str, client: &Client, out: &Printer) -> Result<(), CliError> {
     let result = client.call(ops::PingNode(node.to_owned()))?;
     if !result.answered {

@@ -102,7 +102,8 @@ pub(crate) enum ClusterCommand {
     Status,
     /// List the members of the cluster, one per line.
     List {
-        /// Also show each member's address, boot count and number of missing log entries.
+        /// Also show each member's address, boot count, missing log entries, state, uptime,
+        /// gateways and MQTT clients.
         #[arg(long)]
         detailed: bool,
     },
@@ -188,9 +189,10 @@ pub(crate) fn cluster(
             recover(accept_data_loss, end_sessions, client, out)
         }
         ClusterCommand::Status => status(client, out),
-        ClusterCommand::List { detailed } => {
+        ClusterCommand::List { detailed: true } => members::list_detailed(client, out),
+        ClusterCommand::List { detailed: false } => {
             let info = client.call(ops::GetCluster)?;
-            out.done(&members(&info, detailed).join("\n"), &info.json["members"])
+            out.done(&members(&info, false).join("\n"), &info.json["members"])
         }
         ClusterCommand::Netsplit => netsplit::show(client, out),
         ClusterCommand::Set { autoclean, min_members, shared_strategy, late_max, limits } => {
