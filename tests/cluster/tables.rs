@@ -113,6 +113,8 @@ fn a_single_server_with_the_default_factor_does_not_warn() {
         Some(node.json(&["db", "info"])).filter(|info| info["members"][0]["history"].is_object())
     });
     assert_eq!(info["members"][0]["history"]["shortage"], "");
+    let metrics = node.get("/metrics").unwrap().1;
+    assert!(metrics.contains("shortage{reason=\"not_enough_members\"} 0"), "{metrics}");
     state_is(&node, 2, None);
 }
 

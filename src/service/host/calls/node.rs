@@ -16,6 +16,7 @@ use crate::env::world::World;
 use crate::event_loop::driver::READ_AGAIN;
 use crate::event_loop::handle::Handle;
 use crate::event_loop::message::{Local, StopReason};
+use crate::health::history_metrics::needs_no_copies;
 use crate::password;
 use crate::raft::machine::respond;
 use crate::storage::{StorageError, read_records};
@@ -97,8 +98,15 @@ impl<W: World> Backend for Handle<W> {
 
     fn metrics(&self) -> Pending<'_, Vec<Metric>> {
         Box::pin(async move {
-            let mut metrics = self.backend().with_node(|node, now| node.metrics(now)).await?;
-            metrics.extend(self.stats().metrics());
+            let read = self
+                .backend()
+                .with_node(|node, now| (node.metrics(now), needs_no_copies(node.state())));
+            let (mut metrics, is_single) = read.await?;
+            let mut stats = self.stats();
+            if is_single && let Some(history) = &mut stats.history {
+                history.tables.iter_mut().for_each(|table| table.shortage = None);
+            }
+            metrics.extend(stats.metrics());
             self.context.correct_readiness(&mut metrics).await;
             Ok(metrics)
         })

@@ -8,6 +8,12 @@ use reports::metrics::{Gauge, catalog, number};
 
 use crate::history::Health;
 
+/// Returns whether this is a single server with the default replication factor. That factor is
+/// meant for members that join later, so the server lacks nothing.
+pub(crate) fn needs_no_copies(state: &store::State) -> bool {
+    state.live_members().count() == 1 && !state.has_chosen_factor()
+}
+
 /// * `health`: `None` while the history is switched off.
 pub(crate) fn of(status: Option<&Status>, health: Option<&Health>) -> Vec<Metric> {
     let gauge = |gauge: Gauge<0>, value: Option<f64>| gauge.export(value.map(|value| ([], value)));

@@ -85,12 +85,11 @@ impl<W: World> MemberContext<W> {
         let status = self.history.status()?;
         let cluster = self.with_state(|state| {
             let names = state.live_members().map(|(id, one)| (id.0, one.identity.name.clone()));
-            (names.collect(), state.has_chosen_factor())
+            (names.collect(), super::history_metrics::needs_no_copies(state))
         });
-        let (names, has_chosen_factor) = cluster.await?;
+        let (names, needs_no_copies) = cluster.await?;
         let mut report = history_report::of(&status, peers.now(), &names);
-        // The default factor is meant for members that join later. A single server lacks nothing.
-        if names.len() == 1 && !has_chosen_factor {
+        if needs_no_copies {
             report.shortage.clear();
         }
         let file_error = self.history.health().file_error.unwrap_or_default();
