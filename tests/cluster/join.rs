@@ -244,6 +244,7 @@ fn web_admin_add_server() {
     let body = json!({"sname": place(2, &n2), "confirm": true}).to_string();
     let (status, answer) = n1.call("POST", "/api/servers", &body);
     assert_eq!((status, &answer["node"]), (200, &json!(name(2))), "{answer}");
+    assert!(answer["warning"].as_str().unwrap().contains("witness"), "{answer}");
     members_are(&n1, &[1, 2]);
     assert!(set_aside(&n2, "pre-join") && !set_aside(&n1, "pre-join"), "the one entered comes");
     let (status, list) = n1.call("GET", "/api/servers", "");
@@ -284,6 +285,7 @@ fn what_is_said_of_a_cluster() {
     let output = n1.run(&["cluster", "status"]);
     let note = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(note.contains("two are less available than one"), "{note}");
+    eventually("the joiner says it", SOON, || n2.log().contains("less available").then_some(()));
     n2.kill();
     eventually("it is missed", SOON, || {
         let said = n1.ok(&["cluster", "status"]);
@@ -298,6 +300,8 @@ fn what_is_said_of_a_cluster() {
     assert_eq!(rows[0][9..], ["STATE", "UPTIME", "GATEWAYS", "CLIENTS"]);
     assert_eq!(rows[1][11..], ["0", "0"]);
     assert_eq!(rows[2][9..], ["unreachable", "-", "-", "-"]);
+    let said = refused(&n1, &["application", "add", "office"]);
+    assert!(said.contains("witness") && said.contains("tern cluster recover"), "{said}");
     let cookie = n1.ok(&["cluster", "cookie", "new"]);
     assert!(cookie.trim().len() >= 43, "{cookie}");
 }

@@ -212,7 +212,9 @@ fn the_guide_of_ejabberd() {
     assert!(refused(&second, &["db", "set-copy", "schema", "n1", "ram"]).contains("last voter"));
 
     // "Synchronise Databases".
-    set_copy(&second, "schema", "node()", "disc_copies");
+    let change =
+        second.json(&["db", "set-copy", "schema", "node()", "disc_copies", "--timeout", "90s"]);
+    assert!(change["warnings"][0].as_str().unwrap().contains("witness"), "{change}");
     members_are(&first, &[1, 2]);
     prints(&second, &[&running, "ram_copies         = []", "disc_copies        = [schema"]);
     let again = first.json(&["db", "set-copy", "schema", "n2", "RAM and disc copy"]);

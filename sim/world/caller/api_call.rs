@@ -66,6 +66,7 @@ impl Refusal {
             }
             ApiError::Unavailable(
                 Unavailable::NoQuorum
+                | Unavailable::NoQuorumOfTwo
                 | Unavailable::DiskFull
                 | Unavailable::Starting
                 | Unavailable::History

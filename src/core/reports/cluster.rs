@@ -107,12 +107,19 @@ pub struct MembershipResponse {
     pub message: String,
     /// The node that is joining or leaving the cluster.
     pub node: String,
+    /// What the change puts at risk, such as a cluster of two voters; empty if that is nothing.
+    pub warning: String,
 }
 
 impl MembershipResponse {
-    /// Creates a response from its three fields.
+    /// Creates a response without a warning.
     pub fn new(state: &str, message: &str, node: &str) -> Self {
-        Self { state: state.to_owned(), message: message.to_owned(), node: node.to_owned() }
+        Self {
+            state: state.to_owned(),
+            message: message.to_owned(),
+            node: node.to_owned(),
+            warning: String::new(),
+        }
     }
 }
 

@@ -116,6 +116,7 @@ impl Supervisor {
                 state: "underway".to_owned(),
                 message: message.to_owned(),
                 node: self.settings.cluster.name.clone(),
+                warning: String::new(),
             }));
         }
         let why = if is_held_back { Unavailable::Copied } else { Unavailable::Bootstrapping };
@@ -215,6 +216,9 @@ impl Supervisor {
         self.become_current(Some(node.clone()));
         let serving = async {
             ready(begun.ready().await).await;
+            if handle.voter_places().await == Some(2) {
+                tracing::info!("{}", cluster::join::TWO_VOTERS);
+            }
             self.seen.save_periodically(&node).await;
         };
         let serving = join(take_waiting(&handle, &self.settings.data), serving);

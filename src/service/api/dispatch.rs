@@ -46,13 +46,14 @@ impl Api {
     ) -> BoxFuture<'static, CallResult> {
         let api = self.clone();
         Box::pin(async move {
+            let kind = operation.kind();
             // After the barrier a caller sees every earlier change, whichever node has made it.
-            if operation.kind().needs_read_barrier() {
-                api.backend.read_barrier().await?;
+            if kind.needs_read_barrier() {
+                api.backend.read_barrier().await.map_err(|error| api.with_ways_out(kind, error))?;
             }
             match api.perform(&credentials, operation).await {
                 Ok(outcome) => Ok(outcome),
-                Err(error) => Err(api.note_failure(error).await),
+                Err(error) => Err(api.note_failure(api.with_ways_out(kind, error)).await),
             }
         })
     }
@@ -97,6 +98,15 @@ impl Api {
         }
         let list = || handler.now_or_never().expect("the handler of a list waits for nothing");
         self.backend.compute(list).await?
+    }
+
+    /// Tells the caller of a refused change what can be done in a cluster of two.
+    fn with_ways_out(&self, kind: Kind, error: ApiError) -> ApiError {
+        let lacks_quorum = error == ApiError::Unavailable(Unavailable::NoQuorum);
+        if kind == Kind::Write && lacks_quorum && self.backend.has_two_voters() {
+            return ApiError::Unavailable(Unavailable::NoQuorumOfTwo);
+        }
+        error
     }
 
     /// Counts a failed call, and returns its error in the words that help most.

@@ -57,6 +57,13 @@ pub enum Unavailable {
         "no quorum: no majority of the cluster answers, so nothing was changed; try again later"
     )]
     NoQuorum,
+    /// A change is refused because one of two voters is away.
+    #[error(
+        "no quorum: one of the two voters is away, so nothing was changed; try again when it is \
+         back, and then add a witness (node.witness), with which either of the two may be away. \
+         If it is lost for good, give it up: run `tern cluster recover` on the voter that is left"
+    )]
+    NoQuorumOfTwo,
     /// The node's disk is full, or the disks of too many members are full.
     #[error("disk full, nothing was changed: `tern cluster status` names the nodes without room")]
     DiskFull,

@@ -41,6 +41,11 @@ pub trait Backend: Send + Sync {
     /// Waits until the node has applied everything that the cluster has committed so far.
     fn read_barrier(&self) -> Pending<'_, ()>;
 
+    /// Returns whether exactly two members vote, so that a quorum needs both.
+    fn has_two_voters(&self) -> bool {
+        false
+    }
+
     /// Runs a job in the node's loop, where frames go first. The job must be short.
     fn run_in_loop(&self, job: NodeJob);
 

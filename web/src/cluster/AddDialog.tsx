@@ -5,7 +5,7 @@ import { root } from '../api/connection.ts';
 import { curl, mention, tern } from '../text/command.ts';
 import { CheckField, Dialog, Form, Notice, TextField, toast } from '../ui/index.ts';
 
-export function AddDialog({ onClose }: { onClose: () => void }) {
+export function AddDialog({ voters, onClose }: { voters: number; onClose: () => void }) {
   const [node, setNode] = useState('');
   const [found, setFound] = useState<{ name: string; holds: string }>();
   const [isConfirmed, setConfirmed] = useState(false);
@@ -58,6 +58,12 @@ export function AddDialog({ onClose }: { onClose: () => void }) {
           It gets the devices, users and passwords of this cluster instead. Its old data stays in
           its data folder, and is no longer served.
         </Notice>
+        {voters === 1 && (
+          <Notice tone="warning" title="Two voters need each other">
+            While either is away, nothing can be committed. Add a third node, which can be a
+            witness: a small machine that only votes.
+          </Notice>
+        )}
         {found && (
           <Notice tone="bad" title={`${found.name} holds ${found.holds}`} isAlert>
             <CheckField label="Set this data aside" value={isConfirmed} onChange={setConfirmed} />

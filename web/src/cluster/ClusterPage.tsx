@@ -133,6 +133,7 @@ export function ClusterPage() {
   const [dialog, setDialog] = useState<'add' | 'backup'>();
   const close = () => setDialog(undefined);
   const cluster = query.data;
+  const voters = cluster?.members.filter((member) => member.votes).length ?? 0;
   const actions = (
     <>
       <Button icon={Download} isDisabled={!cluster} onClick={() => setDialog('backup')}>
@@ -152,7 +153,7 @@ export function ClusterPage() {
     <Page title="Cluster" actions={actions}>
       <ClusterTabs />
       <Loaded query={query}>{(data) => <Status cluster={data} />}</Loaded>
-      {dialog === 'add' && <AddDialog onClose={close} />}
+      {dialog === 'add' && <AddDialog voters={voters} onClose={close} />}
       {dialog === 'backup' && cluster && <BackupDialog cluster={cluster} onClose={close} />}
     </Page>
   );

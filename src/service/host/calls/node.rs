@@ -49,6 +49,10 @@ impl<W: World> Backend for Handle<W> {
         })
     }
 
+    fn has_two_voters(&self) -> bool {
+        self.consensus.membership().voters.len() == 2
+    }
+
     fn run_in_loop(&self, job: NodeJob) {
         self.callers.jobs.push(job);
     }

@@ -203,6 +203,14 @@ pub struct Addresses {
 }
 
 impl<W: World> Handle<W> {
+    /// Counts the members that vote, or will when they have caught up; `None` if the node stops.
+    pub async fn voter_places(&self) -> Option<usize> {
+        let count = self.context.with_state(|state| {
+            state.live_members().filter(|(_, member)| member.has_voter_place()).count()
+        });
+        count.await
+    }
+
     /// Returns this node's current measurements, from which the metrics are built.
     pub(crate) fn stats(&self) -> Stats {
         let history = &self.context.history;

@@ -1,5 +1,6 @@
 //! Builds the advice about cluster members that `tern cluster status` prints for the operator.
 
+use cluster::join::TWO_VOTERS;
 use reports::MemberInfo;
 use store::{MemberStatus, SchemaCopy};
 
@@ -15,10 +16,7 @@ pub(crate) fn about_members(members: &[MemberInfo], quorum: bool) -> Vec<String>
         advice.push(text.to_owned());
     }
     if members.iter().filter(|one| one.schema != SchemaCopy::Ram.name()).count() == 2 {
-        let text = "two members: if either is away nothing can be committed, so two are less \
-                    available than one; add a third, which can be a small machine that only votes \
-                    (node.witness)";
-        advice.push(text.to_owned());
+        advice.push(TWO_VOTERS.to_owned());
     }
     let joining = MemberStatus::Joining.name();
     let stuck = members.iter().filter(|one| one.status == joining && !one.running);

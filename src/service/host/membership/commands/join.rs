@@ -15,7 +15,9 @@ use std::sync::{Arc, PoisonError};
 use backend::ApiError;
 use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
-use cluster::join::{IGNORED, JOINED, JoinDecision, JoinRefusal, JoinStatus, decide_join};
+use cluster::join::{
+    IGNORED, JOINED, JoinDecision, JoinRefusal, JoinStatus, TWO_VOTERS, decide_join,
+};
 use reports::MembershipResponse;
 use store::Feature;
 use store::levels::FINISH_FIRST;
@@ -88,6 +90,7 @@ impl<W: World> MembershipApi<W> {
             return Err(refused(&JoinRefusal::AlreadyInCluster(name.clone())));
         }
         let until = self.peers().now() + SETTLE_MAX;
+        let was_only_voter = is_only_voter(context);
         let (mut was_busy, mut was_invited) = (false, false);
         if discard_local && context.disk.database().is_in_memory() {
             return Err(failed(
@@ -98,7 +101,9 @@ impl<W: World> MembershipApi<W> {
         loop {
             let error = match self.try_join(context, &target, discard_local, attach).await? {
                 JoinAttempt::Done(handled) => return Ok(*handled),
-                JoinAttempt::Member(name) if was_invited => return Ok(underway(&name)),
+                JoinAttempt::Member(name) if was_invited => {
+                    return Ok(underway(&name, was_only_voter));
+                }
                 JoinAttempt::Member(name) => {
                     return Err(refused(&JoinRefusal::AlreadyInCluster(name)));
                 }
@@ -265,11 +270,12 @@ impl<W: World> MembershipApi<W> {
             return busy();
         }
         let address = context.address.to_string();
+        let is_second = is_only_voter(context);
         let invite = Request::Invite { address, discard: discard.then_some(true) };
         let response = other.link.request(&invite, REQUEST_TIMEOUT).await;
         context.inviting.store(false, Ordering::SeqCst);
         match response {
-            Ok(Response::Yes) => Ok(JoinAttempt::Done(Box::new(underway(name)))),
+            Ok(Response::Yes) => Ok(JoinAttempt::Done(Box::new(underway(name, is_second)))),
             Ok(Response::No(Rejection::NotReady)) | Err(RequestError::Unreachable(_)) => busy(),
             Err(RequestError::Unknown) => Ok(JoinAttempt::NoResponse(name.clone())),
             Ok(Response::No(Rejection::Because(why))) => Err(failed(&why)),
@@ -316,7 +322,10 @@ impl<W: World> MembershipApi<W> {
         }
         let (cluster, discard_local) = (other.hello.cluster, us.discard_local);
         let restart = Some(Local::Join { target: location, cluster, discard_local });
-        Ok(JoinAttempt::Done(Box::new(Handled { restart, ..underway(&us.name) })))
+        Ok(JoinAttempt::Done(Box::new(Handled {
+            restart,
+            ..underway(&us.name, other.hello.members == 1)
+        })))
     }
 }
 
@@ -400,6 +409,14 @@ fn ignored<W: World>(own: &NodeName) -> Handled<W> {
     MembershipResponse::new("ignored", IGNORED, own.as_str()).into()
 }
 
-fn underway<W: World>(joiner: &NodeName) -> Handled<W> {
-    MembershipResponse::new("underway", JOINED, joiner.as_str()).into()
+fn is_only_voter<W: World>(context: &MemberContext<W>) -> bool {
+    context.consensus.membership().voters.len() == 1
+}
+
+fn underway<W: World>(joiner: &NodeName, is_second_voter: bool) -> Handled<W> {
+    let mut response = MembershipResponse::new("underway", JOINED, joiner.as_str());
+    if is_second_voter {
+        TWO_VOTERS.clone_into(&mut response.warning);
+    }
+    response.into()
 }

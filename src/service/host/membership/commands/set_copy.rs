@@ -3,6 +3,7 @@
 
 use backend::ApiError;
 use backend::SetCopy;
+use cluster::join::TWO_VOTERS;
 use eventual_store::{CopyKind, Table, TableId};
 use reports::{CopyChange, CopyType, DbCopy, DbInfo, DbTable};
 use store::{Command, NodeId, Reply, RequestId};
@@ -63,16 +64,22 @@ impl<W: World> MembershipApi<W> {
             return Err(ApiError::invalid("kind", why));
         }
         let node = NodeId(raft_id);
-        let stored = || context.with_state(move |state| Some(state.member(node)?.schema()));
-        let before = stored().await.ok_or_else(starting)?;
+        let stored = context.with_state(move |state| Some(state.member(node)?.schema()));
+        let before = stored.await.ok_or_else(starting)?;
         set_schema_copy(context, self.peers(), node, kind == CopyType::Disc).await?;
+        let after = context.with_state(move |state| {
+            let voters = state.live_members().filter(|(_, one)| one.has_voter_place()).count();
+            (state.member(node).map(|one| one.schema()), voters)
+        });
+        let (after, voters) = after.await.unzip();
+        let is_second = kind == CopyType::Disc && voters == Some(2);
         Ok(CopyChange {
             member: name,
             node_id: raft_id,
             tables: vec![SCHEMA.to_owned()],
             kind,
-            changed: stored().await != Some(before),
-            warnings: Vec::new(),
+            changed: after != Some(before),
+            warnings: Vec::from_iter(is_second.then(|| TWO_VOTERS.to_owned())),
         })
     }
 }
