@@ -4,6 +4,7 @@ use store::integrations::DeliveryStep;
 use store::set_aside::SetAsideEvent;
 use store::{Command, Feature};
 
+use crate::ApiError;
 use crate::context::{RequestContext, contains, page, unfinished_upgrade};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
@@ -67,9 +68,13 @@ async fn discard_set_aside(
 }
 
 fn command(cx: &RequestContext, id: &str, step: DeliveryStep) -> ApiResult<Command> {
-    let id = cx.integration_to_change(id)?.id;
+    let integration = cx.integration_to_change(id)?;
     if !cx.state.supports(Feature::SetAside) {
         return Err(unfinished_upgrade());
     }
-    Ok(Command::StepDelivery(id, step))
+    if integration.set_aside.as_ref().is_none_or(|list| list.is_empty()) {
+        let name = &integration.name;
+        return Err(ApiError::NotFound(format!("integration `{name}` has set no events aside")));
+    }
+    Ok(Command::StepDelivery(integration.id, step))
 }
