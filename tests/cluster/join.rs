@@ -43,6 +43,17 @@ fn join_either_side() {
     devices_are(&n3, &[DEVICE]);
 }
 
+#[test]
+fn nothing_is_discarded_for_an_empty_node() {
+    reproduce("join::nothing_is_discarded_for_an_empty_node");
+    let [n1, n2] = singles();
+    add_device(&n1, DEVICE);
+    let output = n1.run(&["cluster", "join", &place(2, &n2), "--discard-local"]);
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.contains("which keeps its data"), "{said}");
+    devices_are(&n2, &[DEVICE]);
+}
+
 /// A server with a gateway and no device is never set aside for a trial node, whichever of the two
 /// has the lower cluster id. Only the confirmed `POST /api/servers` sets data aside.
 #[test]

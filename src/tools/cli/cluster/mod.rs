@@ -50,8 +50,9 @@ pub(crate) enum ClusterCommand {
     Join {
         /// The other node, given as name@host, name@host:port or host:port.
         node: String,
-        /// Join the other node's cluster even if this node holds data. Frame counters, sessions and
-        /// events of devices that both know come along. The rest is moved to an archive folder.
+        /// Let this node give up its data if the other node holds data too, or is in a cluster with
+        /// others. Frame counters, sessions and events of devices that both know come along. The
+        /// rest is archived. An empty single node joins this node instead, which keeps its data.
         #[arg(long)]
         discard_local: bool,
     },
@@ -240,6 +241,10 @@ fn join(node: &str, discard_local: bool, client: &Client, out: &Printer) -> Resu
     if response.state == "underway" && response.node == before.name {
         // Until its restart, this node is a voting member of the cluster that it gives up.
         return finish(JOINED, &wait_for(client, &response.node, Some(&before.cluster_id))?, out);
+    }
+    if discard_local && response.state == "underway" {
+        let other = clean(&response.node);
+        eprintln!("note: {other} holds nothing, so it joins this node, which keeps its data");
     }
     await_join(&response, client, out)
 }
