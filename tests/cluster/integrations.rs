@@ -163,7 +163,7 @@ fn events_that_fail_while_others_pass_are_listed_across_a_restart_and_sent_again
     node.ok(&["integration", "resend", "hook"]);
     await_alert(&node, "integration_set_aside", false);
     assert_eq!(counters(&hook), [4, 3, 2]);
-    let said = super::refused(&node, &["integration", "resend", "hook"]);
+    let said = refused(&node, &["integration", "resend", "hook"]);
     assert!(said.contains("integration `hook` has set no events aside"), "{said}");
 }
 

@@ -3,6 +3,7 @@
 //! * `data_folder`: detects a copied storage file, and key files of another node.
 //! * `rollback_check`: keeps a member with a copied or rolled-back folder out of Raft.
 //! * `stored_log`: replays the stored log without starting Raft.
+//! * `stopped_node`: tells what a stopped node holds, and who else is in its cluster.
 //! * `saved_uplinks`: carries buffered uplinks over to a new database.
 //! * [`backup`]: copies a running node's state for a backup.
 //! * `lost_quorum`: `cluster recover`, after which one survivor continues alone.
