@@ -68,8 +68,9 @@ impl<W: World> MembershipApi<W> {
         let before = stored.await.ok_or_else(starting)?;
         set_schema_copy(context, self.peers(), node, kind == CopyType::Disc).await?;
         let after = context.with_state(move |state| {
-            let voters = state.live_members().filter(|(_, one)| one.has_voter_place()).count();
-            (state.member(node).map(|one| one.schema()), voters)
+            let voters =
+                state.live_members().filter(|(id, one)| *id == node || one.has_voter_place());
+            (state.member(node).map(|one| one.schema()), voters.count())
         });
         let (after, voters) = after.await.unzip();
         let is_second = kind == CopyType::Disc && voters == Some(2);
