@@ -43,6 +43,17 @@ fn join_either_side() {
     devices_are(&n3, &[DEVICE]);
 }
 
+#[test]
+fn nothing_is_discarded_for_an_empty_node() {
+    reproduce("join::nothing_is_discarded_for_an_empty_node");
+    let [n1, n2] = singles();
+    add_device(&n1, DEVICE);
+    let output = n1.run(&["cluster", "join", &place(2, &n2), "--discard-local"]);
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.contains("which keeps its data"), "{said}");
+    devices_are(&n2, &[DEVICE]);
+}
+
 /// A server with a gateway and no device is never set aside for a trial node, whichever of the two
 /// has the lower cluster id. Only the confirmed `POST /api/servers` sets data aside.
 #[test]
@@ -244,6 +255,7 @@ fn web_admin_add_server() {
     let body = json!({"sname": place(2, &n2), "confirm": true}).to_string();
     let (status, answer) = n1.call("POST", "/api/servers", &body);
     assert_eq!((status, &answer["node"]), (200, &json!(name(2))), "{answer}");
+    assert!(answer["warning"].as_str().unwrap().contains("witness"), "{answer}");
     members_are(&n1, &[1, 2]);
     assert!(set_aside(&n2, "pre-join") && !set_aside(&n1, "pre-join"), "the one entered comes");
     let (status, list) = n1.call("GET", "/api/servers", "");
@@ -284,6 +296,7 @@ fn what_is_said_of_a_cluster() {
     let output = n1.run(&["cluster", "status"]);
     let note = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(note.contains("two are less available than one"), "{note}");
+    eventually("the joiner says it", SOON, || n2.log().contains("less available").then_some(()));
     n2.kill();
     eventually("it is missed", SOON, || {
         let said = n1.ok(&["cluster", "status"]);
@@ -293,6 +306,13 @@ fn what_is_said_of_a_cluster() {
     let (_, list) = n1.call("GET", "/api/servers", "");
     assert_eq!(list[1]["health_alerts"], json!(["disconnected"]));
     assert_eq!(list[1]["health_decay"], json!(100));
+    let list = n1.ok(&["cluster", "list", "--detailed"]);
+    let rows: Vec<Vec<_>> = list.lines().map(|row| row.split_whitespace().collect()).collect();
+    assert_eq!(rows[0][9..], ["STATE", "UPTIME", "GATEWAYS", "CLIENTS"]);
+    assert_eq!(rows[1][11..], ["0", "0"]);
+    assert_eq!(rows[2][9..], ["unreachable", "-", "-", "-"]);
+    let said = refused(&n1, &["application", "add", "office"]);
+    assert!(said.contains("witness") && said.contains("tern cluster recover"), "{said}");
     let cookie = n1.ok(&["cluster", "cookie", "new"]);
     assert!(cookie.trim().len() >= 43, "{cookie}");
 }

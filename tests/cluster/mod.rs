@@ -37,6 +37,7 @@ mod sessions;
 mod sites;
 mod split;
 mod stop;
+mod stopped_node;
 mod strangers;
 mod tables;
 mod targets;

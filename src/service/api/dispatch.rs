@@ -46,13 +46,14 @@ impl Api {
     ) -> BoxFuture<'static, CallResult> {
         let api = self.clone();
         Box::pin(async move {
+            let kind = operation.kind();
             // After the barrier a caller sees every earlier change, whichever node has made it.
-            if operation.kind().needs_read_barrier() {
-                api.backend.read_barrier().await?;
+            if kind.needs_read_barrier() {
+                api.backend.read_barrier().await.map_err(|error| api.with_ways_out(kind, error))?;
             }
             match api.perform(&credentials, operation).await {
                 Ok(outcome) => Ok(outcome),
-                Err(error) => Err(api.note_failure(error).await),
+                Err(error) => Err(api.note_failure(api.with_ways_out(kind, error)).await),
             }
         })
     }
@@ -70,13 +71,23 @@ impl Api {
         if is_starting && kind != Kind::AlwaysLocal && !accepts_stale {
             return Err(ApiError::Unavailable(Unavailable::Starting));
         }
-        let caller = if operation.access() == Access::Public {
+        let has_password = matches!(credentials, Credentials::Password { .. });
+        // Until the node knows its users, a right password would count as a failed login.
+        if has_password && snapshot.state.cluster().is_none() {
+            return Err(ApiError::Unavailable(Unavailable::Starting));
+        }
+        let caller = if has_password || operation.access() == Access::Public {
             Principal::default()
         } else {
             identify(credentials, &snapshot.state, &snapshot.vault, &self.memory, snapshot.now)?
         };
         let (backend, memory) = (Arc::clone(&self.backend), Arc::clone(&self.memory));
         let mut cx = RequestContext::new(backend, memory, snapshot, caller, credentials, kind);
+        if let Credentials::Password { name, password, .. } = credentials {
+            let user = cx.user_with_password(name, password.clone()).await?;
+            let (is_admin, user) = (user.is_admin, Some(user.id));
+            cx.caller = Principal { is_admin, user, ..Principal::default() };
+        }
         cx.require(operation.access())?;
         if kind == Kind::ListWithPaths {
             cx.gateway_paths = self.backend.with_node(|node, now| node.gateway_paths(now)).await?;
@@ -87,6 +98,15 @@ impl Api {
         }
         let list = || handler.now_or_never().expect("the handler of a list waits for nothing");
         self.backend.compute(list).await?
+    }
+
+    /// Tells the caller of a refused change what can be done in a cluster of two.
+    fn with_ways_out(&self, kind: Kind, error: ApiError) -> ApiError {
+        let lacks_quorum = error == ApiError::Unavailable(Unavailable::NoQuorum);
+        if kind == Kind::Write && lacks_quorum && self.backend.has_two_voters() {
+            return ApiError::Unavailable(Unavailable::NoQuorumOfTwo);
+        }
+        error
     }
 
     /// Counts a failed call, and returns its error in the words that help most.

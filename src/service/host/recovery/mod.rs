@@ -3,6 +3,7 @@
 //! * `data_folder`: detects a copied storage file, and key files of another node.
 //! * `rollback_check`: keeps a member with a copied or rolled-back folder out of Raft.
 //! * `stored_log`: replays the stored log without starting Raft.
+//! * `stopped_node`: tells what a stopped node holds, and who else is in its cluster.
 //! * `saved_uplinks`: carries buffered uplinks over to a new database.
 //! * [`backup`]: copies a running node's state for a backup.
 //! * `lost_quorum`: `cluster recover`, after which one survivor continues alone.
@@ -20,4 +21,5 @@ pub(crate) mod parent_check;
 pub mod parent_cluster;
 pub(crate) mod rollback_check;
 pub(crate) mod saved_uplinks;
+pub(crate) mod stopped_node;
 pub(crate) mod stored_log;

@@ -50,8 +50,9 @@ pub(crate) enum ClusterCommand {
     Join {
         /// The other node, given as name@host, name@host:port or host:port.
         node: String,
-        /// Join the other node's cluster even if this node holds data. Frame counters, sessions and
-        /// events of devices that both know come along. The rest is moved to an archive folder.
+        /// Let this node give up its data if the other node holds data too, or is in a cluster with
+        /// others. Frame counters, sessions and events of devices that both know come along. The
+        /// rest is archived. An empty single node joins this node instead, which keeps its data.
         #[arg(long)]
         discard_local: bool,
     },
@@ -102,7 +103,8 @@ pub(crate) enum ClusterCommand {
     Status,
     /// List the members of the cluster, one per line.
     List {
-        /// Also show each member's address, boot count and number of missing log entries.
+        /// Also show each member's address, boot count, missing log entries, state, uptime,
+        /// gateways and MQTT clients.
         #[arg(long)]
         detailed: bool,
     },
@@ -188,9 +190,10 @@ pub(crate) fn cluster(
             recover(accept_data_loss, end_sessions, client, out)
         }
         ClusterCommand::Status => status(client, out),
-        ClusterCommand::List { detailed } => {
+        ClusterCommand::List { detailed: true } => members::list_detailed(client, out),
+        ClusterCommand::List { detailed: false } => {
             let info = client.call(ops::GetCluster)?;
-            out.done(&members(&info, detailed).join("\n"), &info.json["members"])
+            out.done(&members(&info, false).join("\n"), &info.json["members"])
         }
         ClusterCommand::Netsplit => netsplit::show(client, out),
         ClusterCommand::Set { autoclean, min_members, shared_strategy, late_max, limits } => {
@@ -238,6 +241,10 @@ fn join(node: &str, discard_local: bool, client: &Client, out: &Printer) -> Resu
     if response.state == "underway" && response.node == before.name {
         // Until its restart, this node is a voting member of the cluster that it gives up.
         return finish(JOINED, &wait_for(client, &response.node, Some(&before.cluster_id))?, out);
+    }
+    if discard_local && response.state == "underway" {
+        let other = clean(&response.node);
+        eprintln!("note: {other} holds nothing, so it joins this node, which keeps its data");
     }
     await_join(&response, client, out)
 }
