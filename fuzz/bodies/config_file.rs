@@ -1,13 +1,16 @@
 //! Fuzzes the parsers of configuration files and of Erlang's flags. They must never panic, and an
 //! error must name a line. A line without quotes must mean what it means with quotes.
 
-use runtime::config::RawSettings;
 use runtime::config::file::{SyntaxError, parse};
+use runtime::config::{RawSettings, erlang_terms};
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
     let Ok(text) = user_text::text(bytes) else { return };
     let _ = RawSettings::defaults().add_erl_flags(&text);
+    if let Err(error) = erlang_terms::parse(&text) {
+        assert!((1..=text.matches('\n').count() + 1).contains(&error.line), "{error}");
+    }
     match parse(&text) {
         Ok(settings) => settings.iter().for_each(|(_, value)| reads_back(value)),
         Err(SyntaxError::TooLong) => {}

@@ -12,6 +12,7 @@ mod declare;
 mod discovery;
 mod eliasdb;
 mod erl;
+pub mod erlang_terms;
 pub mod file;
 mod history;
 mod mqtt;
@@ -20,6 +21,7 @@ mod peers;
 mod rules;
 mod settings;
 mod stations;
+mod sys_config;
 mod tls;
 mod web;
 
@@ -123,11 +125,14 @@ impl RawSettings {
         self.add_toml(&path.display().to_string(), &text)
     }
 
-    /// Adds the settings from the text of a configuration file: TOML, or another form of
-    /// [`mod@file`].
+    /// Adds the settings from the text of a configuration file: TOML, another form of
+    /// [`mod@file`], or a `sys.config`.
     ///
     /// * Errors: the text has none of these forms, or contains an unknown setting name.
     pub fn add_toml(&mut self, place: &str, text: &str) -> Result<(), ConfigError> {
+        if erlang_terms::is_list_of_tuples(text) {
+            return self.add_sys_config(place, text);
+        }
         for (name, value) in settings_of(place, text)? {
             self.add_of_file(place, &name, value)?;
         }

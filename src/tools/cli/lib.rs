@@ -31,7 +31,7 @@ pub use rest::PageFile;
 
 use crate::account::{login, tenant};
 use crate::application::{codec, integration};
-use crate::args::{examples, help, switches};
+use crate::args::{erl_flags, examples, help, switches};
 use crate::cluster::{backup, cookie, db, discovery};
 use crate::device::{fleet, profile};
 use crate::downlink::{fuota, multicast, queue};
@@ -256,7 +256,8 @@ pub fn main(page: &'static [PageFile]) -> ExitCode {
 
 fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(arguments).or_else(|error| {
-        Cli::try_parse_from(switches::as_declared(&Cli::command(), arguments)).or(Err(error))
+        let arguments = erl_flags::as_options(arguments)?;
+        Cli::try_parse_from(switches::as_declared(&Cli::command(), &arguments)).or(Err(error))
     })
 }
 

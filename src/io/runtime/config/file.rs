@@ -56,6 +56,9 @@ pub enum LineError {
     /// The line has no `=`, or no dotted name before it.
     #[error("this is neither `name = value` nor a comment, which begins with #")]
     NoSetting,
+    /// The line names the node as Erlang's `vm.args` does.
+    #[error("this is a flag of Erlang: write `node.name = NAME`, or pass the flags with --erl")]
+    ErlangFlag,
     /// Nothing follows the `=`.
     #[error("the value is missing; an empty one is written as \"\"")]
     NoValue,
@@ -135,6 +138,9 @@ fn parse_lines(text: &str) -> Result<Vec<(String, String)>, (usize, LineError)> 
 fn parse_line(line: &str) -> Result<Vec<(String, String)>, LineError> {
     if line.is_empty() || line.starts_with('#') {
         return Ok(Vec::new());
+    }
+    if matches!(line.split_whitespace().next(), Some("-sname" | "-name")) {
+        return Err(LineError::ErlangFlag);
     }
     let pair = erlang_tuple(line).or_else(|| line.split_once('='));
     let (name, rest) = pair.ok_or(LineError::NoSetting)?;
