@@ -6,6 +6,7 @@
 
 mod alerts;
 mod backlogs;
+mod certificates;
 mod clocks;
 mod cookie;
 mod discovery;

@@ -20,6 +20,7 @@ mod parse;
 mod peers;
 mod rules;
 mod settings;
+mod ssl_dist;
 mod stations;
 mod sys_config;
 mod tls;

@@ -40,7 +40,7 @@ pub(crate) fn node_config(
         // `start` uses these.
         schema_in_ram: _,
         data: _, connections_max: _, reserve_bytes: _, cluster: _,
-        alerts: _, connectors: _,
+        alerts: _, connectors: _, peer_certificates: _,
         // The command `serve` uses these.
         https: _, tls: _, http_connections_max: _, log_level: _, map_tiles: _, map_attribution: _,
     } = settings;

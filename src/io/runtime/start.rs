@@ -25,6 +25,7 @@ use crate::disk::{FileDisk, NoSpace, has_space_to_begin};
 use crate::local_node::LocalNode;
 use crate::node_config::{admin, node_config};
 use crate::partition::LinkFilter;
+use crate::peer_certificates::CertificatePolicy;
 use crate::world::{RealWorld, WaitReason, random_bytes};
 
 /// Interval at which a starting node is polled for readiness.
@@ -176,6 +177,8 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
         }
         world
     };
+    let policy = CertificatePolicy::open(settings.peer_certificates.as_ref(), folder.path())?;
+    let world = world.with_peer_policy(policy);
     let cookies =
         Cookies::open(DataFolder::open(&settings.data)?, setting, &settings.cluster_name)?;
     Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })

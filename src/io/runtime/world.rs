@@ -9,11 +9,12 @@ use api::wire::{DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
 use futures_util::future::BoxFuture;
+use host::env::net::PeerClaim;
 use host::env::world::{StateFile, World};
 use host::peer::CookieKeys;
 use host::storage::{HistoryFolder, HistoryMedium};
 use openraft_rt_tokio::TokioRuntime;
-use tls::{StationTls, Tls};
+use tls::{PeerTls, StationTls, Tls};
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;
 
@@ -23,6 +24,7 @@ use crate::data_folder::DataFolder;
 use crate::disk::FileDisk;
 use crate::listeners::{MqttListener, StationOptions, TcpConnection, TcpListenerBound};
 use crate::partition::LinkFilter;
+use crate::peer_certificates::CertificatePolicy;
 use crate::system_clock::SystemClock;
 use crate::udp::UdpSocketBound;
 use crate::{machine_usage, recent_log};
@@ -52,6 +54,7 @@ pub struct RealWorld {
     stations: Arc<StationOptions>,
     station_tls: Option<Arc<StationTls>>,
     tls: Option<Tls>,
+    peer_policy: Option<Arc<CertificatePolicy>>,
     alerts: Option<Arc<AlertOptions>>,
     connectors: Arc<connectors::Connectors>,
     has_history_file: bool,
@@ -132,6 +135,7 @@ impl RealWorld {
             stations: Arc::default(),
             station_tls: None,
             tls: None,
+            peer_policy: None,
             alerts: None,
             connectors: Arc::default(),
             has_history_file: true,
@@ -155,6 +159,16 @@ impl RealWorld {
     #[must_use]
     pub fn with_tls(self, tls: Option<Tls>) -> Self {
         Self { tls, ..self }
+    }
+
+    /// Makes links between nodes use certificates.
+    pub(crate) fn with_peer_policy(self, policy: Option<CertificatePolicy>) -> Self {
+        Self { peer_policy: policy.map(Arc::new), ..self }
+    }
+
+    /// Returns the certificates for other nodes, if they are usable.
+    fn peer_tls(&self) -> Option<&PeerTls> {
+        self.peer_policy.as_deref().map(CertificatePolicy::tls).filter(|tls| tls.flaw().is_none())
     }
 
     /// Sets the listeners for Basics Stations.
@@ -298,6 +312,32 @@ impl World for RealWorld {
         Ok(TcpConnection::plain(stream).over(link))
     }
 
+    async fn connect_peer(&self, address: SocketAddr) -> io::Result<TcpConnection> {
+        if let Some(tls) = self.peer_tls() {
+            let stream = self.connect(address).await?;
+            if let Some(stream) = stream.connect_tls(tls).await? {
+                return Ok(stream);
+            }
+        }
+        // Whether a node may do without TLS is decided when it has proved its identity key.
+        self.connect(address).await
+    }
+
+    async fn accept_peer(&self, stream: TcpConnection) -> io::Result<TcpConnection> {
+        match self.peer_tls() {
+            Some(tls) => stream.accept_tls(tls).await,
+            None => Ok(stream),
+        }
+    }
+
+    fn check_peer(&self, peer: &PeerClaim<'_>) -> Result<(), String> {
+        self.peer_policy.as_ref().map_or(Ok(()), |policy| policy.check(peer))
+    }
+
+    fn certified_as(&self) -> Option<&str> {
+        self.peer_tls().map(PeerTls::name)
+    }
+
     fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
         self.folder.as_ref().map_or(Ok(None), |folder| folder.read_state_file(what))
     }
@@ -348,7 +388,8 @@ impl World for RealWorld {
     }
 
     fn certificate_expires_at(&self) -> Option<WallTime> {
-        self.tls.as_ref()?.expires_at()
+        let of_links = self.peer_policy.as_ref().and_then(|policy| policy.tls().expires_at());
+        self.tls.as_ref().and_then(Tls::expires_at).into_iter().chain(of_links).min()
     }
 
     fn alert_settings(&self) -> Option<host::alerts::Settings> {

@@ -1,5 +1,6 @@
 //! Determines whether a certificate is currently valid, and whether it is overdue for renewal.
 
+use clock::WallTime;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 
 use crate::client::{date, validity};
@@ -26,6 +27,16 @@ impl Expiry {
     /// certificate cannot be parsed.
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         validity(certificate).map(|(begin, end)| Self::at(UnixTime::now(), begin, end))
+    }
+
+    /// Returns when the certificate ends, if it is overdue for renewal.
+    pub(crate) fn overdue_end(self) -> Option<WallTime> {
+        match self {
+            Self::Near(end) | Self::Expired(end) => {
+                i64::try_from(end.as_secs()).ok().map(WallTime::from_unix_secs)
+            }
+            Self::Early(_) | Self::Valid(_) => None,
+        }
     }
 
     fn at(now: UnixTime, begin: UnixTime, end: UnixTime) -> Self {

@@ -13,14 +13,17 @@ use super::pem::pem_text;
 use super::server::{BadFile, Tls, TlsFiles};
 
 /// Interval at which the PEM files are polled for changes.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+pub(crate) const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// A hash of each PEM file, or `None` for a file that cannot be read.
 type Contents = [Option<[u8; 32]>; 3];
 
 fn contents(files: &TlsFiles) -> Contents {
-    let hash = |path: &String| pem_text(path).ok().map(|text| Sha256::digest(text).into());
-    [&files.certificate, &files.key, &files.client_ca].map(hash)
+    [digest(&files.certificate), digest(&files.key), digest(&files.client_ca)]
+}
+
+pub(crate) fn digest(path: &str) -> Option<[u8; 32]> {
+    pem_text(path).ok().map(|text| Sha256::digest(text).into())
 }
 
 struct Watcher {

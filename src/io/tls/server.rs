@@ -154,12 +154,7 @@ impl Tls {
 
     /// Returns when the served certificate ends, if it is overdue for renewal.
     pub fn expires_at(&self) -> Option<WallTime> {
-        match Expiry::of(&self.current().own)? {
-            Expiry::Near(end) | Expiry::Expired(end) => {
-                i64::try_from(end.as_secs()).ok().map(WallTime::from_unix_secs)
-            }
-            Expiry::Early(_) | Expiry::Valid(_) => None,
-        }
+        self.expiry()?.overdue_end()
     }
 
     /// Performs the TLS handshake with an MQTT client. Returns the encrypted stream and the common

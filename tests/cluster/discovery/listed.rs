@@ -105,10 +105,8 @@ fn a_new_node_does_not_replace_a_running_member_with_its_name() {
     assert_eq!(get(&nodes[0], "/api/v1/cluster")["members"].as_array().unwrap().len(), 1);
 }
 
-/// Node-to-node links are always encrypted with the Noise protocol, regardless of the setting
-/// `node.proto_dist`. The values `inet_tls` and `inet6_tls` are accepted, but the links still use
-/// Noise instead of TLS. If the setting asks for TLS, the node logs a note that its links are
-/// already encrypted and need no certificate.
+/// Version 0.3.0 accepted `inet_tls` and `inet6_tls` without certificates. Such a node still starts
+/// and joins, and logs that it uses none.
 #[test]
 fn proto_dist_modes() {
     let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
@@ -133,7 +131,7 @@ fn proto_dist_modes() {
         );
         configure(&mut nodes, &lines);
         start_as_one(&mut nodes);
-        let says = |node: &Tern| node.log().contains("they need no certificate");
+        let says = |node: &Tern| node.log().contains("no certificate is in use");
         assert_eq!([says(&nodes[0]), says(&nodes[1])], [false, true]);
     }
 }

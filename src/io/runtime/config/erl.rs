@@ -5,11 +5,12 @@
 use super::{ConfigError, RawSettings};
 
 /// The words of each flag, and the setting that takes the flag's value.
-const FLAGS: [(&str, &str); 9] = [
+const FLAGS: [(&str, &str); 10] = [
     ("-name", "node.name"),
     ("-sname", "node.name"),
     ("-setcookie", "cluster.cookie"),
     ("-proto_dist", "node.proto_dist"),
+    ("-ssl_dist_optfile", "node.ssl_dist_optfile"),
     ("-kernel inet_dist_listen_min", "node.dist_listen_min"),
     ("-kernel inet_dist_listen_max", "node.dist_listen_max"),
     ("-mnesia dir", "data"),

@@ -158,7 +158,7 @@ fn parse_line(line: &str) -> Result<Vec<(String, String)>, LineError> {
         return Ok(flatten(name, value));
     }
     let value = without_comment(rest);
-    // EMQX writes `{{ platform_etc_dir }}` into this path, which Tern never opens.
+    // EMQX writes `{{ platform_etc_dir }}` into this path.
     if name != "node.ssl_dist_optfile" {
         check_unquoted(value)?;
     }

@@ -20,10 +20,6 @@ use crate::world::Family;
 /// these addresses.
 const NOWHERE: (Ipv4Addr, Ipv6Addr) =
     (Ipv4Addr::new(192, 0, 2, 1), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1));
-/// The warning that is logged if `node.proto_dist = inet_tls` is set.
-const NOISE_NOT_TLS: &str = "node.proto_dist asks for TLS. Links between nodes are always \
-    encrypted and authenticated with the cookie (Noise), so they need no certificate, and \
-    node.ssl_dist_optfile is not read";
 /// This warning is logged if the settings say where to find other nodes but discovery is disabled.
 /// Those settings can specify a seed list, a DNS name or a Kubernetes service.
 const NO_DISCOVERY: &str = "the settings say where other nodes are, but this node does not look \
@@ -118,7 +114,6 @@ impl Values<'_> {
 
     /// Returns warnings about settings that probably do not do what the operator expects.
     pub(super) fn warnings(&self, cluster: &ClusterSettings) -> Vec<&'static str> {
-        let asks_for_tls = self.node_proto_dist.text.to_lowercase().ends_with("_tls");
         let sources =
             [self.cluster_static_seeds, self.cluster_dns_name, self.cluster_k8s_service_name];
         let is_unused = self.cluster_discovery.is_default()
@@ -129,7 +124,7 @@ impl Values<'_> {
         let is_hidden = is_local
             && cluster.discovery.provider.is_some()
             && cluster.listen.iter().all(|one| one.ip().is_unspecified());
-        let all = [(asks_for_tls, NOISE_NOT_TLS), (is_unused, NO_DISCOVERY), (is_hidden, LOOPBACK)];
+        let all = [(is_unused, NO_DISCOVERY), (is_hidden, LOOPBACK)];
         all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
     }
 

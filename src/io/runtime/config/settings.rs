@@ -18,6 +18,7 @@ use super::web::{self, MapTiles};
 use super::{ClusterSettings, ConfigError, RawSettings, parse};
 use crate::alerts::AlertOptions;
 use crate::listeners::{MqttOptions, StationOptions};
+use crate::peer_certificates::PeerCertificates;
 
 settings! {
     fn parse(values, offset: u16, home: Option<&Path>);
@@ -128,14 +129,17 @@ settings! {
         => node_dist_listen_min;
     "node.dist_listen_max" = "", "last port for other nodes; if empty, node.dist_listen_min"
         => node_dist_listen_max;
-    #[expect(dead_code, reason = "files of EMQX contain it")]
-    "node.ssl_dist_optfile" = "", "accepted and not read: links between nodes need no certificate"
+    "node.ssl_dist_optfile" = "", "file that names this node's certificate, key and CA for inet_tls"
         => node_ssl_dist_optfile;
+    "node.certificates" = "auto",
+        "with inet_tls, whether other nodes need a certificate: auto, optional or required"
+        => node_certificates;
     "node.witness" = "false", "whether this node only votes, and serves no gateway and no client"
         => node_witness;
     "node.schema" = "disc", "with ram, an empty node joins without a vote and writes no log"
         => schema_in_ram: bool = super::erl::schema_in_ram;
-    "node.proto_dist" = "inet_tcp", "links between nodes use IPv4 (inet_tcp) or IPv6 (inet6_tcp)"
+    "node.proto_dist" = "inet_tcp",
+        "links between nodes: inet_tcp, inet6_tcp, or with certificates inet_tls, inet6_tls"
         => node_proto_dist;
     "cluster.name" = "tern", "name of the cluster; must be the same on all its nodes"
         => cluster_name: String = |text| Ok(text.into());
@@ -280,6 +284,8 @@ settings! {
         };
         /// The node's cluster membership settings.
         cluster: ClusterSettings = values.cluster(offset, home)?;
+        /// The certificates for links between nodes; `None` if these use no TLS.
+        peer_certificates: Option<PeerCertificates> = values.peer_certificates(&cluster.name)?;
         /// The listeners for Basics Stations, and what stations are told.
         stations: StationOptions = values.stations(offset, tls.as_ref(), &cluster.address)?;
         /// The rules that govern the node's behavior in its cluster.

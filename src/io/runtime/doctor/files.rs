@@ -200,6 +200,22 @@ fn median_fsync(mut file: File) -> io::Result<Duration> {
     Ok(times[times.len() / 2])
 }
 
+/// Checks the certificate that the node shows to other nodes.
+pub(super) fn peer_certificate(config: &Config) -> Option<Finding> {
+    let tls = &config.serve.peer_certificates.as_ref()?.tls;
+    if let Some(flaw) = tls.flaw() {
+        let text = format!("links between nodes cannot use TLS: {flaw}");
+        let advice = "correct the files of node.ssl_dist_optfile";
+        return Some(Verdict::Warning.of("certificate", text, advice));
+    }
+    let expiry = tls.expiry()?;
+    let text = format!("the certificate of node.ssl_dist_optfile {expiry}");
+    Some(match tls.expires_at() {
+        Some(_) => Verdict::Warning.of("certificate", text, "renew it"),
+        None => ok("certificate", text),
+    })
+}
+
 /// Checks that all configured certificates are within their validity period. The check covers the
 /// node's certificate, its chain, and the CA certificates for verifying clients.
 pub(super) fn certificates(files: &TlsFiles) -> Vec<Finding> {

@@ -89,6 +89,7 @@ pub fn examine(config: &Config) -> std::io::Result<Vec<Finding>> {
     findings.extend(files::rights(config, node.is_some()));
     findings.extend(files::disk(config));
     findings.extend(config.serve.tls.iter().flat_map(|tls| files::certificates(tls.files())));
+    findings.extend(files::peer_certificate(config));
     findings.push(machine::open_files(config, node));
     findings.push(machine::udp_buffer());
     let (ports, peer_port) = match differs {

@@ -19,6 +19,7 @@ use super::node::Node;
 use super::probe::{ProbeResult, STEP_MAX, probe, resolve};
 use super::{Finding, SAME_SETTINGS, Verdict, ok};
 use crate::config::Config;
+use crate::peer_certificates::CertificatePolicy;
 use crate::start::cookie_key;
 use crate::world::RealWorld;
 
@@ -68,7 +69,9 @@ pub(super) async fn examine(
     node: Option<&Node>,
     port: Option<u16>,
 ) -> Vec<Finding> {
-    let world = RealWorld::without_folder_over(config.serve.cluster.family);
+    let policy = config.serve.peer_certificates.as_ref().map(CertificatePolicy::optional);
+    let world =
+        RealWorld::without_folder_over(config.serve.cluster.family).with_peer_policy(policy);
     let cluster = node.and_then(|node| node.cluster.as_ref());
     let me = cluster.and_then(|all| all.members.iter().find(|one| one.node_id == all.node_id));
     let own = me.map_or_else(|| own_address(config, port), |me| me.address.clone());
@@ -287,6 +290,10 @@ fn reach(target: &Target, outcome: &ProbeResult, runs: bool) -> Finding {
             format!("{target} hangs up: it has another cookie or cluster.name, or is no node"),
             "give all nodes the same cluster.name and cookie; `tern cluster cookie` shows its file",
         ),
+        ProbeResult::HandshakeFailed(HandshakeError::Other(why)) if why.contains("certificate") => {
+            let advice = "check the files of node.ssl_dist_optfile on both nodes";
+            bad.of("certificate", format!("{target}: {why}"), advice)
+        }
         ProbeResult::HandshakeFailed(HandshakeError::Other(why)) => bad.of(
             "peer",
             format!("{target} has an open port, but no node welcomes this one: {why}"),

@@ -84,10 +84,13 @@ async fn probe_address(
     place: SocketAddr,
     cookie: Option<&CookieKey>,
 ) -> ProbeResult {
-    let stream = match timeout(STEP_MAX, world.connect(place)).await {
+    let stream = match timeout(STEP_MAX, world.connect_peer(place)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
             return ProbeResult::Refused;
+        }
+        Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => {
+            return ProbeResult::HandshakeFailed(HandshakeError::Other(error.to_string()));
         }
         Ok(Err(error)) => return ProbeResult::Silent(Some(error.to_string())),
         Err(_) => return ProbeResult::Silent(None),

@@ -9,9 +9,11 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use gateway::Failure;
 use gateway::station::Line;
 use host::env::net::{Reader, Stream, Writer};
+use tls::PeerTls;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio_rustls::TlsStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
@@ -38,6 +40,8 @@ pub(super) enum Layers<P, T, W> {
 pub struct TcpConnection {
     pub(super) layers: Layers<TcpStream, Box<dyn Io>, Box<Socket>>,
     pub(super) certified: Option<String>,
+    /// Only in a connection with a peer that uses TLS.
+    pub(super) peer_certificate: Option<Vec<u8>>,
     /// Only in a connection to a peer, and only if a partition can be simulated.
     pub(super) link: Option<Box<Link>>,
     /// The first line, if it is the connection of a station. Its messages are lines, too.
@@ -46,14 +50,59 @@ pub struct TcpConnection {
 
 impl TcpConnection {
     pub(crate) const fn plain(stream: TcpStream) -> Self {
-        Self { layers: Layers::Plain(stream), certified: None, link: None, first_line: None }
+        Self {
+            layers: Layers::Plain(stream),
+            certified: None,
+            peer_certificate: None,
+            link: None,
+            first_line: None,
+        }
     }
 
     pub(super) const fn of_station(
         layers: Layers<TcpStream, Box<dyn Io>, Box<Socket>>,
         first_line: Bytes,
     ) -> Self {
-        Self { layers, certified: None, link: None, first_line: Some(first_line) }
+        Self {
+            layers,
+            certified: None,
+            peer_certificate: None,
+            link: None,
+            first_line: Some(first_line),
+        }
+    }
+
+    fn of_peer(stream: TlsStream<TcpStream>) -> Self {
+        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let peer_certificate = shown.map(|certificate| certificate.to_vec());
+        let stream: Box<dyn Io> = Box::new(stream);
+        Self {
+            layers: Layers::Tls(stream),
+            certified: None,
+            peer_certificate,
+            link: None,
+            first_line: None,
+        }
+    }
+
+    /// Adds TLS to a connection from a peer, if the peer begins with it.
+    pub(crate) async fn accept_tls(self, certificates: &PeerTls) -> io::Result<Self> {
+        let Layers::Plain(stream) = self.layers else {
+            return Err(io::ErrorKind::Unsupported.into());
+        };
+        if !tls::begins_with_tls(&stream).await? {
+            return Ok(Self::plain(stream));
+        }
+        Box::pin(certificates.accept(stream)).await.map(Self::of_peer)
+    }
+
+    /// Adds TLS to a connection to a peer. Returns `None` if the peer hangs up.
+    pub(crate) async fn connect_tls(self, certificates: &PeerTls) -> io::Result<Option<Self>> {
+        let Self { layers: Layers::Plain(stream), link, .. } = self else {
+            return Err(io::ErrorKind::Unsupported.into());
+        };
+        let stream = Box::pin(certificates.connect(stream)).await?;
+        Ok(stream.map(|stream| Self::of_peer(stream).over(link)))
     }
 
     pub(crate) fn over(self, link: Option<Box<Link>>) -> Self {
@@ -94,6 +143,10 @@ impl Stream for TcpConnection {
 
     fn certified_name(&self) -> Option<String> {
         self.certified.clone()
+    }
+
+    fn peer_certificate(&self) -> Option<Vec<u8>> {
+        self.peer_certificate.clone()
     }
 }
 

@@ -199,6 +199,7 @@ impl Transport {
             return Ok(TcpConnection {
                 layers: Layers::Tls(stream),
                 certified,
+                peer_certificate: None,
                 link: None,
                 first_line: None,
             });
@@ -207,6 +208,7 @@ impl Transport {
         Ok(TcpConnection {
             layers: Layers::WebSocket(socket),
             certified,
+            peer_certificate: None,
             link: None,
             first_line: None,
         })

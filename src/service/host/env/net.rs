@@ -9,6 +9,24 @@ use std::io;
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
+use cluster::identity::NodeKey;
+
+/// Part of the message that refuses a node without a certificate. Do not change the wording: a
+/// restore recognises a running node by it.
+pub const NO_CERTIFICATE: &str = "accepts only nodes with a certificate";
+
+/// What another node has shown and said on a new connection.
+#[derive(Clone, Copy, Debug)]
+pub struct PeerClaim<'a> {
+    /// The identity key that it has proved.
+    pub key: NodeKey,
+    /// Whether that key belongs to a member of this node's cluster.
+    pub is_member: bool,
+    /// Its name; `None` if it is no member and has refused this node without saying its name.
+    pub name: Option<&'a str>,
+    /// See [`Stream::peer_certificate`].
+    pub certificate: Option<&'a [u8]>,
+}
 
 /// A bound UDP socket, shared by reference between tasks.
 pub trait Datagrams: Send + Sync + 'static {
@@ -69,6 +87,11 @@ pub trait Stream: Send + 'static {
 
     /// Returns the common name in the peer's certificate, if the listener has verified one.
     fn certified_name(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns another node's certificate in DER. Its chain is verified, but not its name.
+    fn peer_certificate(&self) -> Option<Vec<u8>> {
         None
     }
 }

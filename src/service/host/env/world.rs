@@ -22,7 +22,7 @@ use store::{Reply, RequestId, State};
 use zeroize::Zeroizing;
 
 use crate::env::disk::Disk;
-use crate::env::net::{Datagrams, Listener, Stream};
+use crate::env::net::{Datagrams, Listener, PeerClaim, Stream};
 use crate::env::runtime::detach;
 use crate::event_loop::message::Entry;
 use crate::peer::cookie_key::CookieKeys;
@@ -153,6 +153,37 @@ pub trait World: Clone + Send + Sync + 'static {
         &self,
         address: SocketAddr,
     ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send;
+
+    /// Connects to another node, with TLS if both have certificates.
+    ///
+    /// Errors: as [`World::connect`], and `InvalidData` if the TLS handshake is refused.
+    fn connect_peer(
+        &self,
+        address: SocketAddr,
+    ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send {
+        self.connect(address)
+    }
+
+    /// Performs the TLS handshake with a node that has called, if it begins one.
+    fn accept_peer(
+        &self,
+        stream: StreamOf<Self>,
+    ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send {
+        std::future::ready(Ok(stream))
+    }
+
+    /// Decides whether another node's certificate, or the lack of one, is acceptable.
+    ///
+    /// Errors: the reason, for the operators of both nodes.
+    fn check_peer(&self, peer: &PeerClaim<'_>) -> Result<(), String> {
+        let _ = peer;
+        Ok(())
+    }
+
+    /// Returns the node name for which this process shows a certificate, if it shows one.
+    fn certified_as(&self) -> Option<&str> {
+        None
+    }
 
     /// Reads one of the small files that [`World::write_state_file`] writes. Returns `None` if the
     /// file does not exist.

@@ -2,6 +2,7 @@
 //! cluster cookie, exchanges `Hello` messages and dispatches requests.
 //!
 //! A client that does not know the cluster cookie receives no response at all, not even one byte.
+//! Only a TLS handshake comes before that check, if this node has a certificate.
 //! The number of connections is limited, and any further connection is closed immediately. The
 //! number of handshakes in progress has a separate limit. If too many handshakes are in progress,
 //! the oldest handshake is aborted. Aborting the oldest handshake ensures that stalled handshakes
@@ -202,6 +203,8 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
     }
 
     async fn handshake(&self, stream: StreamOf<W>) -> Result<Option<Inbound<W>>, NoiseError> {
+        let stream = self.peers.world().accept_peer(stream).await?;
+        let certificate = stream.peer_certificate();
         let (reader, mut writer) = stream.split();
         let channel = {
             let credentials = self.peers.credentials();
@@ -212,11 +215,21 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
         let Some(hello) = decode::<Hello>(&bytes).filter(Hello::is_valid) else {
             return Err(NoiseError::Malformed("it does not greet as a node does"));
         };
-        let greeting = self.peers.check_hello(peer, &hello);
+        let certified =
+            self.peers.check_certificate(peer, Some(&hello.name), certificate.as_deref());
+        let greeting = match (&certified, hello.raft_id) {
+            (Ok(()), _) => self.peers.check_hello(peer, &hello),
+            // A removed member must learn of its removal, with or without a certificate.
+            (Err(_), Some(raft_id)) if self.peers.is_revoked(peer, &hello) => {
+                HelloResponse::Removed { raft_id }
+            }
+            (Err(why), _) => HelloResponse::Refused(why.clone()),
+        };
         let welcome = matches!(greeting, HelloResponse::Welcome(_));
         let mut out = BytesMut::new();
         sealer.seal(&encode(&greeting), &mut out);
         writer.write_all(&out).await?;
+        certified.map_err(std::io::Error::other)?;
         let caller = Caller { key: peer, hello: Arc::new(hello) };
         Ok(welcome.then_some(Inbound { sealer, opener, writer, caller, cookie }))
     }

@@ -4,6 +4,7 @@ use cluster::identity::NodeKey;
 
 use super::processes::ProcessRejection;
 use super::{Peers, SAME_NODE};
+use crate::env::net::PeerClaim;
 use crate::env::world::World;
 use crate::peer::message::{Hello, HelloResponse};
 
@@ -27,6 +28,28 @@ impl<W: World> Peers<W> {
             && hello.cluster == table.hello.cluster
             && hello.raft_id.is_some_and(|raft_id| table.revoked.contains(&raft_id))
             && !(hello.maybe_stale && is_member())
+    }
+
+    /// Checks the certificate of the node with `key`, or whether it may do without one.
+    ///
+    /// * `name`: the name in its `Hello`, if it has sent one.
+    pub(crate) fn check_certificate(
+        &self,
+        key: NodeKey,
+        name: Option<&str>,
+        certificate: Option<&[u8]>,
+    ) -> Result<(), String> {
+        let member = self.member(key);
+        let known = member.and_then(|raft_id| self.name_of(raft_id));
+        let (name, is_member) = (name.or(known.as_deref()), member.is_some());
+        self.world().check_peer(&PeerClaim { key, is_member, name, certificate })?;
+        if let (None, Some(node), Some(_)) = (certificate, name, self.world().certified_as()) {
+            let reason = "that node runs Tern 0.3.0 or older, or has no usable certificate yet";
+            self.note(format!("{node} without TLS"), |_| {
+                tracing::warn!(node, reason, "a peer link has no TLS");
+            });
+        }
+        Ok(())
     }
 
     /// Decides whether to accept a connecting node, and returns the response to that node's

@@ -200,6 +200,10 @@ impl<R: Reader> ExactReader<R> {
     async fn handshake(&mut self, number: usize) -> Result<BytesMut, NoiseError> {
         let head = self.exactly(2).await?;
         let length = usize::from(u16::from_be_bytes([head[0], head[1]]));
+        // A TLS handshake record begins with these bytes (RFC 8446, section 5.1).
+        if length == 0x1603 {
+            return Err(NoiseError::Malformed("it offers TLS, and this node has no certificate"));
+        }
         if length != HANDSHAKE_LENGTHS[number] {
             return Err(NoiseError::Malformed("a handshake message of another length"));
         }

@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 use store::Id;
 use zeroize::Zeroizing;
 
-use crate::env::net::{Stream, Writer};
+use crate::env::net::{NO_CERTIFICATE, Stream, Writer};
 use crate::env::world::{StreamOf, World};
 use crate::peer::message::{
     Frame, Hello, HelloResponse, NodeStatus, Request, Response, VERSIONS, decode, encode,
@@ -49,7 +49,14 @@ pub async fn find_member<W: World>(
 ) -> Option<FoundNode> {
     let peers = client_peers(world, cookie, "restore@localhost");
     let looked = join_all(addresses.iter().map(|address| async {
-        let dialled = peers.dial(address, None).await.ok()?;
+        let dialled = match peers.dial(address, None).await {
+            Ok(dialled) => dialled,
+            // Such a node does not name its cluster, but it has the cookie and a member's address.
+            Err(why) if why.contains(NO_CERTIFICATE) => {
+                return Some(FoundNode { name: "a node".to_owned(), address: address.clone() });
+            }
+            Err(_) => return None,
+        };
         let hello = Arc::clone(&dialled.hello);
         let address = address.clone();
         let is_relative = hello.cluster == Some(cluster) || hello.parent == Some(cluster);
@@ -144,7 +151,8 @@ pub async fn handshake<W: World>(
     cookie: &CookieKey,
     stream: StreamOf<W>,
 ) -> Result<HandshakeInfo, HandshakeError> {
-    let peers = client_peers(world, cookie.clone(), "doctor@localhost");
+    let peers =
+        client_peers(world, cookie.clone(), world.certified_as().unwrap_or("doctor@localhost"));
     let (reader, mut writer) = stream.split();
     let Channel { mut sealer, mut opener, .. } =
         noise::initiate(reader, &mut writer, &peers.credentials()).await?;

@@ -22,7 +22,7 @@ fn is_flag(word: &OsStr) -> bool {
 /// * Errors: such a flag stands in the place of the command.
 pub(crate) fn as_options(arguments: &[OsString]) -> Result<Vec<OsString>, clap::Error> {
     if arguments.get(1).is_some_and(|first| is_flag(first)) {
-        let text = "flags of Erlang follow the command, as in: tern serve -sname NAME\n";
+        let text = "flags of Erlang follow the command, as in: tern serve --sname NAME\n";
         return Err(clap::Error::raw(clap::error::ErrorKind::UnknownArgument, text));
     }
     let mut all = Vec::new();
@@ -48,6 +48,6 @@ mod tests {
         assert_eq!(as_options(&line).unwrap()[2..], wanted.map(OsString::from));
         assert!(crate::parse(&line).is_ok());
         let error = crate::parse(&words("tern -sname n1")).err().unwrap();
-        assert!(error.to_string().contains("serve -sname NAME"), "{error}");
+        assert!(error.to_string().contains("serve --sname NAME"), "{error}");
     }
 }

@@ -218,6 +218,9 @@ async fn serve(
     if let Some(tls) = &config.serve.tls {
         tls.watch().map_err(|error| CliError::Serve(format!("no thread for TLS: {error}")))?;
     }
+    if let Some(tls) = &config.serve.peer_certificates {
+        tls.watch().map_err(|error| CliError::Serve(format!("no thread for TLS: {error}")))?;
+    }
     let supervisor = Supervisor::new(config.serve.clone());
     let (for_calls, for_backups) = (supervisor.clone(), supervisor.clone());
     let node =

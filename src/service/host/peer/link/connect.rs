@@ -5,6 +5,7 @@
 //! might now belong to a different node. That node identifies itself in its `Hello` message. If
 //! node C answers a connection meant for node B, this node records the address as a way to reach C.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
@@ -119,8 +120,12 @@ impl<W: World> Shared<W> {
         ip: SocketAddr,
         at: &str,
     ) -> Result<(Connection<W>, Hello), Failure> {
-        let stream = self.peers.world().connect(ip).await;
-        self.handshake(stream.map_err(|error| silence(at, &error))?, at).await
+        let stream = self.peers.world().connect_peer(ip).await;
+        let stream = stream.map_err(|error| match error.kind() == ErrorKind::InvalidData {
+            true => refusal(at, &error),
+            false => silence(at, &error),
+        })?;
+        self.handshake(stream, at).await
     }
 
     /// Performs the Noise handshake on a new connection, and then exchanges `Hello` messages.
@@ -129,6 +134,7 @@ impl<W: World> Shared<W> {
         stream: StreamOf<W>,
         at: &str,
     ) -> Result<(Connection<W>, Hello), Failure> {
+        let certificate = stream.peer_certificate();
         let (reader, mut writer) = stream.split();
         let text = |error: &dyn core::fmt::Display| refusal(at, error);
         let noise = |error: NoiseError| text(&error);
@@ -156,7 +162,18 @@ impl<W: World> Shared<W> {
                 && hello.cluster.is_some()
                 && hello.cluster != ours.cluster
         };
-        match decode::<HelloResponse>(&bytes) {
+        let response = decode::<HelloResponse>(&bytes);
+        let check = |name| self.peers.check_certificate(peer, name, certificate.as_deref());
+        let certified = match &response {
+            Some(HelloResponse::Welcome(hello)) if hello.is_valid() => {
+                check(Some(hello.name.as_str()))
+            }
+            Some(HelloResponse::Removed { .. } | HelloResponse::RolledBack(_)) => check(None),
+            // These end the attempt, and change nothing.
+            Some(HelloResponse::Welcome(_) | HelloResponse::Refused(_)) | None => Ok(()),
+        };
+        certified.map_err(|why| text(&why))?;
+        match response {
             Some(HelloResponse::Welcome(hello)) if hello.is_other_than(to) => {
                 Err(text(&ANOTHER_MEMBER))
             }
