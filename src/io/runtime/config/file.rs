@@ -56,6 +56,9 @@ pub enum LineError {
     /// The line has no `=`, or no dotted name before it.
     #[error("this is neither `name = value` nor a comment, which begins with #")]
     NoSetting,
+    /// The line names the node as Erlang's `vm.args` does.
+    #[error("this is a flag of Erlang: write `node.name = NAME`, or pass the flags with --erl")]
+    ErlangFlag,
     /// Nothing follows the `=`.
     #[error("the value is missing; an empty one is written as \"\"")]
     NoValue,
@@ -136,6 +139,9 @@ fn parse_line(line: &str) -> Result<Vec<(String, String)>, LineError> {
     if line.is_empty() || line.starts_with('#') {
         return Ok(Vec::new());
     }
+    if matches!(line.split_whitespace().next(), Some("-sname" | "-name")) {
+        return Err(LineError::ErlangFlag);
+    }
     let pair = erlang_tuple(line).or_else(|| line.split_once('='));
     let (name, rest) = pair.ok_or(LineError::NoSetting)?;
     let (name, rest) = (name.trim(), rest.trim());
@@ -152,7 +158,7 @@ fn parse_line(line: &str) -> Result<Vec<(String, String)>, LineError> {
         return Ok(flatten(name, value));
     }
     let value = without_comment(rest);
-    // EMQX writes `{{ platform_etc_dir }}` into this path, which Tern never opens.
+    // EMQX writes `{{ platform_etc_dir }}` into this path.
     if name != "node.ssl_dist_optfile" {
         check_unquoted(value)?;
     }
