@@ -127,6 +127,7 @@ marks! {
     MemberMissing "member-missing": "a gathered answer named a member as unreachable";
     UpgradeFinished "upgrade-finished": "the cluster switched on the newest feature level";
     NoteWrittenApart "note-written-apart": "a note was confirmed while a member was missing";
+    NoteConflict "note-conflict": "a note that had lost was shown beside the winner";
     NoteOutdated "note-outdated": "an answer from the history named a missing member";
     NoteIncomplete "note-incomplete": "an answer from the history was marked as incomplete";
     FactorChanged "factor-changed": "an operator changed the replication factor";

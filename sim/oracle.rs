@@ -32,7 +32,9 @@ use mac::FCntRange;
 use scenario::FaultKind;
 use store::Proposal;
 
-pub use self::history::{Cell, DeviceLedger, HistoryFact, Look, NoteRead, NoteWrite, Trust};
+pub use self::history::{
+    Cell, DeviceLedger, HistoryFact, Look, NoteAck, NoteRead, NoteWrite, Trust,
+};
 pub use admin::{AdminStep, FrameRecord, Gathered, GatheredContent, Versioned, deleted_by};
 pub use delivery::DeliveryFact;
 pub use device::{DeviceFact, Rejoin};

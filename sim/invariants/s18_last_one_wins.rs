@@ -10,6 +10,9 @@
 //! * An answer that names no missing member reflects every write that was confirmed before it.
 //! * An answer that names a missing member, but is not marked as incomplete, reflects every write
 //!   that had reached all its holders, unless it comes from a node that has been removed.
+//! * An answer that names no missing member shows each note that was confirmed while a member was
+//!   missing, as the winner or as a conflict, unless a later edit can have read it.
+//! * It shows no conflict from before a note that was written with all members in reach.
 //!
 //! A write may be lost if all members that confirmed it have lost their copy since, or if as many
 //! members have as the table had holders. A copy in RAM counts as lost.
@@ -26,7 +29,7 @@ use history::tables::NOTES;
 use super::copies::{Copies, SEEN_WITHIN};
 use super::v3_replicas::is_placed;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
-use crate::oracle::{Fact, HistoryFact, Look, NoteRead, NoteWrite, Observation, Trust};
+use crate::oracle::{Fact, HistoryFact, Look, NoteAck, NoteRead, NoteWrite, Observation, Trust};
 
 #[derive(Debug)]
 struct Write {
@@ -38,6 +41,24 @@ struct Write {
     confirmed: Option<(Duration, BTreeSet<MemberId>)>,
     /// When all holders were seen to have it.
     placed_at: Option<Duration>,
+    /// When the API has confirmed it, and how.
+    ack: Option<(Duration, NoteAck)>,
+}
+
+impl Write {
+    fn ack_before(&self, time: Duration) -> Option<&NoteAck> {
+        self.ack.as_ref().filter(|(at, _)| *at < time).map(|(_, ack)| ack)
+    }
+
+    /// An edit that has read a note comes later, and has a higher count.
+    fn may_replace(&self, other: &Self) -> bool {
+        let (own, others) = (self.note.stamp, other.note.stamp);
+        if own.writer == others.writer {
+            // A crash can repeat a stamp that was never confirmed.
+            return own >= others && self.note.text != other.note.text;
+        }
+        own.count > others.count && self.written_at >= other.written_at
+    }
 }
 
 /// Checks that the last write of a note wins (invariant S18).
@@ -59,8 +80,15 @@ impl LastOneWins {
         let writer = note.stamp.writer;
         let layout = self.looks.get(&writer).map(|look| &look.layout);
         let asked = layout.iter().flat_map(|one| one.members.keys().copied()).collect();
-        let (confirmed, placed_at) = (None, None);
-        self.writes.push(Write { note: note.clone(), written_at: at, asked, confirmed, placed_at });
+        let (confirmed, placed_at, ack) = (None, None, None);
+        self.writes.push(Write {
+            note: note.clone(),
+            written_at: at,
+            asked,
+            confirmed,
+            placed_at,
+            ack,
+        });
         let known = self.clock(writer);
         // A write that began just after a member's removal seems to have been answered by it.
         (note.stamp.count <= known && self.copies.layout.members.contains_key(&writer))
@@ -110,7 +138,7 @@ impl LastOneWins {
     }
 
     fn judge(&mut self, member: Option<MemberId>, read: &NoteRead) -> Option<String> {
-        let NoteRead { node, object, since, text, trust } = read;
+        let NoteRead { node, object, since, text, trust, .. } = read;
         let writes = || self.writes.iter().filter(|write| write.note.object == *object);
         let shown = writes().filter(|one| one.note.text == *text).map(|one| one.note.stamp).max();
         if shown.is_none() && text.is_some() {
@@ -141,9 +169,49 @@ impl LastOneWins {
         })
     }
 
+    fn judge_conflicts(&self, read: &NoteRead) -> Option<String> {
+        let NoteRead { node, object, since, text, conflicts, trust } = read;
+        let writes = || self.writes.iter().filter(|write| write.note.object == *object);
+        let is_conflict =
+            |write: &Write| write.note.text.as_ref().is_some_and(|own| conflicts.contains(own));
+        let losers = writes().filter(|write| is_conflict(write) && write.note.text != *text);
+        if losers.count() < conflicts.len() {
+            return Some(format!(
+                "{node} shows {conflicts:?} on {object}, which have not all lost"
+            ));
+        }
+        if *trust != Trust::Whole {
+            return None;
+        }
+        // When the API answers, only the writer has the rows that keep or resolve a conflict.
+        let survives = |write: &Write, from: Duration| {
+            self.copies.must_survive(NOTES, from, Some(&BTreeSet::from([write.note.stamp.writer])))
+        };
+        for write in writes().filter(|write| survives(write, write.written_at)) {
+            let Some(ack) = write.ack_before(*since) else { continue };
+            let resolves = |later: &Write| {
+                let whole = later.ack_before(*since).filter(|ack| !ack.is_apart);
+                whole.is_some_and(|ack| write.ack_before(ack.since).is_some())
+                    && survives(later, write.written_at)
+            };
+            if is_conflict(write) && (!ack.is_apart || writes().any(resolves)) {
+                return Some(format!("at {since:?} {node} shows {ack:?}, which is no conflict"));
+            }
+            let is_shown = is_conflict(write) || write.note.text == *text;
+            if ack.is_apart && !is_shown && !writes().any(|other| other.may_replace(write)) {
+                return Some(format!("at {since:?} {node} lacks {ack:?}, which no edit has read"));
+            }
+        }
+        None
+    }
+
     fn judge_older(&mut self, at: Duration) -> Vec<String> {
         let due: Vec<_> = self.reads.extract_if(.., |(end, ..)| *end + SEEN_WITHIN <= at).collect();
-        due.iter().filter_map(|(_, member, read)| self.judge(*member, read)).collect()
+        due.iter()
+            .filter_map(|(_, member, read)| {
+                self.judge(*member, read).or_else(|| self.judge_conflicts(read))
+            })
+            .collect()
     }
 }
 
@@ -163,10 +231,11 @@ impl Invariant for LastOneWins {
         match fact {
             HistoryFact::Wrote(note) => wrong.extend(self.wrote(at, note)),
             HistoryFact::Confirmed(receipt) => self.confirmed(at, receipt),
-            HistoryFact::Acknowledged(text) => {
-                let mut stored = self.writes.iter().filter(|write| write.confirmed.is_some());
-                if !stored.any(|write| write.note.text.as_ref() == Some(text)) {
-                    wrong.push(format!("the API confirms {text:?}, which no member has stored"));
+            HistoryFact::Acknowledged(ack) => {
+                let mut stored = self.writes.iter_mut().filter(|write| write.confirmed.is_some());
+                match stored.find(|write| write.note.text.as_ref() == Some(&ack.text)) {
+                    Some(write) => write.ack = Some((at, ack.clone())),
+                    None => wrong.push(format!("the API confirms {ack:?}, which no member has")),
                 }
             }
             HistoryFact::NoteRead(read) => {
@@ -203,6 +272,8 @@ mod tests {
             let at = Duration::from_secs(10 * step);
             if let HistoryFact::NoteRead(read) = &mut fact {
                 read.since = at;
+            } else if let HistoryFact::Acknowledged(ack) = &mut fact {
+                ack.since = at;
             }
             found += checker.observe(&Observation { at, fact: Fact::History(fact) }).len();
             let at = at + Duration::from_secs(5);
@@ -224,12 +295,41 @@ mod tests {
     }
 
     fn read(text: Option<&str>, trust: Trust) -> Vec<HistoryFact> {
+        read_with(text, &[], trust)
+    }
+
+    fn acknowledged(count: u64, writer: MemberId, text: &str, is_apart: bool) -> Vec<HistoryFact> {
+        let ack = NoteAck { text: text.to_owned(), since: Duration::ZERO, is_apart };
+        [write(count, writer, Some(text)), vec![HistoryFact::Acknowledged(ack)]].concat()
+    }
+
+    fn read_with(text: Option<&str>, conflicts: &[&str], trust: Trust) -> Vec<HistoryFact> {
+        let conflicts = conflicts.iter().map(|text| (*text).to_owned()).collect();
         let (node, object, text) = ("n1".to_owned(), "a".to_owned(), text.map(str::to_owned));
-        vec![HistoryFact::NoteRead(NoteRead { node, object, since: Duration::ZERO, text, trust })]
+        vec![HistoryFact::NoteRead(NoteRead {
+            node,
+            object,
+            since: Duration::ZERO,
+            text,
+            conflicts,
+            trust,
+        })]
     }
 
     fn lose(nodes: &[&str]) -> Vec<HistoryFact> {
         nodes.iter().map(|node| HistoryFact::FileLost((*node).to_owned())).collect()
+    }
+
+    #[test]
+    fn a_note_that_has_lost_is_shown_until_the_next_edit_and_no_longer() {
+        let split = [acknowledged(5, 1, "x", true), acknowledged(4, 3, "y", true)].concat();
+        let resolved = [split.clone(), acknowledged(6, 2, "z", false)].concat();
+        let after = |facts: &[HistoryFact], text: &str, conflicts: &[&str]| {
+            violations([facts.to_vec(), read_with(Some(text), conflicts, Trust::Whole)].concat())
+        };
+        assert_eq!([after(&split, "x", &["y"]), after(&split, "x", &[])], [0, 1]);
+        assert_eq!([after(&split, "x", &["x", "y"]), after(&split, "x", &["y", "w"])], [1, 1]);
+        assert_eq!([after(&resolved, "z", &[]), after(&resolved, "z", &["y"])], [0, 1]);
     }
 
     #[test]

@@ -26,8 +26,8 @@ pub enum HistoryFact {
     Wrote(NoteWrite),
     /// A member is about to confirm a write.
     Confirmed(Receipt),
-    /// The API has confirmed the write of this text.
-    Acknowledged(String),
+    /// The API has confirmed the write of a text.
+    Acknowledged(NoteAck),
     /// The API has shown a note, or that there is none.
     NoteRead(NoteRead),
     /// A member has added to counters.
@@ -68,6 +68,17 @@ pub struct NoteWrite {
     pub text: Option<String>,
 }
 
+/// A write of a note as the API has confirmed it.
+#[derive(Clone, Debug)]
+pub struct NoteAck {
+    /// The text.
+    pub text: String,
+    /// When the call began.
+    pub since: Duration,
+    /// Whether the answer names a missing member.
+    pub is_apart: bool,
+}
+
 /// What an answer of the API says about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
@@ -90,6 +101,8 @@ pub struct NoteRead {
     pub since: Duration,
     /// The text, if there is a note.
     pub text: Option<String>,
+    /// The texts that are shown beside it, as having lost.
+    pub conflicts: Vec<String>,
     /// What the answer says about itself.
     pub trust: Trust,
 }

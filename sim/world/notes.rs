@@ -14,7 +14,7 @@ use super::operator::Operator;
 use super::record::Record;
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
-use crate::oracle::{Fact, HistoryFact, NoteRead, Trust};
+use crate::oracle::{Fact, HistoryFact, NoteAck, NoteRead, Trust};
 use crate::rng::Rng;
 use crate::runtime::sleep_virtual;
 use crate::sometimes;
@@ -106,11 +106,13 @@ impl Clerk {
             Some(text) => ops::SetNote(subject, text).into(),
             None => ops::DeleteNote(subject).into(),
         };
+        let since = virtual_now();
         match (at(machine, &self.record).try_call(operation).await, text) {
-            (Ok(_), Some(text)) => {
-                self.record.observe(Fact::History(HistoryFact::Acknowledged(text)))
+            (Ok(Outcome::Note(details)), Some(text)) => {
+                let ack = NoteAck { text, since, is_apart: details.coverage.may_be_outdated };
+                self.record.observe(Fact::History(HistoryFact::Acknowledged(ack)))
             }
-            (Ok(_), None) => {}
+            (Ok(_), _) => {}
             (Err(error), _) => note_error(machine, &error, &self.record),
         }
     }
@@ -174,7 +176,9 @@ pub(super) async fn read_note(
     let (text, trust) = (details.note.map(|note| note.text), trust_of(&details.coverage));
     sometimes!(record, Mark::NoteOutdated, trust == Trust::MayBeOutdated);
     sometimes!(record, Mark::NoteIncomplete, trust == Trust::Incomplete);
-    let read = NoteRead { node: machine.name().to_owned(), object, since, text, trust };
+    let conflicts: Vec<_> = details.conflicts.into_iter().map(|note| note.text).collect();
+    sometimes!(record, Mark::NoteConflict, !conflicts.is_empty());
+    let read = NoteRead { node: machine.name().to_owned(), object, since, text, conflicts, trust };
     record.fact("oper", &format!("{read:?}"), Fact::History(HistoryFact::NoteRead(read)));
     Some(trust)
 }

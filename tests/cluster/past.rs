@@ -197,6 +197,7 @@ fn notes_are_written_on_both_sides(nodes: &mut [Tern; 2]) {
     let written = nodes[0].run(&["device", "note", "device-0", "--set", "new battery\n\u{1b}[2J"]);
     let warning = String::from_utf8_lossy(&written.stderr);
     assert!(written.status.success() && warning.contains(&name(2)), "{warning}");
+    nodes[0].ok(&["device", "note", "device-1", "--set", "in the attic"]);
     let alone = graph(&nodes[0], DEVICE);
     assert_eq!((alone.total("uplinks"), alone.coverage.missing), (5.0, vec![name(2)]));
     assert!(alone.coverage.may_be_outdated && !alone.coverage.incomplete);
@@ -208,6 +209,7 @@ fn notes_are_written_on_both_sides(nodes: &mut [Tern; 2]) {
         serde_json::from_slice::<Value>(&output.stdout).ok()
     });
     assert_eq!(deleted["missing"], json!([name(1)]));
+    nodes[1].ok(&["device", "note", "device-1", "--set", "in the cellar"]);
     let stale = get(&nodes[1], NOTE);
     assert_eq!((&stale["note"], &stale["mayBeOutdated"]), (&Value::Null, &json!(true)));
 
@@ -219,7 +221,16 @@ fn notes_are_written_on_both_sides(nodes: &mut [Tern; 2]) {
         let shown = node.ok(&["device", "note", "device-0"]);
         assert!(shown.starts_with("new battery\n\\u001b[2J\n\nlocal, "), "{shown}");
         assert_eq!(node.ok(&["gateway", "note", GATEWAY]), "there is no note\n");
+        assert_eq!(get(node, NOTE)["conflicts"], json!([]));
     }
+    let [first, second] = nodes.each_ref().map(|node| node.ok(&["device", "note", "device-1"]));
+    assert_eq!(first, second);
+    for part in ["in the attic", "in the cellar", "conflicting note by local"] {
+        assert_eq!(first.matches(part).count(), 1, "{first}");
+    }
+    nodes[0].ok(&["device", "note", "device-1", "--set", "on the stairs"]);
+    let read = nodes[1].json(&["device", "note", "device-1"]);
+    assert_eq!((&read["note"]["text"], &read["conflicts"]), (&json!("on the stairs"), &json!([])));
 }
 
 fn a_backup_has_the_history(nodes: [Tern; 2]) {

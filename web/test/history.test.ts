@@ -107,7 +107,8 @@ testAlone('in a split, notes are written, answers marked, alerts acknowledged', 
   await note.getByText(`${HOSTILE_NAME} second line`).waitFor();
   const written = await openDialog(cutOff, 'Write a note');
   await field(written, 'Note').fill('The key is at the gate.');
-  await finish(written, 'Save the note');
+  const path = `/api/v1/history/gateways/${gatewayId}/note`;
+  await Promise.all([finish(written, 'Save the note'), n1.call('PUT', path, { text: 'No key.' })]);
   await follow(cutOff, 'Graphs');
   await cutOff.getByText(/^May be outdated: no answer from n1@.*, n2@/).waitFor();
   await cutOff.close();
@@ -126,9 +127,13 @@ testAlone('in a split, notes are written, answers marked, alerts acknowledged', 
   await count.waitFor();
 
   await world.cluster.heal();
-  await until('the other side has the note', async () => {
-    const path = `/api/v1/history/gateways/${gatewayId}/note`;
+  await until('the other side has both notes', async () => {
     const read = await n1.call<Schema<'NoteDetails'>>('GET', path);
-    return read.note?.text === 'The key is at the gate.';
+    return read.conflicts.length === 1;
   });
+  await page.goto(`${n1.url}#/gateways/${gatewayId}`);
+  await note.getByText('The key is at the gate.').waitFor();
+  await note.getByText('No key.').waitFor();
+  await finish(await openDialog(page, 'Rewrite'), 'Save the note');
+  await note.getByText('Also written while nodes were apart').waitFor({ state: 'detached' });
 });

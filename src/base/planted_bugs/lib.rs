@@ -325,6 +325,8 @@ bugs! {
     ClockFromZero: "lamport-from-zero", ["S18"], "history_clocks_apart";
     /// A holder calls its copy whole although it has not filled it yet.
     EveryCopyWhole: "every-copy-whole", ["S18"], "history_damaged_file";
+    /// A note that is written while a member is missing is not kept as its writer's version.
+    LosingNoteDropped: "losing-note-dropped", ["S18"], "history_note_conflicts";
     /// A counter's new cell gets the name of a closed one, and competes with it.
     CellNameReused: "cell-name-reused", ["S30"], "history_clocks_apart";
 

@@ -16,6 +16,7 @@ mod frame;
 mod frame_query;
 mod graph;
 mod note;
+mod note_versions;
 mod owner;
 mod recorder;
 mod resolution;
@@ -31,6 +32,7 @@ pub use frame::{
 pub use frame_query::{FrameFilter, FrameQuery, HistoryRules, Place, Registry};
 pub use graph::{Graph, GraphError, POINTS_MAX, Series};
 pub use note::{NOTE_BYTES_MAX, Note, NoteError};
+pub use note_versions::NoteVersions;
 pub use owner::Owner;
 pub use recorder::{Logged, Recorder, count, put_record};
 pub use resolution::Resolution;

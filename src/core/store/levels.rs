@@ -171,6 +171,8 @@ features! {
         GatewayReports: "fine timestamps, metadata and positions that gateways report",
         /// The alerts `CodecFailing` and `FramesDropped`.
         LossAlerts: "alerts about codecs that fail and frames that are dropped",
+        /// [`history::NoteVersions`]. An older node would not delete them when it edits the note.
+        NoteConflicts: "keeping a note that has lost to another across a split",
         /// Every member can be the owner of an integration.
         SpreadDelivery: "integrations on all nodes",
         /// [`crate::redecode`].

@@ -42,12 +42,34 @@ function write({ kind, id }: Subject, text: string): Promise<Result<Details>> {
   return text ? api.PUT(path, { params, body }) : api.DELETE(path, { params });
 }
 
-function NoteDialog(props: { subject: Subject; note: Details['note']; onClose: () => void }) {
-  const { subject, note, onClose } = props;
-  const [first] = useState(note?.text ?? '');
+/** The notes that have lost to an edit on the other side of a split. */
+function Conflicts({ notes }: { notes: Details['conflicts'] }) {
+  if (notes.length === 0) return null;
+  return (
+    <Notice tone="warning" title="Also written while nodes were apart">
+      {notes.map(({ text, author, writtenAt }) => (
+        <div key={text}>
+          <bdi class="note-text">{text}</bdi>
+          <p class="small">
+            <Name value={author} />, <Ago time={writtenAt} />
+          </p>
+        </div>
+      ))}
+      <p class="small">Saving or deleting the note removes this. Copy what you want to keep.</p>
+    </Notice>
+  );
+}
+
+interface NoteDialogProps extends Pick<Details, 'note' | 'conflicts'> {
+  subject: Subject;
+  onClose: () => void;
+}
+
+function NoteDialog({ subject, note, conflicts, onClose }: NoteDialogProps) {
+  const [first] = useState((note ?? conflicts[0])?.text ?? '');
   const [typed, setTyped] = useState(first);
   const text = typed.trim();
-  const isDeletion = !text && note !== null;
+  const isDeletion = !text && (note !== null || conflicts.length > 0);
   const save = async () => {
     const { missing } = await call(write(subject, text));
     const later = missing.length > 0 ? ` Not reached yet: ${missing.join(', ')}.` : '';
@@ -70,6 +92,7 @@ function NoteDialog(props: { subject: Subject; note: Details['note']; onClose: (
             <bdi class="note-text">{note.text}</bdi>
           </Notice>
         )}
+        <Conflicts notes={conflicts} />
         <TextField
           label="Note"
           name="text"
@@ -88,8 +111,9 @@ export function Note({ canChange, ...subject }: Subject & { canChange: boolean }
   const { data, error } = useQuery((signal) => read(subject, signal), [subject]);
   const [isEdited, setEdited] = useState(false);
   const note = data?.note ?? null;
+  const conflicts = data?.conflicts ?? [];
   const doubt = error?.message ?? (data?.mayBeOutdated || data?.incomplete ? data.warning : '');
-  if (!canChange && !note && !doubt) return null;
+  if (!canChange && !note && conflicts.length === 0 && !doubt) return null;
   return (
     <section class="card note" aria-label="Note" aria-busy={!data && !error}>
       <StickyNote size={18} aria-hidden="true" />
@@ -103,14 +127,22 @@ export function Note({ canChange, ...subject }: Subject & { canChange: boolean }
           </>
         )}
         {!note && <p class="muted">{data ? 'No note' : 'Note'}</p>}
+        <Conflicts notes={conflicts} />
         {doubt && <p class="small toned tone-warning">{sentence(doubt)}</p>}
       </div>
       {canChange && (
         <Button isSmall isDisabled={!data} onClick={() => setEdited(true)}>
-          {note ? 'Rewrite' : 'Write a note'}
+          {note || conflicts.length > 0 ? 'Rewrite' : 'Write a note'}
         </Button>
       )}
-      {isEdited && <NoteDialog subject={subject} note={note} onClose={() => setEdited(false)} />}
+      {isEdited && (
+        <NoteDialog
+          subject={subject}
+          note={note}
+          conflicts={conflicts}
+          onClose={() => setEdited(false)}
+        />
+      )}
     </section>
   );
 }

@@ -2,6 +2,7 @@
 
 mod frames;
 mod members;
+mod notes;
 mod sums;
 
 use bytes::Bytes;

@@ -108,6 +108,9 @@ pub struct Note {
 pub struct NoteDetails {
     /// The note, or null if there is none.
     pub note: Option<Note>,
+    /// The notes that have lost to an edit or a deletion on the other side of a network partition,
+    /// at most one from each member. The next edit or deletion removes them.
+    pub conflicts: Vec<Note>,
     /// Which members took no part.
     #[serde(flatten)]
     pub coverage: Coverage,

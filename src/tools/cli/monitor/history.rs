@@ -67,10 +67,10 @@ pub(crate) struct HistoryArgs {
 /// What to do with a note. Without an option it is shown.
 #[derive(Debug, Args)]
 pub(crate) struct NoteArgs {
-    /// Write this text in place of the note before.
+    /// Write this text in place of the note before, and of conflicting notes.
     #[arg(long, value_name = "TEXT")]
     set: Option<String>,
-    /// Delete the note.
+    /// Delete the note, and conflicting notes.
     #[arg(long, conflicts_with = "set")]
     delete: bool,
 }
@@ -256,13 +256,20 @@ pub(crate) fn note(
         (None, true) => client.call(ops::DeleteNote(subject))?,
         (None, false) => client.call(ops::GetNote(subject))?,
     };
-    let NoteDetails { note, coverage } = response.body;
-    let text = match note {
+    let NoteDetails { note, conflicts, coverage } = response.body;
+    let mut text = match note {
         Some(_) if args.set.is_some() => "note written".to_owned(),
         Some(note) => format!("{}\n\n{}, {}", note.text, clean(&note.author), note.written_at),
         None if args.delete => "note deleted".to_owned(),
         None => "there is no note".to_owned(),
     };
+    for lost in &conflicts {
+        let (author, at) = (clean(&lost.author), lost.written_at);
+        text += &format!("\n\nconflicting note by {author}, {at}:\n{}", lost.text);
+    }
+    if !conflicts.is_empty() {
+        text += "\n\nThese edits were made while nodes were apart. --set or --delete replaces all.";
+    }
     out.done(&text, &response.json)?;
     warn(&coverage);
     Ok(())

@@ -1,8 +1,10 @@
 //! Operations on operators' notes. A device or gateway has one note, and the last write wins. Notes
-//! lie in the history, so they can be read and written without a quorum.
+//! lie in the history, so they can be read and written without a quorum. A note that loses across
+//! a split is shown as a conflict until the next edit.
 
-use eventual_store::{Query, Span};
-use history::Owner;
+use history::{NoteVersions, Owner};
+use planted_bugs::Bug;
+use store::Feature;
 
 use crate::ApiError;
 use crate::context::{RequestContext, denied};
@@ -47,18 +49,13 @@ async fn get_note(cx: RequestContext, subject: NoteSubject) -> ApiResult<NoteDet
         NoteSubject::Device(text) => cx.device_owner(cx.device(text)?.0)?,
         NoteSubject::Gateway(text) => cx.gateway_owner(cx.gateway(text)?)?,
     };
-    let (table, key) = history::Note::key(owner);
-    let query = Query {
-        table,
-        subject: Some(key.subject),
-        span: Span { from: key, to: key },
-        newest_first: false,
-        limit: 1,
-        filter: Vec::new(),
-    };
-    let answer = cx.history()?.read(query).await?;
-    let note = answer.rows.first().and_then(history::Note::from_row).map(shown);
-    Ok(NoteDetails { note, coverage: Gaps::of_read(&answer).coverage(&cx.state) })
+    let answer = cx.history()?.read(NoteVersions::query(owner)).await?;
+    let versions = NoteVersions::of(owner, &answer);
+    Ok(NoteDetails {
+        note: versions.winner().map(shown),
+        conflicts: versions.conflicts().into_iter().map(shown).collect(),
+        coverage: Gaps::of_read(&answer).coverage(&cx.state),
+    })
 }
 
 /// Write a note with this text, in place of the one before.
@@ -120,8 +117,21 @@ async fn write(
     let value = note.as_ref().map(history::Note::to_bytes).transpose();
     let value = value.map_err(|error| ApiError::invalid("text", error.to_string()))?;
     let (table, key) = history::Note::key(owner);
-    let receipt = cx.history()?.write(table, key, value).await?;
-    Ok(NoteDetails { note: note.map(shown), coverage: Gaps::of_write(receipt).coverage(&cx.state) })
+    // The read also raises this member's clock, so the edit wins against all that it replaces.
+    let before = cx.history()?.read(NoteVersions::query(owner)).await?;
+    let mut receipt = cx.history()?.write(table, key, value.clone()).await?;
+    receipt.missing.extend(&before.missing);
+    let is_kept = !receipt.missing.is_empty()
+        && cx.state.supports(Feature::NoteConflicts)
+        && !planted_bugs::planted(Bug::LosingNoteDropped);
+    let kept = value.filter(|_| is_kept).map(|value| (receipt.stamp, value));
+    let rows = NoteVersions::of(owner, &before).rows_after_edit(kept);
+    if !rows.is_empty() {
+        // The note is written, so the error must not say that nothing has happened.
+        cx.history()?.put(table, rows).await.map_err(|_| ApiError::UnknownOutcome)?;
+    }
+    let coverage = Gaps::of_write(receipt).coverage(&cx.state);
+    Ok(NoteDetails { note: note.map(shown), conflicts: Vec::new(), coverage })
 }
 
 fn shown(history::Note { text, author, written_at }: history::Note) -> wire::Note {
