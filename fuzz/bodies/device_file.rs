@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use device_file::lorawan_server::Tables;
 use device_file::{FileError, ParsedFile, ReadOptions, gateways};
 
 /// The maximum length of an error message in bytes. A message should be short enough to read in a
@@ -12,6 +13,7 @@ const MESSAGE_LEN_MAX: usize = 1_000;
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
+    backup_folder(bytes);
     if let Err(error) = gateways::read(bytes, ReadOptions::default()) {
         refused(&error);
     }
@@ -41,6 +43,25 @@ pub fn run(bytes: &[u8]) {
             ParsedFile::of(&written, ReadOptions::default()).expect("what was read can be written");
         let again = again.rows.first().and_then(|row| row.device.as_ref().ok());
         assert_eq!(again, Some(device), "{}", String::from_utf8_lossy(&written));
+    }
+}
+
+/// Reads a JSON object as the folder of lorawan-server, with one field for each file.
+fn backup_folder(bytes: &[u8]) {
+    let mut tables = Tables::default();
+    if let Err(error) = tables.add("nodes", bytes) {
+        assert!(error.to_string().len() < MESSAGE_LEN_MAX);
+    }
+    let files: serde_json::Value = serde_json::from_slice(bytes).unwrap_or_default();
+    let added = Tables::names().try_for_each(|it| tables.add(it, files[it].to_string().as_bytes()));
+    let Ok(backup) = added.and_then(|()| tables.convert(1)) else { return };
+    let (mut euis, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+    for device in &backup.devices {
+        assert!(backup.profiles.contains_key(&device.profile));
+        assert!(euis.insert(&device.import.device.dev_eui));
+        if let Some(session) = &device.import.session {
+            assert!(addresses.insert(&session.dev_addr) && session.n_f_cnt_down > 1);
+        }
     }
 }
 

@@ -8,3 +8,4 @@ mod escaping;
 mod fuota;
 mod gateway_import;
 mod import;
+mod lorawan_server;

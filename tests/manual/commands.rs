@@ -214,6 +214,7 @@ fn run(script: &str) -> Result<(), String> {
         .current_dir(folder.path())
         .env("HOME", folder.path())
         .env("PROGRAM", &binary)
+        .env("SAMPLES", root().join("tests/data"))
         .env("TERN_PASSPHRASE", "correct horse battery")
         .env("FRESH", if script.contains("tern application add") { "yes" } else { "" })
         .env("OFFSETS", offsets.join(" "))

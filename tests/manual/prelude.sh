@@ -1,6 +1,7 @@
 # Stands before the commands of a page when commands.rs runs them. Its functions do what a
 # reader does beside typing, and give the page's server free ports.
 #   PROGRAM  the binary that stands in for `tern`
+#   SAMPLES  the folder tests/data
 #   FRESH    not empty: the page registers an application itself
 #   OFFSETS  the reserved port offsets, ascending: for 0, 100 and 200, and a spare one
 # TERN_PORT_OFFSET and other settings come from the test.
@@ -140,5 +141,6 @@ begin() { # where the block stands, whether it starts a server
 }
 
 printf 'dev_eui,app_key,name\n70b3d57ed0005678,%032x,room-6\n' 7 >keys.csv
+cp -r "$SAMPLES/lorawan-server" backup-20220703-120000
 # The self-signed certificate of operate/tls.md is its own CA.
 ln -s node.pem ca.pem

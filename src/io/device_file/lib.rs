@@ -3,7 +3,8 @@
 //!
 //! [`ParsedFile::of`] turns bytes into rows, and [`batches`] divides the rows into requests.
 //! [`Upload`] collects the results for a file that came over HTTP. [`history`] writes graphs and
-//! frames as CSV. [`gateways`] has the files that list gateways. The crate performs no I/O.
+//! frames as CSV. [`gateways`] has the files that list gateways, and [`lorawan_server`] the
+//! backup folder of that server. The crate performs no I/O.
 
 mod batch;
 mod byte_order;
@@ -14,6 +15,7 @@ mod file;
 pub mod gateways;
 pub mod history;
 mod json;
+pub mod lorawan_server;
 mod names;
 mod number_format;
 mod outline;

@@ -213,7 +213,7 @@ enum Command {
     /// folder.
     #[command(after_help = examples::RESTORE)]
     Restore(backup::RestoreArgs),
-    /// Take over tenants, devices and sessions from another server that is running.
+    /// Take over tenants, devices and sessions from another server, or from its backup.
     #[command(subcommand)]
     Migrate(migrate::MigrateCommand),
     /// Prepare this node for shutdown: hand over gateways, clients and leadership to other nodes.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use api::ops;
-use client::CliError;
+use client::{CliError, Client};
 use clock::WallTime;
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ use super::objects::CHANGED_HERE;
 use super::{Migration, refusal, remarks, text};
 
 /// Number of devices in one import, which has to stay below the size limit of a request.
-const BATCH: usize = 50;
+pub(super) const BATCH: usize = 50;
 const IMPORT: &str = "/api/v1/devices/import-many";
 
 fn time(value: &Value) -> Option<WallTime> {
@@ -162,7 +162,10 @@ impl Migration<'_> {
                 self.report.note("a dry run cannot check devices of new applications or profiles");
             }
         }
-        let verdicts = self.send(&batch, self.args.dry_run)?;
+        let mut options = json!({"replaceSession": true, "replaceKeys": true});
+        options["dryRun"] = self.args.dry_run.into();
+        options["joinNonce"] = join_nonce().into();
+        let verdicts = send(self.here, &batch, &options)?;
         for (import, verdict) in batch.iter().zip(&verdicts) {
             let eui = text(&import["device"]["devEui"]);
             match text(&verdict["action"]) {
@@ -175,27 +178,29 @@ impl Migration<'_> {
         }
         Ok(())
     }
+}
 
-    /// Returns a verdict for each device. An import is all or nothing, so one that is refused is
-    /// halved until the device at fault is alone.
-    fn send(&self, batch: &[Value], dry_run: bool) -> Result<Vec<Value>, CliError> {
-        if batch.is_empty() {
-            return Ok(Vec::new());
+/// Returns a verdict for each device. An import is all or nothing, so one that is refused is
+/// halved until the device at fault is alone.
+pub(super) fn send(
+    here: &Client,
+    batch: &[Value],
+    options: &Value,
+) -> Result<Vec<Value>, CliError> {
+    if batch.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut body = options.clone();
+    body["devices"] = json!(batch);
+    match refusal(here.post(IMPORT, &body))? {
+        Ok(report) => Ok(report["devices"].as_array().cloned().unwrap_or_default()),
+        Err(why) if batch.len() == 1 => {
+            let why = why.trim_start_matches("devices[0]: ").split(" (nothing was written").next();
+            Ok(vec![json!({"action": "REFUSED", "error": why})])
         }
-        let mut body = json!({"devices": batch, "replaceSession": true, "replaceKeys": true});
-        body["dryRun"] = dry_run.into();
-        body["joinNonce"] = join_nonce().into();
-        match refusal(self.here.post(IMPORT, &body))? {
-            Ok(report) => Ok(report["devices"].as_array().cloned().unwrap_or_default()),
-            Err(why) if batch.len() == 1 => {
-                let why =
-                    why.trim_start_matches("devices[0]: ").split(" (nothing was written").next();
-                Ok(vec![json!({"action": "REFUSED", "error": why})])
-            }
-            Err(_) => {
-                let (first, second) = batch.split_at(batch.len() / 2);
-                Ok([self.send(first, dry_run)?, self.send(second, dry_run)?].concat())
-            }
+        Err(_) => {
+            let (first, second) = batch.split_at(batch.len() / 2);
+            Ok([send(here, first, options)?, send(here, second, options)?].concat())
         }
     }
 }

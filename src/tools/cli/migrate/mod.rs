@@ -1,7 +1,9 @@
 //! `tern migrate chirpstack`: copies what a running ChirpStack has, over its gRPC API. It only
 //! reads there. A repeated run brings what has changed, and leaves what has changed here.
+//! `lorawan_server` imports a backup folder, with the same report.
 
 mod devices;
+mod lorawan_server;
 mod multicast;
 mod objects;
 mod plans;
@@ -29,6 +31,9 @@ pub(crate) enum MigrateCommand {
     /// Copy tenants, applications, profiles, gateways, devices, sessions, queues, multicast groups
     /// and integrations from a ChirpStack 4, with their ids. Repeat it until the gateways move.
     Chirpstack(ChirpStackArgs),
+    /// Import gateways, profiles, devices and sessions from the folder that lorawan-server's
+    /// `dbexport` writes. What exists here stays as it is.
+    LorawanServer(lorawan_server::BackupArgs),
 }
 
 #[derive(Debug, Args)]
@@ -84,7 +89,10 @@ pub(crate) fn run(
     here: &Client,
     out: &Printer,
 ) -> Result<ExitCode, CliError> {
-    let MigrateCommand::Chirpstack(args) = &command;
+    let args = match &command {
+        MigrateCommand::Chirpstack(args) => args,
+        MigrateCommand::LorawanServer(args) => return lorawan_server::run(args, here, out),
+    };
     let source = Source::new(log_in(args)?, args.source.clone());
     let mut migration = Migration {
         args,

@@ -1,0 +1,93 @@
+//! Imports the devices of a backup. Of a device that exists here, only the session can change, and
+//! only on request.
+
+use std::collections::BTreeMap;
+
+use api::ops;
+use api::wire::{DeviceToImport, GivenDevice};
+use client::CliError;
+use clock::WallTime;
+use device_file::lorawan_server::{DEV_ADDR_TAG, Device};
+use serde_json::{Value, json};
+
+use super::{EXISTS, Import, Placed};
+use crate::migrate::devices::{BATCH, send};
+use crate::migrate::text;
+
+impl Import<'_> {
+    pub(super) fn add_devices(
+        &mut self,
+        devices: Vec<Device>,
+        parents: &BTreeMap<String, [Placed; 2]>,
+    ) -> Result<(), CliError> {
+        let listed = self.here.all(ops::ListDevices, self.of_tenant())?;
+        let last_seen: BTreeMap<&String, Option<WallTime>> =
+            listed.iter().map(|one| (&one.dev_eui, one.last_seen_at)).collect();
+        let holders: BTreeMap<&String, &String> = listed
+            .iter()
+            .filter_map(|one| Some((one.tags.get(DEV_ADDR_TAG)?, &one.dev_eui)))
+            .collect();
+        let (mut new, mut sessions) = (Vec::new(), Vec::new());
+        for Device { mut import, profile, last_seen_at } in devices {
+            let eui = import.device.dev_eui.clone();
+            let holder = import.session.as_ref().and_then(|one| holders.get(&one.dev_addr));
+            // Two devices with one session would use the same downlink counters.
+            if let Some(other) = holder.filter(|other| other.as_str() != eui) {
+                let why = format!("an earlier import has given its session to device {other}");
+                self.report.refuse("device", &eui, &why);
+                continue;
+            }
+            match (last_seen.get(&eui), &parents[&profile]) {
+                (Some(seen), _) if *seen > last_seen_at.parse::<WallTime>().ok() => {
+                    self.report.keep("device", &eui, "it has moved: this server has heard it last");
+                }
+                (Some(_), _) if import.session.is_none() => {
+                    self.report.keep("device", &eui, EXISTS)
+                }
+                (Some(_), _) => sessions.push(json!(only_session(import))),
+                (None, [Placed::Here(application), Placed::Here(profile)]) => {
+                    import.device.application_id = Some(application.clone());
+                    import.device.device_profile_id = Some(profile.clone());
+                    new.push(json!(import));
+                }
+                (None, both) if both.contains(&Placed::Refused) => {
+                    self.report.refuse("device", &eui, "its application or profile was refused");
+                }
+                (None, _) => self.report.count("device", "created"),
+            }
+        }
+        self.send_all(&new, &json!({"newOnly": true, "dryRun": self.args.dry_run}))?;
+        let only_compares = self.args.dry_run || !self.args.replace_session;
+        self.send_all(&sessions, &json!({"replaceSession": true, "dryRun": only_compares}))
+    }
+
+    fn send_all(&mut self, imports: &[Value], options: &Value) -> Result<(), CliError> {
+        for batch in imports.chunks(BATCH) {
+            for (import, verdict) in batch.iter().zip(send(self.here, batch, options)?) {
+                let eui = text(&import["device"]["devEui"]);
+                match text(&verdict["action"]) {
+                    "REFUSED" => self.report.refuse("device", eui, text(&verdict["error"])),
+                    "KEPT" => self.report.refuse("device", eui, "another tenant has it here"),
+                    "CHANGED" if !self.args.replace_session => {
+                        let why = "the backup has another session or later counters; \
+                                   --replace-session takes them";
+                        self.report.keep("device", eui, why);
+                    }
+                    action => self.report.count("device", action),
+                }
+                for note in verdict["notes"].as_array().into_iter().flatten() {
+                    self.report.remark("device", eui, text(note));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn only_session(import: DeviceToImport) -> DeviceToImport {
+    let DeviceToImport { device, session, region, .. } = import;
+    let GivenDevice { dev_eui, mut tags, .. } = device;
+    tags.retain(|name, _| name == DEV_ADDR_TAG);
+    let device = GivenDevice { dev_eui, tags, ..GivenDevice::default() };
+    DeviceToImport { device, session, region, ..DeviceToImport::default() }
+}
