@@ -77,6 +77,8 @@ fn join_self_down_and_twice() {
     for own in ["n1", &name(1), &place(1, &n1), &n1.peers().to_string()] {
         assert_eq!(n1.ok(&["cluster", "join", own]), "Ignore.\n", "{own}");
     }
+    let said = refused(&n1, &["cluster", "join", &place(2, &n1)]);
+    assert!(said.contains("{node_down,'n2@127.0.0.1'}") && said.contains("is 'n1@"), "{said}");
     let down = prepared(3);
     let said = refused(&n1, &["cluster", "join", &place(3, &down)]);
     let expected = "Failed to join the cluster: {node_down,'n3@127.0.0.1'}";

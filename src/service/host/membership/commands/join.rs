@@ -75,8 +75,9 @@ impl<W: World> MembershipApi<W> {
             let is_there = self.is_there(&target, &moved).await;
             target.address = if is_there { moved } else { target.address };
         }
-        let elsewhere = target.has_port && target.address != context.address;
-        if target.address == context.address || (target.name.as_ref() == Some(&own) && !elsewhere) {
+        let is_here = target.address == context.address;
+        let is_own = |name: &NodeName| *name == own && (is_here || !target.has_port);
+        if target.name.as_ref().map_or(is_here, is_own) {
             return Ok(ignored(&own));
         }
         let known = self.peers().contacts().into_iter().map(|one| one.name);
@@ -139,7 +140,10 @@ impl<W: World> MembershipApi<W> {
         let (dialled, them) = match self.dial(&target.address).await {
             Ok(reached) => reached,
             Err(why) if why.contains(SAME_NODE) => {
-                return Ok(JoinAttempt::Done(Box::new(ignored(&own))));
+                return match asked.filter(|asked| *asked != own) {
+                    Some(asked) => Err(another_node(asked, &target.address, &own)),
+                    None => Ok(JoinAttempt::Done(Box::new(ignored(&own)))),
+                };
             }
             Err(why) if why.contains("secret mismatch") || asked.is_none() => {
                 return Ok(JoinAttempt::Down(failed(&why)));
@@ -150,10 +154,8 @@ impl<W: World> MembershipApi<W> {
             }
         };
         let RemoteNode { name, side, hello } = them;
-        if asked.as_ref().is_some_and(|asked| *asked != name) {
-            let down = JoinRefusal::NodeDown(asked.unwrap_or(own));
-            let why = format!("{down} ({} is '{name}')", target.address);
-            return Err(ApiError::Conflict(why));
+        if let Some(asked) = asked.filter(|asked| *asked != name) {
+            return Err(another_node(asked, &target.address, &name));
         }
         if name == own {
             return Err(refused(&JoinRefusal::SameName(name)));
@@ -386,6 +388,14 @@ fn not_admitted<W: World>(host: &NodeName, why: &str) -> Result<JoinAttempt<W>, 
     } else {
         Err(failed(why))
     }
+}
+
+fn another_node(asked: NodeName, address: &PeerAddress, found: &NodeName) -> ApiError {
+    let down = JoinRefusal::NodeDown(asked);
+    ApiError::Conflict(format!(
+        "{down} ({address} is '{found}'). If the node runs, write its port as in name@host:port; \
+         `tern names` on its machine shows it"
+    ))
 }
 
 fn refused(refusal: &JoinRefusal) -> ApiError {
