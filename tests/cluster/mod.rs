@@ -25,6 +25,7 @@ mod merge;
 mod migration;
 mod mistakes;
 mod moved;
+mod names;
 mod network;
 mod past;
 mod quiet;

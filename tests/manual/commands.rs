@@ -30,12 +30,13 @@ const NO_ENGINE: Instead = Nothing("needs a container engine; see tests/deploy/c
 const NO_KUBERNETES: Instead = Nothing("needs Kubernetes; see tests/deploy/{pod,rollout}.rs");
 
 /// The blocks that this test does not run: the page in `docs/`, and how the block begins.
-const NOT_RUN: [(&str, &str, Instead); 16] = [
+const NOT_RUN: [(&str, &str, Instead); 17] = [
     ("start/tutorial.md", "tern demo", RunBy("web/test/tutorial.test.ts", "block('sh')")),
     ("start/install.md", "sha256sum", RunBy(INSTALLED, "'Debian package'")),
     ("start/install.md", "tar -xf", RunBy(INSTALLED, "'A copied binary as a service'")),
     ("start/install.md", "cargo install", RunBy(INSTALLED, "cargo install --locked")),
     ("start/install.md", "make dist", RunBy(".github/workflows/release.yml", "make dist")),
+    ("operate/one-machine.md", "tern serve", RunBy("tests/cluster/names.rs", "fn four_nodes")),
     ("operate/balancers.md", "apt install keepalived", RunBy(INSTALLED, ".md keepalived")),
     ("operate/balancers.md", "apt install nginx", RunBy(INSTALLED, ".md nginx")),
     ("operate/balancers.md", "apt install haproxy", RunBy(INSTALLED, ".md HAProxy")),

@@ -17,6 +17,7 @@ mod history;
 mod mqtt;
 mod parse;
 mod peers;
+mod placement;
 mod rules;
 mod settings;
 mod stations;
@@ -31,6 +32,8 @@ use ::tls::unreadable;
 
 use self::declare::{DEFAULT, Value};
 pub use self::peers::ClusterSettings;
+pub(crate) use self::peers::host_name;
+pub use self::placement::Placement;
 use self::settings::Values;
 pub use self::settings::{NAMES, ServeSettings};
 pub use self::web::MapTiles;
@@ -199,7 +202,10 @@ impl RawSettings {
 
     fn convert(&self) -> Result<Config, ConfigError> {
         let values = Values::of(self);
-        let offset = values.port_offset.read(parse::number)?;
+        let offset = values.port_offset.read(|text| match text {
+            placement::AUTO => Ok(0),
+            text => parse::number(text),
+        })?;
         let serve = ServeSettings::parse(&values, offset, self.foreign.get("HOME").map(Path::new))?;
         Ok(Config {
             warnings: [&self.warnings[..], &values.warnings(&serve.cluster)].concat(),

@@ -17,6 +17,7 @@
 //! data.removed-..  storage of a cluster that the node has left
 //! admin.password   first admin password, until an operator deletes the file
 //! gateways.seen    when each gateway was last heard
+//! placement.json   name and port offset of a node whose ports were chosen for it
 //! tern.sock        socket for the local command line (made by the HTTP listener)
 //! ```
 

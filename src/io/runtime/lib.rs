@@ -21,6 +21,7 @@ mod local_node;
 mod machine_usage;
 #[cfg(test)]
 mod manual;
+pub mod names;
 mod node_config;
 mod partition;
 mod port_owner;

@@ -153,6 +153,7 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let world = world.with_tls(settings.tls.clone()).with_alerts(settings.alerts.clone());
     let world =
         world.with_connectors(settings.connectors.clone()).with_stations(&settings.stations);
+    let world = world.with_names(settings.cluster.names.clone());
     // A member's storage file counts, whatever the settings say.
     let open = || match in_memory && !folder.has_data() {
         true => FileDisk::in_memory(folder.path()),

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use api::wire::{DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
+use cluster::identity::{NodeName, PeerAddress};
 use futures_util::future::BoxFuture;
 use host::env::world::{StateFile, World};
 use host::peer::CookieKeys;
@@ -22,6 +23,7 @@ use crate::cookies::Cookies;
 use crate::data_folder::DataFolder;
 use crate::disk::FileDisk;
 use crate::listeners::{MqttListener, StationOptions, TcpConnection, TcpListenerBound};
+use crate::names::{NameEntry, Names};
 use crate::partition::LinkFilter;
 use crate::system_clock::SystemClock;
 use crate::udp::UdpSocketBound;
@@ -55,6 +57,7 @@ pub struct RealWorld {
     alerts: Option<Arc<AlertOptions>>,
     connectors: Arc<connectors::Connectors>,
     has_history_file: bool,
+    names: Option<Names>,
     scripts: Arc<javascript::Pool>,
 }
 
@@ -135,6 +138,7 @@ impl RealWorld {
             alerts: None,
             connectors: Arc::default(),
             has_history_file: true,
+            names: None,
             scripts: Arc::default(),
         }
     }
@@ -189,6 +193,12 @@ impl RealWorld {
     #[must_use]
     pub fn with_connectors(self, connectors: connectors::Connectors) -> Self {
         Self { connectors: Arc::new(connectors), ..self }
+    }
+
+    /// Lets the node and the other nodes of its machine find each other by name.
+    #[must_use]
+    pub fn with_names(self, names: Option<Names>) -> Self {
+        Self { names, ..self }
     }
 
     /// Lets the node raise and send alerts.
@@ -369,6 +379,19 @@ impl World for RealWorld {
 
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {
         self.scripts.submit(job, done);
+    }
+
+    fn register_name(&self, name: &str, address: &PeerAddress) {
+        let (Some(names), Some(folder)) = (&self.names, &self.folder) else { return };
+        let data = folder.path().display().to_string();
+        let entry = NameEntry { name: name.to_owned(), address: address.to_string(), data };
+        if let Err(error) = names.register(entry) {
+            tracing::info!(%error, "this node cannot list its name in ~/.local/state/tern");
+        }
+    }
+
+    fn find_name(&self, name: &NodeName) -> Option<PeerAddress> {
+        self.names.as_ref()?.find(name.as_str())
     }
 
     fn recent_log(&self, after: u64) -> MemberLog {

@@ -37,7 +37,7 @@ use crate::device::{fleet, profile};
 use crate::downlink::{fuota, multicast, queue};
 use crate::gateway::channel_plan;
 use crate::monitor::{alert, events, history, traffic};
-use crate::node::{bench, doctor, install, serve, signals};
+use crate::node::{bench, doctor, install, names, serve, signals};
 use crate::print::Printer;
 
 /// The parsed arguments of the `tern` command. This wrapper adds default argument descriptions to
@@ -200,6 +200,8 @@ enum Command {
     /// Show the members of the cluster, and add or remove nodes.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// List the nodes that you run on this machine, with their addresses and data folders.
+    Names,
     /// Show the tables, and change which member keeps which copy.
     #[command(subcommand, after_help = db::HELP)]
     Db(db::DbCommand),
@@ -272,6 +274,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         Command::Demo(args) => return serve::demo(args, out.json, page),
         Command::Bench(command) => return bench::run(&command, &common, &out).map(|()| ok()),
         Command::Doctor(args) => return doctor::run(&args, &common, &out),
+        Command::Names => return names::run(&common, &out).map(|()| ok()),
         Command::Frame(command) => return frame::command::run(command, &out),
         Command::Version => return login::version(&common, &out),
         Command::Login(args) => return login::login(&args, &common, &out).map(|()| ok()),
@@ -370,6 +373,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         | Command::Demo(_)
         | Command::Bench(_)
         | Command::Doctor(_)
+        | Command::Names
         | Command::Frame(_)
         | Command::Version
         | Command::Login(_)

@@ -135,6 +135,8 @@ impl Node {
                 command.env_remove(name);
             }
         }
+        // The demo's nodes stay out of the list of names, where the user may have an n1 too.
+        command.env_remove("HOME");
         // Use a separate process group, so that Ctrl-C in the terminal does not reach the node.
         command
             .args(["serve", "--until-stdin-ends", "--config"])

@@ -22,6 +22,7 @@ use crate::discovery::fetch::{Origin, Trust};
 use crate::discovery::k8s::{ACCOUNT, Addressing, K8s};
 use crate::discovery::mcast::Mcast;
 use crate::discovery::{Discovery, Provider};
+use crate::names::Names;
 use crate::world::Family;
 
 /// The default value of `cluster.expect`, which is the expected number of nodes in a new cluster.
@@ -108,12 +109,15 @@ impl Values<'_> {
         &self,
         ports: PeerPorts,
         family: Family,
+        names: Option<&Names>,
     ) -> Result<(BootstrapMode, Discovery), ConfigError> {
         if let Some(master) =
             [self.cluster_join, self.db_master].into_iter().find(|one| one.is_set())
         {
-            let target =
-                |one: &str| Ok(peer(one, ports.configured)?.with_offset(one, ports.offset));
+            let target = |one: &str| match names.and_then(|names| names.find(one)) {
+                Some(address) => Ok(vec![address]),
+                None => Ok(peer(one, ports.configured)?.with_offset(one, ports.offset)),
+            };
             let targets = master.read(|text| list(text, target))?;
             return Ok((BootstrapMode::Join(targets.concat()), Discovery::default()));
         }

@@ -13,6 +13,7 @@ use super::discovery::PeerPorts;
 use super::parse::{addresses, number};
 use super::{ConfigError, Value, Values};
 use crate::discovery::{Discovery, Provider};
+use crate::names::Names;
 use crate::world::Family;
 
 /// IP addresses that are reserved for documentation, so no real machine uses them (RFC 5737, RFC
@@ -49,6 +50,8 @@ pub struct ClusterSettings {
     pub cookie: Option<Zeroizing<String>>,
     /// The path of `~/.erlang.cookie`, whose cookie a node takes if it has no other.
     pub erlang_cookie: Option<PathBuf>,
+    /// The running nodes of this user on this machine; `None` without a home folder.
+    pub names: Option<Names>,
     /// Determines how a node without stored data joins an existing cluster or creates a new one.
     pub beginning: BootstrapMode,
     /// Configuration for discovering other nodes.
@@ -71,8 +74,9 @@ impl Values<'_> {
         // peer port, other nodes are assumed to use that port too.
         let is_moved = self.node_dist_listen_min.is_set();
         let configured = if is_moved { first.saturating_sub(offset) } else { PEER_PORT_DEFAULT };
+        let names = home.and_then(Names::in_home);
         let (beginning, discovery) =
-            self.discovery(PeerPorts { configured, first, offset }, family)?;
+            self.discovery(PeerPorts { configured, first, offset }, family, names.as_ref())?;
         let provider = discovery.provider.as_ref();
         let given = self.node_host.text.trim_matches(['[', ']']);
         let needs_host = !self.node_name.text.contains('@') && !self.cluster_address.is_set();
@@ -111,6 +115,7 @@ impl Values<'_> {
             family,
             cookie,
             erlang_cookie,
+            names,
             beginning,
             discovery,
         })
@@ -217,7 +222,7 @@ fn neighbours(routes: &str) -> impl Iterator<Item = IpAddr> {
 }
 
 /// Returns this machine's host name, as reported by the kernel.
-pub(super) fn host_name() -> String {
+pub(crate) fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     match name.trim() {
         "" => "localhost".to_owned(),

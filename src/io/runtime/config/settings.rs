@@ -30,7 +30,7 @@ settings! {
         => channels: Option<ChannelSet> = |text| parse::channels(text, &region);
     "net_id" = "000000", "NetID of the network, 6 hexadecimal digits"
         => net_id: NetId = parse::from_str;
-    "port_offset" = "0", "number added to every port below"
+    "port_offset" = "0", "number added to every port below; auto chooses one at the first start"
         => port_offset;
     "listen.gateways" = "0.0.0.0:1700, 0.0.0.0:1680", "UDP addresses for gateways"
         => gateways: Vec<SocketAddr> = |text| parse::addresses(text, offset);

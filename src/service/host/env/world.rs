@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
+use cluster::identity::{NodeName, PeerAddress};
 use eventual_store::{Counts, EventualStore, Receipt, Row, TableId};
 use futures_util::future::BoxFuture;
 use history::Owner;
@@ -267,6 +268,17 @@ pub trait World: Clone + Send + Sync + 'static {
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {
         drop(job);
         done(codec::Report::failed("this node cannot run scripts"));
+    }
+
+    /// Tells the other nodes of this machine where this node listens. This call blocks briefly.
+    fn register_name(&self, name: &str, address: &PeerAddress) {
+        let _ = (name, address);
+    }
+
+    /// Returns the address of a running node of this machine. This call blocks briefly.
+    fn find_name(&self, name: &NodeName) -> Option<PeerAddress> {
+        let _ = name;
+        None
     }
 
     /// Returns the process's recent log lines whose sequence number is above `after`.

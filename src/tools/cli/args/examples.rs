@@ -24,6 +24,7 @@ Every server has the manual at http://HOST:8080/manual/";
 pub(crate) const CLUSTER_JOIN: &str = "\
   tern cluster join n1@10.0.0.1            on either node; the empty one joins
   tern cluster join n1@10.0.0.1:6370       if n1 has another peer port than 6369
+  tern cluster join n2@127.0.0.1           a node that `tern names` lists
 Both nodes need the same cookie: see `tern cluster cookie`. Nothing is deleted: the joining node
 keeps its former data in data.pre-join-.. in its data folder. A node that holds anything, be it one
 gateway or a changed password, joins only with --discard-local.";

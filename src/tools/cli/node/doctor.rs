@@ -51,8 +51,9 @@ pub(crate) fn run(args: &ServeArgs, common: &Common, out: &Printer) -> Result<Ex
 }
 
 fn settings(args: &ServeArgs, common: &Common) -> Result<Config, String> {
-    let source = args.source(common.data.as_deref()).map_err(|error| error.to_string())?;
-    let mut config = source.finish().map_err(|error| error.to_string())?;
+    let mut source = args.source(common.data.as_deref()).map_err(|error| error.to_string())?;
+    let config = source.finish().and_then(|config| source.recall_placement(config));
+    let mut config = config.map_err(|error| error.to_string())?;
     // Under systemd, a node gets the path of its data folder from systemd instead of from the
     // settings. Locate the data folder by searching for the server's Unix socket, as the other
     // commands do.

@@ -126,9 +126,11 @@ pub(crate) fn run(
 ) -> Result<ExitCode, CliError> {
     let signals =
         Signals::install().map_err(|error| CliError::Serve(format!("signals: {error}")))?;
-    let config = await_network(&args.source(data)?);
-    let config = config.map_err(|error| CliError::Usage(error.to_string()))?;
+    let usage = |error: ConfigError| CliError::Usage(error.to_string());
+    let mut source = args.source(data)?;
+    let config = await_network(&source).map_err(usage)?;
     start_logging(&config.serve.log_level)?;
+    let (config, _placement) = source.place(config).map_err(usage)?;
     config.warnings.iter().for_each(|remark| tracing::warn!("{remark}"));
     raise_file_limit();
     runtime()?.block_on(serve(&config, page, &signals, args.until_stdin_ends))

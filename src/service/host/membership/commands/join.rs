@@ -65,9 +65,7 @@ impl<W: World> MembershipApi<W> {
         attach: bool,
     ) -> Result<Handled<W>, ApiError> {
         let own = self.own_name()?;
-        let mut target = Target::parse(text, own.host()).map_err(|why| {
-            ApiError::invalid("node", format!("{why} (name@host, name@host:port or host:port)"))
-        })?;
+        let mut target = self.locate(text)?;
         // If the operator gave no port, try the default port first and then this node's own port.
         let moved = target.address.at(context.address.port());
         let is_moved = !target.has_port && ![&target.address, &context.address].contains(&&moved);

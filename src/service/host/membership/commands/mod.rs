@@ -113,6 +113,18 @@ impl<W: World> MembershipApi<W> {
         &self.rpc.peers
     }
 
+    /// Parses what the operator has typed. The name of a node of this machine needs no port.
+    fn locate(&self, text: &str) -> Result<Target, ApiError> {
+        let target = Target::parse(text, self.own_name()?.host()).map_err(|why| {
+            ApiError::invalid("node", format!("{why} (name@host, name@host:port or host:port)"))
+        })?;
+        let name = target.name.as_ref().filter(|_| !target.has_port);
+        Ok(match name.and_then(|name| self.peers().world().find_name(name)) {
+            Some(address) => Target { address, has_port: true, ..target },
+            None => target,
+        })
+    }
+
     fn own_name(&self) -> Result<NodeName, ApiError> {
         let name = self.peers().hello().name;
         name.parse().map_err(|_| ApiError::Conflict(format!("this node's name is invalid: {name}")))

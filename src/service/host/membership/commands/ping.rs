@@ -35,9 +35,7 @@ impl<W: World> MembershipApi<W> {
         if text.trim().parse::<u64>().is_ok() {
             return Err(ApiError::NotFound(format!("no member has the raft id {}", text.trim())));
         }
-        let target = Target::parse(text, self.own_name()?.host()).map_err(|why| {
-            ApiError::invalid("node", format!("{why} (name@host, name@host:port or host:port)"))
-        })?;
+        let target = self.locate(text)?;
         let first = self.ping_address(context, &target, &target.address).await;
         // Without a port, a join tries the default port and then this node's own.
         let moved = target.address.at(context.address.port());

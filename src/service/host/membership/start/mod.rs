@@ -167,6 +167,7 @@ pub async fn start<W: World>(
     lost_quorum::run_pending(&world, &disk).await?;
     let found = examine(&disk).await?;
     let address = advertised(&config.address, bound.addresses.peers)?;
+    world.register_name(&config.name, &address);
     let peers = create_peers(&world, &config, &address, &found)?;
     if is_in_memory {
         // Nodes that bootstrap a cluster do not count a node that only joins.

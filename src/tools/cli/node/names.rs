@@ -1,0 +1,28 @@
+//! Implements `tern names`, which lists this user's running nodes and asks none of them.
+
+use std::path::Path;
+
+use client::CliError;
+use runtime::names::Names;
+
+use crate::Common;
+use crate::print::{Printer, cells};
+
+pub(crate) fn run(common: &Common, out: &Printer) -> Result<(), CliError> {
+    if let Some(url) = &common.url {
+        eprintln!("note: this command lists the nodes of this machine, not of {url}");
+    }
+    let home = std::env::var_os("HOME").unwrap_or_default();
+    let Some(names) = Names::in_home(Path::new(&home)) else {
+        let why = "nodes are listed in the home folder, and HOME names no folder of this user";
+        return Err(CliError::Usage(why.to_owned()));
+    };
+    let nodes =
+        names.list().map_err(|why| CliError::Serve(format!("~/.local/state/tern: {why}")))?;
+    if out.json {
+        return out.object(&serde_json::json!(nodes));
+    }
+    out.table(&nodes, ["NAME", "ADDRESS", "DATA"], |node| {
+        cells![node.name, node.address, node.data]
+    })
+}
