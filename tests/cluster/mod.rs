@@ -26,6 +26,7 @@ mod merge;
 mod migration;
 mod mistakes;
 mod moved;
+mod names;
 mod network;
 mod past;
 mod quiet;

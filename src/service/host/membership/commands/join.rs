@@ -67,9 +67,7 @@ impl<W: World> MembershipApi<W> {
         attach: bool,
     ) -> Result<Handled<W>, ApiError> {
         let own = self.own_name()?;
-        let mut target = Target::parse(text, own.host()).map_err(|why| {
-            ApiError::invalid("node", format!("{why} (name@host, name@host:port or host:port)"))
-        })?;
+        let mut target = self.locate(text)?;
         // If the operator gave no port, try the default port first and then this node's own port.
         let moved = target.address.at(context.address.port());
         let is_moved = !target.has_port && ![&target.address, &context.address].contains(&&moved);
@@ -77,8 +75,9 @@ impl<W: World> MembershipApi<W> {
             let is_there = self.is_there(&target, &moved).await;
             target.address = if is_there { moved } else { target.address };
         }
-        let elsewhere = target.has_port && target.address != context.address;
-        if target.address == context.address || (target.name.as_ref() == Some(&own) && !elsewhere) {
+        let is_here = target.address == context.address;
+        let is_own = |name: &NodeName| *name == own && (is_here || !target.has_port);
+        if target.name.as_ref().map_or(is_here, is_own) {
             return Ok(ignored(&own));
         }
         let known = self.peers().contacts().into_iter().map(|one| one.name);
@@ -144,7 +143,10 @@ impl<W: World> MembershipApi<W> {
         let (dialled, them) = match self.dial(&target.address).await {
             Ok(reached) => reached,
             Err(why) if why.contains(SAME_NODE) => {
-                return Ok(JoinAttempt::Done(Box::new(ignored(&own))));
+                return match asked.filter(|asked| *asked != own) {
+                    Some(asked) => Err(another_node(asked, &target.address, &own)),
+                    None => Ok(JoinAttempt::Done(Box::new(ignored(&own)))),
+                };
             }
             Err(why) if why.contains("secret mismatch") || asked.is_none() => {
                 return Ok(JoinAttempt::Down(failed(&why)));
@@ -155,10 +157,8 @@ impl<W: World> MembershipApi<W> {
             }
         };
         let RemoteNode { name, side, hello } = them;
-        if asked.as_ref().is_some_and(|asked| *asked != name) {
-            let down = JoinRefusal::NodeDown(asked.unwrap_or(own));
-            let why = format!("{down} ({} is '{name}')", target.address);
-            return Err(ApiError::Conflict(why));
+        if let Some(asked) = asked.filter(|asked| *asked != name) {
+            return Err(another_node(asked, &target.address, &name));
         }
         if name == own {
             return Err(refused(&JoinRefusal::SameName(name)));
@@ -395,6 +395,14 @@ fn not_admitted<W: World>(host: &NodeName, why: &str) -> Result<JoinAttempt<W>, 
     } else {
         Err(failed(why))
     }
+}
+
+fn another_node(asked: NodeName, address: &PeerAddress, found: &NodeName) -> ApiError {
+    let down = JoinRefusal::NodeDown(asked);
+    ApiError::Conflict(format!(
+        "{down} ({address} is '{found}'). If the node runs, write its port as in name@host:port; \
+         `tern names` on its machine shows it"
+    ))
 }
 
 fn refused(refusal: &JoinRefusal) -> ApiError {
