@@ -107,6 +107,8 @@ marks! {
         "a device sent an uplink in a session that a node began without a quorum";
     LocalJoinAcked "local-join-acked":
         "a node acknowledged an uplink of such a session before it was committed";
+    LocalMaskTaken "local-mask-taken":
+        "a node buffered an uplink of such a session that accepts a channel mask";
     LocalJoinsMany "local-joins-many": "one device used 70 such sessions";
     SecondCopyUsed "second-copy-used":
         "the log got an uplink from the node that buffered only the second copy";

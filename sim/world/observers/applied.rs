@@ -16,16 +16,20 @@ use store::model::Device;
 use store::multicast::{ItemEnd, MulticastCommand, NextStep};
 use store::{Command, Reply, RequestId, State};
 
+use crate::marks::Mark;
 use crate::node_world::ApplyObserver;
 use crate::oracle::{
     Acceptance, DeliveryFact, DeviceFact, Fact, FrameStep, ListedMember, MemberStep, MulticastFact,
     RaftStep, UplinkId,
 };
+use crate::sometimes;
 use crate::world::record::Record;
 
 /// Interval, in log entries, at which the simulator hashes a node's replicated state. Hashing reads
 /// the whole state, so doing it after every log entry would be too slow.
 const STATE_EVERY: u64 = 64;
+/// A LinkADRAns with all three bits set.
+const LINK_ADR_ACCEPTED: [u8; 2] = [0x03, 0x07];
 
 /// Watches a node as it applies log entries. The same observer is used across restarts of the node.
 #[derive(Clone, Debug)]
@@ -224,6 +228,8 @@ pub(crate) fn written_frame(node: &str, record: &Record, op: &Op) {
     let (text, step) = if let Op::PutLocalRecord { key, value } = op
         && let Some((primary, uplink)) = ::node::buffered_uplink(key, value)
     {
+        let takes_mask = uplink.mac_commands.starts_with(&LINK_ADR_ACCEPTED);
+        sometimes!(record, Mark::LocalMaskTaken, takes_mask && uplink.session_epoch.is_local());
         let (name, primary) = (FrameId::of(&uplink), primary.0);
         let text = format!("keeps up {} of {}", uplink.f_cnt, uplink.dev_eui);
         (text, FrameStep::Buffered { name, uplink: id_of(&uplink), primary })

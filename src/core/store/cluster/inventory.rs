@@ -101,6 +101,7 @@ impl Core {
             // A layout of no rows is no loss, and a device that has rows has also left events.
             history: _,
             last_serial: _,
+            join_lanes: _,
         } = self;
         let is_restored = cluster.as_ref().is_some_and(|cluster| cluster.parent.is_some());
         [(settings.is_some(), "cluster settings"), (is_restored, "restored or recovered data")]

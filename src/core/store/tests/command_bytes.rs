@@ -173,6 +173,7 @@ pub(super) fn samples() -> Vec<Command> {
             id: Id([5; 16]),
             decoded: mac::Decoded::Object("{}".into()),
         }]),
+        Command::AcceptLocalJoin(local_joins::answered(&device(DEVICE), 1)),
         Command::ReportGateway(
             lorawan::GatewayEui::from_be_bytes([1; 8]),
             Box::new(crate::model::GatewayReport { location: None, metadata: Some([].into()) }),
@@ -399,6 +400,8 @@ const BYTES: &[&str] = &[
     // FinishDecodes
     "82186e81818383500101010101010101010101010101010148020203040506070802500505050505050505050505\
      0505050505820081627b7d",
+    // AcceptLocalJoin
+    "TODO",
     // ReportGateway
     "82186f8248010101010101010182f6a0",
 ];

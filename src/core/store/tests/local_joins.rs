@@ -3,6 +3,7 @@
 use mac::{JoinLane, JoinReply, LOCAL_NONCE_WINDOW, UplinkReply};
 
 use super::*;
+use crate::limits::FEATURE_LEVEL;
 use crate::model::LocalJoin;
 use crate::{Event, MemberStatus};
 
@@ -146,7 +147,7 @@ fn a_device_that_is_registered_anew_gets_only_the_join_nonce() {
     log.done(Command::DeleteDevice(DEVICE));
     commit(&mut log, &first);
     log.pass(1);
-    log.done(Command::PutDevice(create(device(DEVICE))));
+    log.done(Command::PutDevice(Box::new(create(device(DEVICE)))));
     set_key(&mut log, sealed(9));
     assert_eq!(next_nonce(&log), 96);
     assert_eq!((commit(&mut log, &second), next_nonce(&log)), (0, 160));
