@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Installs what a tier of the tests or `make dist` needs, unless it is there: packages of Debian,
-# programs of cargo into target/tools, and a Python package into target/python.
+# programs of cargo into target/tools, a Python package into target/python, and Docker and Kubernetes
+# into target/engines.
 #   scripts/setup.sh first|full|dist [--announce]    --announce only says what it will install
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tier=$1
-packages=() crates=() python=()
+packages=() crates=() python=() unpacked=() conda=()
 debian() { # package, then a command that succeeds if it is installed
   "${@:2}" >/dev/null 2>&1 || packages+=("$1")
 }
@@ -51,6 +52,7 @@ if [ "$tier" = full ]; then
   debian etcd-client command -v etcdctl
   debian etcd-server command -v etcd
   debian influxdb command -v influxd
+  debian iptables test -x /usr/sbin/iptables
   debian kcat command -v kcat
   debian keepalived test -x /usr/sbin/keepalived
   debian libnginx-mod-stream test -f /usr/lib/nginx/modules/ngx_stream_module.so
@@ -65,6 +67,16 @@ if [ "$tier" = full ]; then
   debian systemd-container command -v systemd-nspawn
   cargo deny --version >/dev/null 2>&1 || crates+=(cargo-deny@0.22.3)
   [ -d target/python/chirpstack_api ] || python+=(chirpstack-api==4.20.0)
+  # Installing these would start a service, and could replace the machine's own Docker.
+  [ -d target/engines/debian ] ||
+    unpacked=(busybox-static conntrack containerd containernetworking-plugins docker.io runc tini)
+  # Debian 12 lacks these. Kubernetes has the oldest version that the manifests support.
+  [ -x target/engines/conda/bin/kubelet ] ||
+    conda=(coredns=1.8.4 docker-compose=2.29.7 kubernetes-client=1.30.3 kubernetes-server=1.30.3)
+  if ((${#conda[@]})) && ! command -v micromamba >/dev/null; then
+    echo "The second tier needs micromamba, to install from conda-forge: ${conda[*]}" >&2
+    exit 1
+  fi
 fi
 
 as_root=()
@@ -80,6 +92,8 @@ if [ "${2:-}" = --announce ]; then
   if ((${#packages[@]})); then echo "apt-get will install: ${packages[*]}"; fi
   if ((${#crates[@]})); then echo "cargo will install into target/tools: ${crates[*]}"; fi
   if ((${#python[@]})); then echo "pip will install into target/python: ${python[*]}"; fi
+  if ((${#unpacked[@]})); then echo "dpkg will unpack into target/engines: ${unpacked[*]}"; fi
+  if ((${#conda[@]})); then echo "micromamba will install into target/engines: ${conda[*]}"; fi
   exit
 fi
 
@@ -111,4 +125,20 @@ if ((${#crates[@]})); then
 fi
 if ((${#python[@]})); then
   /usr/bin/python3 -m pip install --quiet --root-user-action ignore --target target/python "${python[@]}"
+fi
+if ((${#unpacked[@]})); then
+  new=target/engines/new
+  rm -rf $new
+  mkdir -p $new
+  apt-get update -qq
+  # From Debian 13 on, the client is a package of its own.
+  if apt-cache show docker-cli 2>/dev/null | grep ^Package >/dev/null; then unpacked+=(docker-cli); fi
+  (cd $new && apt-get download -qq "${unpacked[@]}")
+  for package in "$new"/*.deb; do dpkg --extract "$package" $new/files; done
+  mv $new/files target/engines/debian
+  rm -r $new
+fi
+if ((${#conda[@]})); then
+  micromamba create --yes --quiet --prefix "$PWD/target/engines/conda" \
+    --override-channels --channel conda-forge "${conda[@]}"
 fi

@@ -9,6 +9,10 @@ set -euo pipefail
 suite=$(sed -n 's/^FROM rust:[0-9.]*-\([a-z]*\) .*/\1/p' "$tree/deploy/Dockerfile")
 folder=$tree/target/sysroot/$(date +%Y%m)-$suite-$1
 
+# Tests that run at the same time ask for the same folder.
+mkdir -p "${folder%/*}"
+exec 9<"${folder%/*}"
+flock 9
 if [ ! -d "$folder" ]; then
   need mmdebstrap mmdebstrap
   new=$folder.new

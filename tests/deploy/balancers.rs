@@ -210,7 +210,7 @@ fn nginx_passes_downlinks_and_turns_away_from_a_silent_node() {
     });
 }
 
-/// Measures the table in `docs/operate/balancers.md`. The gateway sends a PULL_DATA every ten
+/// Measures the table in `docs/reference/performance.md`. The gateway sends a PULL_DATA every ten
 /// seconds, and the fault comes just after one. The numbers are tenths of a second since the fault.
 #[test]
 #[ignore = "measurement: `make soak` counts the losses behind balancers"]

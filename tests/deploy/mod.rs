@@ -1,11 +1,12 @@
 //! Checks the ways to install and deploy Tern: the Debian package, the container image, the
-//! manifests for Kubernetes, and the recipes for keepalived and nginx. No container engine is
-//! needed: the tests read the files in `deploy/`, and start processes as these files describe
-//! them. `deploy/installed.sh` and `make dist-test` check release builds.
+//! manifests for Kubernetes, and the recipes for keepalived and nginx. Only `engines` runs Docker
+//! and Kubernetes. The other tests read the files in `deploy/`, and start processes as these files
+//! describe them. `deploy/installed.sh` and `make dist-test` check release builds.
 
 mod api_server;
 mod balancers;
 mod compose;
+mod engines;
 mod ewallet_env;
 mod forwarder;
 mod image;

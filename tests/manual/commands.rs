@@ -13,24 +13,16 @@ use scenario::Scenario;
 use tests::process::plain;
 use tests::{Tern, root};
 
-use self::Instead::{Nothing, RunBy};
-
-/// What happens to a block that this test does not run.
-#[derive(Debug, Clone, Copy)]
-enum Instead {
-    /// A file that runs the commands, and a text in that file that shows where.
-    RunBy(&'static str, &'static str),
-    /// The reason why no test runs the commands.
-    Nothing(&'static str),
-}
+/// The file that runs a block instead of this test, and a text in that file that shows where.
+struct RunBy(&'static str, &'static str);
 
 /// `make test-full` runs its step `page`, and `make soak` all steps.
 const INSTALLED: &str = "deploy/installed.sh";
-const NO_ENGINE: Instead = Nothing("needs a container engine; see tests/deploy/compose.rs");
-const NO_KUBERNETES: Instead = Nothing("needs Kubernetes; see tests/deploy/{pod,rollout}.rs");
+const DOCKER: &str = "tests/deploy/engines/docker.sh";
+const KUBERNETES: &str = "tests/deploy/engines/kubernetes.sh";
 
 /// The blocks that this test does not run: the page in `docs/`, and how the block begins.
-const NOT_RUN: [(&str, &str, Instead); 16] = [
+const NOT_RUN: [(&str, &str, RunBy); 15] = [
     ("start/tutorial.md", "tern demo", RunBy("web/test/tutorial.test.ts", "block('sh')")),
     ("start/install.md", "sha256sum", RunBy(INSTALLED, "'Debian package'")),
     ("start/install.md", "tar -xf", RunBy(INSTALLED, "'A copied binary as a service'")),
@@ -39,14 +31,13 @@ const NOT_RUN: [(&str, &str, Instead); 16] = [
     ("operate/balancers.md", "apt install keepalived", RunBy(INSTALLED, ".md keepalived")),
     ("operate/balancers.md", "apt install nginx", RunBy(INSTALLED, ".md nginx")),
     ("operate/balancers.md", "apt install haproxy", RunBy(INSTALLED, ".md HAProxy")),
-    ("operate/balancers.md", "cargo test", RunBy("scripts/soak.sh", "balancers::losses")),
     ("operate/raspberry-pi.md", "systemctl enable", RunBy(INSTALLED, "raspberry-pi.md")),
-    ("operate/containers.md", "docker load", NO_ENGINE),
-    ("operate/containers.md", "docker run", NO_ENGINE),
-    ("operate/containers.md", "echo TERN_REGION", NO_ENGINE),
-    ("operate/containers.md", "cd deploy/compose", NO_ENGINE),
-    ("operate/kubernetes.md", "kubectl create", NO_KUBERNETES),
-    ("operate/kubernetes.md", "deploy/kubernetes/rollout.sh", NO_KUBERNETES),
+    ("operate/containers.md", "docker load", RunBy(DOCKER, ".md 'docker load'")),
+    ("operate/containers.md", "docker run", RunBy(DOCKER, ".md 'docker run'")),
+    ("operate/containers.md", "echo TERN_REGION", RunBy(DOCKER, ".md 'echo TERN_REGION'")),
+    ("operate/containers.md", "cd deploy/compose", RunBy(DOCKER, ".md 'cd deploy/compose'")),
+    ("operate/kubernetes.md", "kubectl create", RunBy(KUBERNETES, ".md 'kubectl create'")),
+    ("operate/kubernetes.md", "deploy/kubernetes/rollout.sh", RunBy(KUBERNETES, "/rollout.sh")),
 ];
 /// The languages of blocks that hold no commands.
 const NO_COMMANDS: [&str; 9] =
@@ -282,14 +273,11 @@ fn the_commands_of_the_other_pages_work() {
 
 #[test]
 fn each_listed_block_exists_once_and_so_does_its_test() {
-    for (page, start, instead) in NOT_RUN {
+    for (page, start, RunBy(file, text)) in NOT_RUN {
         let blocks = blocks(&text_of(&format!("docs/{page}")));
         let count = blocks.iter().filter(|block| block.text.starts_with(start)).count();
         assert_eq!(count, 1, "{page}: blocks that begin with `{start}`");
-        match instead {
-            RunBy(file, text) => assert!(text_of(file).contains(text), "{file} lacks `{text}`"),
-            Nothing(reason) => assert!(!reason.is_empty(), "{page}: why is `{start}` not run?"),
-        }
+        assert!(text_of(file).contains(text), "{file} lacks `{text}`");
     }
 }
 
