@@ -291,3 +291,23 @@ fn provisional_events_are_confirmed_once() {
     reader.wait().unwrap();
     listening.join().unwrap();
 }
+
+/// One of two nodes is lost for good. The other answers a join, is given the cluster, and still
+/// has the session and its readings.
+#[test]
+#[ignore = "second tier: waits for two joins and a recovery"]
+fn a_join_without_a_majority_outlasts_the_recovery_of_its_node() {
+    let [alone, mut lost] = joined([1, 2].map(prepared));
+    let mut sensor = Sensor::start(&alone);
+    lost.kill();
+    let waiting_joins =
+        |node: &Tern| node.call("GET", "/api/v1/cluster", "").1["kept"]["joins"].clone();
+    sensor.site.join(sensor.device);
+    assert!(sensor.send() && sensor.send(), "{}", alone.log());
+    assert_eq!(waiting_joins(&alone), 1);
+
+    alone.ok(&["cluster", "recover", "--accept-data-loss"]);
+    eventually("the commit of the join", SOON, || (waiting_joins(&alone) == 0).then_some(()));
+    eventually("an acknowledgement", SOON, || sensor.send().then_some(()));
+    sensor.all_logged(&alone);
+}

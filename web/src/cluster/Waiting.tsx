@@ -35,10 +35,11 @@ export function Waiting({ cluster, member }: { cluster: Cluster; member: Member 
   }
   const kept = member.report?.kept;
   if (!kept || (kept.frames === 0 && cluster.quorum)) return null;
+  const joins = kept.joins > 0 && ` Joins answered without a majority: ${number(kept.joins)}.`;
   if (kept.frames === 0) {
     return (
       <Notice title={<>No frame waits on {name} yet</>}>
-        It goes on answering its devices, and keeps their frames on disk.
+        It goes on answering its devices, and keeps their frames on disk.{joins}
       </Notice>
     );
   }
@@ -53,6 +54,7 @@ export function Waiting({ cluster, member }: { cluster: Cluster; member: Member 
     >
       The oldest came <Ago time={kept.since} />. Acknowledged to devices:{' '}
       {number(kept.acknowledged)}. They are on disk, and become events when a majority takes them.
+      {joins}
     </Notice>
   );
 }

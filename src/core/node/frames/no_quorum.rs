@@ -98,6 +98,13 @@ impl QuorumLoss {
                 stats.dropped
             ));
         }
+        if info.kept.joins > 0 {
+            info.advice.push(format!(
+                "joins that were answered without a majority wait on this node: {}; keep its data \
+                 folder, or these devices must join again",
+                info.kept.joins
+            ));
+        }
         info.no_quorum_since = self.since.filter(|_| !info.quorum);
         if !info.quorum {
             let waits = match stats.frames {
