@@ -297,7 +297,7 @@ fn provisional_events_are_confirmed_once() {
 #[test]
 #[ignore = "second tier: waits for two joins and a recovery"]
 fn a_join_without_a_majority_outlasts_the_recovery_of_its_node() {
-    let [alone, mut lost] = joined([1, 2].map(prepared));
+    let [mut alone, mut lost] = joined([1, 2].map(prepared));
     let mut sensor = Sensor::start(&alone);
     lost.kill();
     let waiting_joins =
@@ -307,6 +307,7 @@ fn a_join_without_a_majority_outlasts_the_recovery_of_its_node() {
     assert_eq!(waiting_joins(&alone), 1);
 
     alone.ok(&["cluster", "recover", "--accept-data-loss"]);
+    alone.wait_ready();
     eventually("the commit of the join", SOON, || (waiting_joins(&alone) == 0).then_some(()));
     eventually("an acknowledgement", SOON, || sensor.send().then_some(()));
     sensor.all_logged(&alone);

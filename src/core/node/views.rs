@@ -224,9 +224,7 @@ impl Devices for StateView<'_> {
 
     fn owner(&self, dev_eui: DevEui) -> Owner {
         let own = self.peers.own();
-        let joined_at = self.local.of_device(dev_eui).next_back().map(|local| local.join.owner);
-        let holder = joined_at.or_else(|| self.state.owner_of(dev_eui));
-        let holder = holder.filter(|node| !self.state.is_in_memory(*node));
+        let holder = self.state.owner_of(dev_eui).filter(|node| !self.state.is_in_memory(*node));
         let can_decide = |node: &NodeId| match *node == own {
             true => self.peers.is_serving(),
             false => self.peers.serves(*node),
@@ -251,6 +249,14 @@ impl Devices for StateView<'_> {
         let gateways = uplink.receptions.iter().map(|one| one.gateway);
         let heard_at = self.sites_of(uplink.dev_eui, gateways);
         self.peers.better_owner(uplink.dev_eui, &heard_at, received_by)
+    }
+
+    fn session_owner(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Owner {
+        match self.local.get((dev_eui, epoch)).map(|local| local.join.owner) {
+            Some(node) if node == self.peers.own() && self.peers.is_serving() => Owner::Local,
+            Some(node) if self.peers.serves(node) => Owner::Remote(node),
+            Some(_) | None => self.owner(dev_eui),
+        }
     }
 
     fn is_reachable(&self, node: NodeId) -> bool {

@@ -117,7 +117,7 @@ pub fn state_of(state: &State, device: &Device, now: WallTime, limit_s: u32) -> 
     // A device that missed its join-accept can go on in the old session, and the new one stays
     // pending.
     let goes_on = |session: &DeviceSession| {
-        device.pending_session.is_none() || session.uplink.at >= Some(seen_at)
+        device.unused_session().is_none() || session.uplink.at >= Some(seen_at)
     };
     let is_active = device.session.as_ref().is_some_and(goes_on);
     if is_active { DeviceState::Active } else { DeviceState::Joining }

@@ -224,6 +224,12 @@ pub trait Devices {
         received_by
     }
 
+    /// Like [`Self::owner`], but an uncommitted session stays with the node that has begun it.
+    fn session_owner(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Owner {
+        let _ = epoch;
+        self.owner(dev_eui)
+    }
+
     /// Returns whether this node can reach another node.
     fn is_reachable(&self, node: NodeId) -> bool {
         let _ = node;

@@ -68,6 +68,7 @@ impl LocalJoins {
             cx.metrics.uplinks.count("joined_without_quorum");
             cx.peers.broadcast(&PeerMessage::LocalJoin(Box::new(local)));
         } else {
+            cx.local_sessions.return_nonce(local.join.dev_eui, local.join.expected_join_nonce);
             forget(cx, records, id);
         }
     }

@@ -96,6 +96,13 @@ impl LocalSessions {
         *last == used
     }
 
+    /// Takes back the latest JoinNonce, whose join-accept was given to no gateway.
+    pub(crate) fn return_nonce(&mut self, dev_eui: DevEui, unused: JoinNonce) {
+        if let Some(last) = self.last_nonces.get_mut(&dev_eui).filter(|last| **last == unused) {
+            last.0 -= 1;
+        }
+    }
+
     pub(crate) fn insert(&mut self, state: &State, local: LocalJoin) {
         let id = id_of(&local);
         self.addresses.insert((local.join.dev_addr, id));

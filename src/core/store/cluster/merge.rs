@@ -57,9 +57,7 @@ impl State {
         let ended = self.retired.range(addresses).map(|((_, dev_addr), one)| (*dev_addr, *one));
         let device = self.device(dev_eui);
         let session = device.and_then(|device| device.session.clone());
-        let pending_session = device.and_then(|device| {
-            device.pending_session.as_ref().or(device.candidates().last()).cloned()
-        });
+        let pending_session = device.and_then(|device| device.unused_session().cloned());
         let live = session.iter().chain(&pending_session);
         let mut f_cnts: BTreeMap<DevAddr, RetiredFCnts> = BTreeMap::new();
         for (dev_addr, one) in live.map(|one| (one.dev_addr, RetiredFCnts::of(one))).chain(ended) {

@@ -99,7 +99,7 @@ impl Device {
         let mut all = self.ended_sessions.take().unwrap_or_default();
         all.retain(|one| one.ended > horizon.settled || one.awaited(horizon).is_some());
         all.push(ended);
-        let limit = if horizon.keeps_many_sessions { AWAITED_MAX } else { ENDED_MAX };
+        let limit = if horizon.has_local_joins { AWAITED_MAX } else { ENDED_MAX };
         all.drain(..all.len().saturating_sub(limit));
         all.iter_mut().rev().skip(ENDED_MAX).for_each(|one| one.kept = None);
         self.ended_sessions = Some(all);

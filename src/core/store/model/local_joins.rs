@@ -104,14 +104,18 @@ impl Device {
 
     pub(crate) fn note_local_join(&mut self, local: &LocalJoin) {
         self.last_epoch = SessionEpoch(self.last_epoch.0.saturating_add(1));
-        let all = &mut self.local_joins.get_or_insert_default().committed;
-        all.push(CommittedJoin {
+        self.note_committed(CommittedJoin {
             epoch: local.epoch(),
             owner: local.join.owner,
             after: local.after,
             position: self.last_epoch,
             unannounced: Some(local.join.received_at),
         });
+    }
+
+    fn note_committed(&mut self, join: CommittedJoin) {
+        let all = &mut self.local_joins.get_or_insert_default().committed;
+        all.push(join);
         all.sort_by_key(|one| one.epoch);
         all.drain(..all.len().saturating_sub(COMMITTED_MAX));
     }
@@ -170,12 +174,35 @@ impl Device {
         }
     }
 
-    /// Ends the pending session, if it precedes the one with this epoch.
-    pub(crate) fn end_pending_before(&mut self, epoch: SessionEpoch, horizon: GapHorizon) {
-        if self.pending_session.as_ref().is_some_and(|one| self.precedes(one.epoch, epoch)) {
-            let ended = self.pending_session.take().map(|one| EndedSession::of(&one, horizon));
-            self.remember_ended(ended, Some(horizon));
+    /// Ends the pending session, or makes it a candidate, when the candidate `used` has an uplink.
+    pub(crate) fn pass_over_pending(&mut self, used: SessionEpoch, horizon: GapHorizon) {
+        let Some(pending) = self.pending_session.take() else { return };
+        if self.precedes(pending.epoch, used) {
+            self.remember_ended(Some(EndedSession::of(&pending, horizon)), Some(horizon));
+        } else {
+            self.keep_candidate(pending, Some(horizon));
         }
+    }
+
+    /// Returns the session of the latest join-accept, if the device has not used it yet.
+    pub fn unused_session(&self) -> Option<&DeviceSession> {
+        let known = self.pending_session.as_ref().or(self.session.as_ref());
+        let is_newer =
+            |one: &&DeviceSession| known.is_none_or(|known| self.precedes(known.epoch, one.epoch));
+        self.candidates().iter().rfind(is_newer).or(self.pending_session.as_ref())
+    }
+
+    /// Notes that a merge has brought the session of a local join, which goes on under another
+    /// epoch. A member's copies of the join and of its uplinks are then recognised.
+    pub(crate) fn note_merged_join(&mut self, session: &DeviceSession, horizon: GapHorizon) {
+        let (epoch, position) = (session.epoch, self.last_epoch);
+        if !self.has_local_join(epoch) {
+            let (owner, after) = Default::default();
+            self.note_committed(CommittedJoin { epoch, owner, after, position, unannounced: None });
+        }
+        self.take_candidate(epoch);
+        let ended = EndedSession { gaps: None, ..EndedSession::of(session, horizon) };
+        self.remember_ended(Some(ended), Some(horizon));
     }
 
     /// Makes the pending session, which had this epoch, the current one. Ends those before it.

@@ -77,6 +77,7 @@ fn a_join_is_taken_once_and_its_first_uplink_ends_the_session_before() {
     let local = answered(log.device(), 2);
     assert_eq!([commit(&mut log, &local), commit(&mut log, &local)], [1, 0]);
     assert_eq!((sessions(&log), next_nonce(&log)), (vec![old, local.epoch()], 48));
+    assert_eq!(log.device().unused_session().unwrap().epoch, local.epoch());
     assert!(sends(&mut log, local.epoch(), 0, 60));
     assert_eq!(sessions(&log), [local.epoch()]);
     assert_eq!(log.session().n_f_cnt_down.range.unwrap().lo, 1_024);
@@ -116,6 +117,7 @@ fn a_second_answer_to_one_request_has_an_event_only_if_the_device_took_it() {
         joins_in(&log.propose(accept(frame)).1)
     });
     assert_eq!(events, [1, 0]);
+    assert_eq!((log.session().epoch, log.device().unused_session()), (local.epoch(), None));
 }
 
 #[test]
@@ -166,4 +168,15 @@ fn a_lane_is_given_again_only_above_all_that_its_holder_can_use() {
     boot(&mut log, NodeId(16));
     assert_eq!(log.state.join_lane(NodeId(16)), Some(JoinLane(3)));
     assert_eq!(next_nonce(&log), 16 + LOCAL_NONCE_WINDOW);
+}
+
+#[test]
+fn a_copy_of_a_join_that_a_merge_has_brought_begins_no_second_session() {
+    let (mut log, mut recovered) = (two_members(), two_members());
+    let local = answered(log.device(), 1);
+    commit(&mut recovered, &local);
+    assert!(sends(&mut recovered, local.epoch(), 0, 60));
+    log.done(Command::MergeDevices(recovered.state.devices_to_merge().collect()));
+    assert_eq!((commit(&mut log, &local), sessions(&log).len()), (0, 1));
+    assert!(!sends(&mut log, local.epoch(), 0, 60) && sends(&mut log, local.epoch(), 1, 50));
 }

@@ -252,7 +252,11 @@ impl UplinkBuffer {
     /// counter.
     pub(crate) fn is_newest(&self, id: &FrameId) -> bool {
         let above = FrameId { f_cnt: id.f_cnt.saturating_add(1), digest: Digest([0; 16]), ..*id };
-        self.frames.range(above..).next().is_none_or(|(other, _)| other.dev_eui != id.dev_eui)
+        self.frames.range(above..).next().is_none_or(|(other, _)| {
+            let is_unordered =
+                other.session_epoch.is_local() && other.session_epoch != id.session_epoch;
+            other.dev_eui != id.dev_eui || is_unordered
+        })
     }
 
     /// Returns whether an uplink of the device was received after `from` and before `to`.

@@ -49,10 +49,11 @@ impl Mac {
         rx: &Uplink,
         via: Option<NodeId>,
     ) {
-        let owner = match via {
+        let owner = match (via, flow.key) {
             // The node that forwarded the frame considers this node responsible for the device.
-            Some(_) => Owner::Local,
-            None => devices.owner(flow.key.dev_eui()),
+            (Some(_), _) => Owner::Local,
+            (None, FlowKey::Data { dev_eui, epoch, .. }) => devices.session_owner(dev_eui, epoch),
+            (None, FlowKey::Join { dev_eui, .. }) => devices.owner(dev_eui),
         };
         let Owner::Remote(owner) = owner else { return };
         if matches!(&flow.body, Body::Data(body) if body.repeat) {

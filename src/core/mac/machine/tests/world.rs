@@ -35,7 +35,7 @@ pub(super) const HORIZON: GapHorizon = GapHorizon {
     clock_s: 0,
     late_max_s: 86_400,
     may_repeat: false,
-    keeps_many_sessions: true,
+    has_local_joins: true,
 };
 /// The simulated wall-clock time at the start of each test, in seconds since the Unix epoch.
 const WALL_ORIGIN_SECS: i64 = 1_790_000_000;

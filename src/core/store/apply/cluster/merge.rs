@@ -112,14 +112,14 @@ impl State {
             if let Some(at) = theirs.last_seen_at {
                 device.saw(at, now);
             }
-            if let Some(session) = current.map(|one| device.adopt(one)) {
+            if let Some(session) = current.map(|one| device.adopt(one, horizon)) {
                 let ended = device.session.replace(session);
                 device.remember_ended(
                     ended.map(|one| EndedSession::of(&one, horizon)),
                     Some(horizon),
                 );
             }
-            if let Some(session) = pending.map(|one| device.adopt(one)) {
+            if let Some(session) = pending.map(|one| device.adopt(one, horizon)) {
                 let ended = device.pending_session.replace(session);
                 device.remember_ended(
                     ended.map(|one| EndedSession::of(&one, horizon)),
@@ -253,7 +253,7 @@ impl DeviceKeys {
 impl Device {
     /// Returns another cluster's session as this device's next one. Its downlink frame counters
     /// are raised afterwards, with those of every other DevAddr.
-    fn adopt(&mut self, theirs: &DeviceSession) -> DeviceSession {
+    fn adopt(&mut self, theirs: &DeviceSession, horizon: GapHorizon) -> DeviceSession {
         self.last_epoch = SessionEpoch(self.last_epoch.0.saturating_add(1));
         let session = DeviceSession {
             uplink: UplinkCounter { ticks: None, ..theirs.uplink },
@@ -261,7 +261,12 @@ impl Device {
             a_f_cnt_down: DownlinkCounter::default(),
             ..theirs.clone()
         };
-        install(session, self.last_epoch, self.session.iter().chain(&self.pending_session))
+        let earlier = self.session.iter().chain(&self.pending_session).chain(self.candidates());
+        let session = install(session, self.last_epoch, earlier);
+        if theirs.epoch.is_local() && horizon.has_local_joins {
+            self.note_merged_join(theirs, horizon);
+        }
+        session
     }
 
     /// Keeps a buffered copy of a merged uplink from becoming a second event.

@@ -25,7 +25,7 @@ impl State {
             clock_s: u32::try_from(self.core.ticks / 1_000_000).unwrap_or(u32::MAX),
             late_max_s: self.late_max_s(),
             may_repeat: false,
-            keeps_many_sessions: self.supports(Feature::LocalJoins),
+            has_local_joins: self.supports(Feature::LocalJoins),
         })
     }
 

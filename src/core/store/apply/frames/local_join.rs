@@ -170,7 +170,7 @@ pub(super) fn accept_of_candidate(
     let result = accept(device, profile, uplink, time);
     match core::mem::replace(&mut device.pending_session, pending) {
         Some(refused) => device.keep_candidate(refused, time.horizon),
-        None => device.end_pending_before(epoch, horizon),
+        None => device.pass_over_pending(epoch, horizon),
     }
     Some(result)
 }

@@ -292,14 +292,16 @@ impl State {
     /// operator who has a copy of a session's keys can enter them again later. Such copies can
     /// exist for ABP sessions, imported sessions and exported sessions.
     pub(crate) fn retire_sessions(&mut self, dev_eui: DevEui) {
-        let Some(device) = self.devices.get(&dev_eui) else { return };
-        let Some(session) = device.session.as_ref() else { return };
-        let is_1_1 =
-            (session.mac_version.is_1_1() && self.supports(Feature::LoRaWan1_1)).then_some(true);
-        self.retire(
-            (dev_eui, session.dev_addr),
-            RetiredFCnts { is_1_1, ..RetiredFCnts::of(session) },
-        );
+        let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
+        let used = device.candidates().iter().filter(|one| one.uplink.last.is_some());
+        for session in device.session.iter().chain(used) {
+            let is_1_1 = (session.mac_version.is_1_1() && self.supports(Feature::LoRaWan1_1))
+                .then_some(true);
+            self.retire(
+                (dev_eui, session.dev_addr),
+                RetiredFCnts { is_1_1, ..RetiredFCnts::of(session) },
+            );
+        }
     }
 
     pub(crate) fn retire(&mut self, key: (DevEui, lorawan::DevAddr), f_cnts: RetiredFCnts) {

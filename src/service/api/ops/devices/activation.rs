@@ -199,7 +199,7 @@ pub(crate) fn newest_session(device: &Device) -> Option<&DeviceSession> {
     let in_use = device.session.as_ref().filter(|session| {
         !session.mac_version.dev_nonce_rises() && session.uplink.at > device.last_seen_at
     });
-    in_use.or(device.pending_session.as_ref()).or(device.session.as_ref())
+    in_use.or(device.unused_session()).or(device.session.as_ref())
 }
 
 /// Returns the version of a session that names none. A 1.1 device with one network key has fallen

@@ -133,7 +133,7 @@ fn is_in(device: &Device, source: Option<Id>) -> Result<bool, String> {
 
 /// A device that has joined counts as activated before its first uplink, too.
 pub(crate) const fn is_activated(device: &Device) -> bool {
-    device.session.is_some() || device.pending_session.is_some()
+    device.sessions().next().is_some()
 }
 
 /// Checks that `device` can keep its session with the profile `new`. The channels and receive

@@ -107,7 +107,7 @@ async fn get_device_state(cx: RequestContext, id: String) -> ApiResult<wire::Dev
         has_root_keys: one.keys.is_some(),
         dev_nonces: counted(nonces.map(|used| used.nonces.len()).sum()),
         session: one.session.as_ref().map(|session| mac_state(state, session, mac)),
-        pending_session: one.pending_session.as_ref().map(|session| mac_state(state, session, mac)),
+        pending_session: one.unused_session().map(|session| mac_state(state, session, mac)),
         queue_status: mac.map(|profile| queue_status(one, profile)).unwrap_or_default(),
         can_change: rights.devices,
     })
@@ -125,7 +125,7 @@ fn battery_rank(device: &Device) -> u16 {
 fn summary_of(state: &State, one: &Device, device_state: DeviceState) -> wire::DeviceSummary {
     let application = state.application(one.application_id);
     let profile = state.device_profile(one.device_profile_id);
-    let session = one.session.as_ref().or(one.pending_session.as_ref());
+    let session = one.session.as_ref().or(one.unused_session());
     wire::DeviceSummary {
         dev_eui: one.dev_eui.to_string(),
         name: one.name.clone(),
