@@ -162,6 +162,23 @@ fn an_expired_certificate_does_not_switch_tls_off() {
     answers(&n1, 2, None);
 }
 
+#[test]
+#[ignore = "second tier: waits for two checks of the old cluster"]
+fn a_recovered_node_halts_while_an_old_node_demands_a_certificate() {
+    reproduce("certificates::a_recovered_node_halts_while_an_old_node_demands_a_certificate");
+    let [mut n1, mut n2] = cluster_of();
+    n2.kill();
+    let recover = ["cluster", "recover", "--accept-data-loss"];
+    eventually("it is recovered", SOON, || n1.run(&recover).status.success().then_some(()));
+    n1.wait_ready();
+    Authority::new().certify(&mut n2, 2);
+    n2.set("node.certificates", "required");
+    n2.spawn();
+    logs(&n1, "this node serves no gateways");
+    n2.kill();
+    logs(&n1, "gateways are served again");
+}
+
 /// Waits until a ping of the member `number` succeeds, or fails with `error`.
 #[track_caller]
 fn answers(node: &Tern, number: u8, error: Option<&str>) {

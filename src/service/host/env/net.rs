@@ -14,6 +14,8 @@ use cluster::identity::NodeKey;
 /// Part of the message that refuses a node without a certificate. Do not change the wording: a
 /// restore recognises a running node by it.
 pub const NO_CERTIFICATE: &str = "accepts only nodes with a certificate";
+/// Part of the message about a node that has another identity key than the expected one.
+pub(crate) const ANOTHER_NODE: &str = "another node answers there";
 
 /// What another node has shown and said on a new connection.
 #[derive(Clone, Copy, Debug)]

@@ -18,6 +18,7 @@ use reports::MembershipResponse;
 use store::{Id, NodeIdentity, Parent};
 
 use crate::env::disk::Disk;
+use crate::env::net::{ANOTHER_NODE, NO_CERTIFICATE};
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
 use crate::event_loop::message::Local;
@@ -43,6 +44,9 @@ enum Affiliation {
     /// The node belongs to the old cluster, or to a third cluster that was also created from the
     /// old cluster's data.
     Relative,
+    /// The node runs and is no member of this cluster. One side lacks a certificate, so its cluster
+    /// is unknown.
+    Unknown,
 }
 
 async fn probe<W: World>(
@@ -52,7 +56,11 @@ async fn probe<W: World>(
 ) -> Option<Affiliation> {
     // Accept any identity key. A node of the old cluster might have been wiped before it joined the
     // new cluster, and would then have a new key.
-    let dialled = peers.dial_to(&identity.address, Expected::Guessed).await.ok()?;
+    let dialled = match peers.dial_to(&identity.address, Expected::Guessed).await {
+        Ok(dialled) => dialled,
+        Err(why) if why.contains(NO_CERTIFICATE) => return probe_key(peers, identity).await,
+        Err(_) => return None,
+    };
     let theirs = &dialled.hello;
     if theirs.cluster == peers.hello().cluster {
         return Some(Affiliation::Ours);
@@ -61,11 +69,22 @@ async fn probe<W: World>(
     is_relative.then_some(Affiliation::Relative)
 }
 
+/// Tells a node of the old cluster from another server at its address. A node proves its identity
+/// key before the link is refused for lack of a certificate.
+async fn probe_key<W: World>(peers: &Peers<W>, identity: &NodeIdentity) -> Option<Affiliation> {
+    let key = NodeKey(identity.key);
+    if peers.member(key).is_some() {
+        return None;
+    }
+    let why = peers.dial(&identity.address, Some(key)).await.err()?;
+    (why.contains(NO_CERTIFICATE) && !why.contains(ANOTHER_NODE)).then_some(Affiliation::Unknown)
+}
+
 /// Periodically checks whether the old cluster is still running. The check applies only if this
 /// cluster was created from an old cluster's data. This task runs until the node stops or the
 /// operator runs `tern cluster standalone`.
 pub(crate) async fn watch<W: World>(peers: Peers<W>, context: Arc<MemberContext<W>>) {
-    let mut pause = FIRST_CHECK;
+    let (mut pause, mut is_proven) = (FIRST_CHECK, true);
     loop {
         W::Runtime::sleep(pause).await;
         // A node that has just joined might not have received the cluster's replicated state yet.
@@ -80,16 +99,22 @@ pub(crate) async fn watch<W: World>(peers: Peers<W>, context: Arc<MemberContext<
             parent.nodes.iter().filter(|identity| NodeKey(identity.key) != peers.key()).collect();
         let looked =
             join_all(others.iter().map(|identity| probe(&peers, parent.id, identity))).await;
-        let (mut met, before) = (context.parent.running_node(), context.parent.running_node());
+        let before = context.parent.running_node();
+        // A node of an unknown cluster halts this one only for as long as it answers.
+        let (mut met, mut unknown) = (before.clone().filter(|_| is_proven), None);
         for (identity, now) in others.iter().zip(looked) {
             let key = NodeKey(identity.key);
             match now {
                 Some(Affiliation::Relative) => met = Some((key, identity.name.clone())),
                 Some(Affiliation::Ours) => met = met.filter(|(known, _)| *known != key),
+                Some(Affiliation::Unknown) => unknown = Some((key, identity.name.clone())),
                 None => {}
             }
         }
-        if met == before {
+        is_proven = met.is_some();
+        let met = met.or(unknown);
+        // The operator may have run `tern cluster standalone` during the probes.
+        if met == before || parent_of(&context).await.is_none() {
             continue;
         }
         context.parent.set(met.clone());

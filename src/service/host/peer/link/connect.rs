@@ -14,7 +14,7 @@ use bytes::BytesMut;
 
 use super::super::noise::{self, Channel, NoiseError};
 use super::{ANOTHER_MEMBER, CONNECT_MAX, Connection, Expected, HOST_IPS_MAX, Shared};
-use crate::env::net::{Stream, Writer};
+use crate::env::net::{ANOTHER_NODE, NO_CERTIFICATE, Stream, Writer};
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::{StreamOf, World};
 use crate::peer::message::{Hello, HelloResponse, decode, encode};
@@ -172,7 +172,11 @@ impl<W: World> Shared<W> {
             // These end the attempt, and change nothing.
             Some(HelloResponse::Welcome(_) | HelloResponse::Refused(_)) | None => Ok(()),
         };
-        certified.map_err(|why| text(&why))?;
+        let refused = |why: &str| match !is_meant && why.contains(NO_CERTIFICATE) {
+            true => text(&format!("{ANOTHER_NODE}: {why}")),
+            false => text(&why),
+        };
+        certified.map_err(|why| refused(&why))?;
         match response {
             Some(HelloResponse::Welcome(hello)) if hello.is_other_than(to) => {
                 Err(text(&ANOTHER_MEMBER))
@@ -188,7 +192,7 @@ impl<W: World> Shared<W> {
                 }
                 self.peers.record_address(peer, &hello, Some(at));
                 if !is_meant {
-                    return Err(text(&format!("another node answers there: {}", hello.name)));
+                    return Err(text(&format!("{ANOTHER_NODE}: {}", hello.name)));
                 }
                 if is_stranger(&hello) {
                     return Err(text(&ANOTHER_CLUSTER));
@@ -198,7 +202,7 @@ impl<W: World> Shared<W> {
             Some(HelloResponse::Removed { raft_id }) if ours.raft_id == Some(raft_id) => {
                 Err(Failure::Removed)
             }
-            Some(HelloResponse::Refused(why)) => Err(text(&why)),
+            Some(HelloResponse::Refused(why)) => Err(refused(&why)),
             Some(HelloResponse::RolledBack(why)) => {
                 self.peers.note_rolled_back(&why);
                 Err(text(&why))
