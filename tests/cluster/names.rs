@@ -41,6 +41,15 @@ impl Machine {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    /// Returns the error of a start that fails. A node that does start ends with its empty input.
+    fn refusal(&self, name: &str, more: &[&str]) -> String {
+        let mut serve = self.tern(&["serve", "--until-stdin-ends", "--name", name]);
+        serve.args(self.settings.iter().flat_map(|setting| ["--set", setting.as_str()]));
+        let output = serve.args(more).output().unwrap();
+        assert!(!output.status.success(), "{name}: {output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    }
+
     fn spawn(&mut self, number: u8) {
         let mut serve = self.tern(&["serve", "--until-stdin-ends", "--name", &self.name(number)]);
         serve.args(self.settings.iter().flat_map(|setting| ["--set", setting.as_str()]));
@@ -110,6 +119,22 @@ fn nodes_keep_their_places_and_are_found_without_the_first() {
     for data in ["tern-data", "tern-data-node2", "tern-data-node3"] {
         machine.await_voters(data, 1);
     }
+    // Another spelling of the host leads to the same folder, which is in use.
+    for name in ["node1@localhost", "node2@localhost"] {
+        assert!(machine.refusal(name, &[]).contains("its own folder"));
+    }
+    assert!(
+        machine.refusal("node2", &["--set", "node.host=a.invalid"]).contains("folder of node2@")
+    );
+    let auto = machine.settings.pop().unwrap();
+    assert!(machine.refusal(&machine.name(2), &[]).contains("--port-offset 0"));
+    machine.settings.push(auto);
+    // A failed start does not claim the folder of a node that runs without a record.
+    let record = machine.folder.path().join("tern-data/placement.json");
+    std::fs::rename(&record, record.with_extension("away")).unwrap();
+    assert!(machine.refusal(&machine.name(5), &[]).contains("its own folder") && !record.exists());
+    std::fs::rename(record.with_extension("away"), &record).unwrap();
+
     machine.kill(1);
     assert_eq!(machine.names()[..], before[1..]);
     for verb in ["ping", "join"] {
@@ -128,6 +153,19 @@ fn nodes_keep_their_places_and_are_found_without_the_first() {
     machine.start(&[2, 1]);
     assert_eq!(machine.names()[..3], before[..]);
     machine.await_voters("tern-data-node4", 3);
+}
+
+#[test]
+fn a_reset_takes_the_folder_of_the_configuration() {
+    let machine = Machine::new(Ipv4Addr::LOCALHOST, Vec::new());
+    let path = |name: &str| machine.folder.path().join(name);
+    for data in ["tern-data", "other"] {
+        std::fs::create_dir(path(data)).unwrap();
+        std::fs::write(path(data).join("node.key"), "key").unwrap();
+    }
+    std::fs::write(path("tern.toml"), "data = \"other\"").unwrap();
+    machine.ok(&["node", "reset", "--yes"]);
+    assert!(path("tern-data/node.key").exists() && !path("other/node.key").exists());
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Tests what protects the data folder of a stopped node from an operator's mistakes.
 
+use std::os::unix::fs::PermissionsExt as _;
+
 use super::*;
 
 #[test]
@@ -7,6 +9,10 @@ fn a_member_does_not_start_without_its_cookie() {
     reproduce("stopped_node::a_member_does_not_start_without_its_cookie");
     let mut nodes = cluster_of::<2>();
     nodes.iter_mut().for_each(Tern::kill);
+    let erlang = nodes[0].data().with_file_name(".erlang.cookie");
+    std::fs::write(&erlang, "QWHZKXNRTBVMCYLPGDSF").unwrap();
+    std::fs::set_permissions(&erlang, std::fs::Permissions::from_mode(0o400)).unwrap();
+    nodes[0].export("HOME", erlang.parent().unwrap().to_str().unwrap());
     for node in &mut nodes {
         node.set("cluster.cookie", "");
         node.spawn();

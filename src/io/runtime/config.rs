@@ -191,6 +191,12 @@ impl RawSettings {
         Ok(())
     }
 
+    /// Returns the data folder, if a setting names one.
+    pub fn data_folder(&self) -> Option<PathBuf> {
+        let data = self.value("data");
+        (!data.is_default()).then(|| data.text.into())
+    }
+
     fn value(&self, name: &'static str) -> Value<'_> {
         let found = self.values.get(name);
         let (place, text) = found.map_or((DEFAULT, ""), |(place, text)| (place, text.trim()));

@@ -95,8 +95,7 @@ pub enum DataError {
     #[error(
         "this node belongs to a cluster with other nodes, but no cookie is given, and with a new \
          one it would reach none of them. Give it the cluster's cookie as before (--cookie, \
-         cluster.cookie or TERN_CLUSTER__COOKIE), or put that into {path} or ~/.erlang.cookie, \
-         with mode 600"
+         cluster.cookie or TERN_CLUSTER__COOKIE), or put that into {path}, with mode 600"
     )]
     NoCookie {
         /// Path of the missing cookie file.

@@ -186,14 +186,14 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })
 }
 
-/// Refuses a start at which a member would make up a cookie, and keep it from then on.
+/// Refuses a start at which a member would make up a cookie or take Erlang's, and keep it for good.
 fn check_member_has_cookie(
     settings: &ServeSettings,
     folder: &DataFolder,
     world: &RealWorld,
 ) -> Result<(), ServeError> {
-    let (path, erlang) = (folder.cookie_file(), crate::cookies::erlang_cookie(&settings.cluster));
-    if path.exists() || matches!(erlang, Ok(Some(_))) {
+    let path = folder.cookie_file();
+    if path.exists() {
         return Ok(());
     }
     let mut is_member = service::joins_at_start(world).map_err(StartError::Bootstrap)?;
@@ -204,7 +204,7 @@ fn check_member_has_cookie(
         is_member = !stored?.other_members.is_empty();
     }
     if is_member {
-        return Err(erlang.err().unwrap_or(DataError::NoCookie { path }).into());
+        return Err(DataError::NoCookie { path }.into());
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ use std::io;
 use std::net::{IpAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 
+use host::storage::Folder;
 use serde::{Deserialize, Serialize};
 
 use super::{Config, ConfigError, NAMES, RawSettings, ServeSettings};
@@ -44,13 +45,19 @@ impl RawSettings {
     /// name others. Writes nothing.
     ///
     /// * `config`: the result of [`Self::finish`].
-    /// * Errors: the stored choice cannot be read, or moves a port too far.
+    /// * Errors: the stored choice cannot be read, moves a port too far, or may not be meant.
     pub fn recall_placement(&mut self, mut config: Config) -> Result<Config, ConfigError> {
         let name = config.serve.cluster.name.clone();
         let own = own_folder(&name);
         if self.value("data").is_default()
-            && record(&own)?.is_some_and(|record| record.name == name)
+            && let Some(Record { name: known, .. }) = record(&own)?
+            && short_name(&known) == short_name(&name)
         {
+            let is_same = known == name || (is_on_loopback(&known) && is_on_loopback(&name));
+            if !is_same {
+                let why = format!("this is the folder of {known}: name that of {name} with --data");
+                return Err(failed(&own, &why));
+            }
             self.add(RECORD_FILE, "data", own.display().to_string())?;
             config = self.finish()?;
         }
@@ -58,7 +65,15 @@ impl RawSettings {
         if (offset.text == AUTO || (offset.is_default() && is_on_loopback(&name)))
             && let Some(record) = record(&config.serve.data)?
         {
-            self.add(RECORD_FILE, "port_offset", record.port_offset.to_string())?;
+            let stored = record.port_offset;
+            if stored != 0 && offset.is_default() && self.has_ports() {
+                let why = format!(
+                    "this node adds {stored} to every port, but the settings now name ports: give \
+                     --port-offset {stored} to move these too, or --port-offset 0 to move none"
+                );
+                return Err(failed(&config.serve.data, &why));
+            }
+            self.add(RECORD_FILE, "port_offset", stored.to_string())?;
             config = self.finish()?;
         }
         Ok(config)
@@ -94,10 +109,16 @@ impl RawSettings {
     /// A name in a file does not count, because servers with EMQX's file are called emq@127.0.0.1.
     fn is_automatic(&self) -> bool {
         let (name, offset) = (self.value("node.name"), self.value("port_offset"));
-        let mut ports = NAMES.iter().filter(|(setting, ..)| setting.contains("listen"));
-        let has_ports = ports.any(|&(setting, ..)| !self.value(setting).is_default());
         let is_trial = name.place.starts_with("--") && is_on_loopback(name.text);
-        offset.text == AUTO || (is_trial && offset.is_default() && !has_ports)
+        offset.text == AUTO || (is_trial && offset.is_default() && !self.has_ports())
+    }
+
+    /// Whether a setting names a port, or a variable such as `DIST_MIN` does.
+    fn has_ports(&self) -> bool {
+        let mut whole = self.clone();
+        let mut ports = NAMES.iter().filter(|(setting, ..)| setting.contains("listen"));
+        whole.add_aliases(|name| self.foreign.get(name).cloned()).is_err()
+            || ports.any(|&(setting, ..)| !whole.value(setting).is_default())
     }
 
     /// * `shared`: the folder that all nodes of this user share.
@@ -111,13 +132,31 @@ impl RawSettings {
         let (name, is_default) = (&serve.cluster.name, self.value("data").is_default());
         // Without other nodes, a new name renames the node of the default folder.
         let is_further = is_default
-            && record(&serve.data)?.is_some_and(|first| first.name != *name)
+            && record(&serve.data)?
+                .is_some_and(|first| short_name(&first.name) != short_name(name))
             && (has_others || has_further_folders());
+        // The running nodes have their folders elsewhere, so a renaming is just as likely.
+        if is_further && !has_further_folders() && has_stopped_node(&serve.data) {
+            let why = format!(
+                "its node is stopped and has another name. To rename it, give this folder with \
+                 --data. For a new node, give --data {}",
+                own_folder(name).display()
+            );
+            return Err(failed(&serve.data, &why));
+        }
         let data = if is_further { own_folder(name) } else { serve.data.clone() };
         let folder = DataFolder::open(&data).map_err(|why| failed(&data, &why))?;
         let is_new = !folder.has_data() && !data.join("node.key").exists();
-        let port_offset = match record(&data)? {
-            Some(known) if known.name == *name => return Ok(()),
+        let known = record(&data)?;
+        if known.as_ref().is_some_and(|known| known.name == *name) {
+            return Ok(());
+        }
+        // A node that was not placed here may be running in the folder.
+        let _locked = Folder::open(folder.path()).map_err(|why| {
+            let advice = "Give this node its own folder and ports: --data DIR --port-offset 100";
+            failed(&data, &format!("{why}. {advice}"))
+        })?;
+        let port_offset = match known {
             Some(known) if !is_further => known.port_offset,
             None if is_new && (has_others || is_further) => self.reserve(shared, folder.path())?,
             None if !is_further => 0,
@@ -201,7 +240,15 @@ fn record(data: &Path) -> Result<Option<Record>, ConfigError> {
 }
 
 fn own_folder(name: &str) -> PathBuf {
-    format!("{FOLDER_PREFIX}{}", name.split('@').next().unwrap_or_default()).into()
+    format!("{FOLDER_PREFIX}{}", short_name(name)).into()
+}
+
+fn short_name(name: &str) -> &str {
+    name.split('@').next().unwrap_or_default()
+}
+
+fn has_stopped_node(data: &Path) -> bool {
+    DataFolder::open(data).is_ok_and(|folder| folder.has_data()) && Folder::open(data).is_ok()
 }
 
 fn has_further_folders() -> bool {
@@ -223,6 +270,17 @@ fn failed(path: &Path, why: &dyn std::fmt::Display) -> ConfigError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_variable_can_name_ports() {
+        for variable in ["DIST_MIN", "DIST_MAX"] {
+            let mut settings = RawSettings::defaults();
+            settings.add("--name", "node.name", "n@127.0.0.1".to_owned()).unwrap();
+            let variables = std::iter::once((variable.to_owned(), "6900".to_owned()));
+            settings.add_environment(variables).unwrap();
+            assert!(!settings.is_automatic(), "{variable}");
+        }
+    }
 
     #[test]
     fn only_a_typed_loopback_name_without_ports_is_placed_unasked() {

@@ -1,6 +1,7 @@
 //! Implements `tern node reset`, which asks, and then empties the data folder of a stopped node.
 
 use std::io::{self, IsTerminal as _};
+use std::path::PathBuf;
 
 use clap::Args;
 use client::CliError;
@@ -10,10 +11,14 @@ use serde_json::json;
 use crate::Common;
 use crate::cluster::cookie::folder_of;
 use crate::delete::ask;
+use crate::node::serve::ServeArgs;
 use crate::print::{Printer, clean};
 
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct ResetArgs {
+    /// Configuration file that names the data folder.
+    #[arg(long, env = "TERN_CONFIG", hide_env_values = true, value_name = "FILE")]
+    config: Option<PathBuf>,
     /// Do not ask. Without a terminal, the command needs this option.
     #[arg(long, short)]
     yes: bool,
@@ -26,7 +31,11 @@ pub(crate) fn run(args: ResetArgs, common: &Common, out: &Printer) -> Result<(),
     if common.url.is_some() {
         return Err(refused("run this on the node's own host, without --url or TERN_URL"));
     }
-    let folder = folder_of(common)?;
+    let mut common = common.clone();
+    if common.data.is_none() {
+        common.data = ServeArgs::with_config(args.config).source(None)?.data_folder();
+    }
+    let folder = folder_of(&common)?;
     let data = folder.path().display().to_string();
     let reset = Reset::prepare(folder)
         .map_err(|error| refused(&format!("{error}. The node must be stopped")))?;

@@ -44,7 +44,7 @@ macro_rules! say {
 }
 
 /// Arguments of `tern serve` and `tern doctor`.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ServeArgs {
     /// Configuration file.
     #[arg(long, env = "TERN_CONFIG", hide_env_values = true, value_name = "FILE")]
@@ -74,6 +74,11 @@ pub(crate) struct ServeArgs {
 }
 
 impl ServeArgs {
+    /// Returns the arguments of a command line that has at most `--config`.
+    pub(crate) fn with_config(config: Option<PathBuf>) -> Self {
+        Self { config, ..Self::default() }
+    }
+
     /// Reads the settings from the file, the environment and the command line.
     pub(crate) fn source(&self, data: Option<&Path>) -> Result<RawSettings, CliError> {
         let usage = |error: ConfigError| CliError::Usage(error.to_string());
