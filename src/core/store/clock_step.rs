@@ -13,6 +13,9 @@ use crate::apply::ApplyResult;
 use crate::model::{Device, QueueItem};
 use crate::{MqttMessage, Reply, State};
 
+/// How far the log's ticks may be off, for example after an election.
+const TICKS_ERROR_MAX: Duration = Duration::from_secs(30);
+
 /// A step forward of the leader's wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ClockStep {
@@ -82,14 +85,26 @@ impl State {
         Ok(Reply::Done)
     }
 
+    /// Moves deadlines back if the clock now shows what it would without its latest step. Any other
+    /// earlier time may be that of a machine that has booted in the past.
+    pub(crate) fn undo_clock_step(&mut self, old_time: WallTime) {
+        let Some((step, ticks)) = self.core.clock_step.take() else { return };
+        let (now, passed) = (self.core.now, self.core.ticks.saturating_sub(ticks));
+        let unstepped = step.from.saturating_add(Duration::from_micros(passed));
+        if now.since(unstepped).max(unstepped.since(now)) <= TICKS_ERROR_MAX {
+            self.recompute_expiries(old_time, step.led_micros.saturating_add(passed));
+        }
+    }
+
     /// Computes anew the deadlines after `old_time` whose lifetime began within `age_micros`.
-    pub(crate) fn recompute_expiries(&mut self, old_time: WallTime, age_micros: u64) {
+    fn recompute_expiries(&mut self, old_time: WallTime, age_micros: u64) {
         let (now, ticks) = (self.core.now, self.core.ticks);
         let anew = |(expires_at, lifetime): Expiry| -> Option<Expiry> {
             let Lifetime { micros, began } = lifetime?;
             let age = ticks.saturating_sub(began);
-            let left = Lifetime { micros: micros.saturating_sub(age), began: ticks };
-            (expires_at? > old_time && age < age_micros).then(|| (Some(left.end(now)), Some(left)))
+            let left = Duration::from_micros(micros.saturating_sub(age));
+            (expires_at? > old_time && age < age_micros)
+                .then(|| (Some(now.saturating_add(left)), lifetime))
         };
         // A clone shares its memory with the map.
         for (number, old) in &self.messages.clone() {
@@ -131,12 +146,16 @@ impl State {
         let Some((step, ticks)) = self.core.clock_step else { return Some(stored) };
         // A clock in 1970 does not replace a later time, so an uplink's ticks say more.
         let uplink = device.session.as_ref().and_then(|one| ticks.checked_sub(one.uplink.ticks?));
+        // A clock that boots at a saved time shows some times twice. Only a join lacks ticks.
+        let has_joined_since = device.pending_session.is_some()
+            && device.session.as_ref().is_none_or(|one| one.uplink.at < Some(stored));
+        let needs_wall = uplink.is_none() || has_joined_since;
         let uplink = uplink.filter(|age| *age < step.led_micros);
         let by_ticks = uplink.map(|age| {
             WallTime::from_unix_micros(step.to.unix_micros().saturating_sub_unsigned(age))
         });
-        let by_wall =
-            step.has_shown(stored).then(|| stored.saturating_add(step.to.since(step.from)));
+        let by_wall = (needs_wall && step.has_shown(stored))
+            .then(|| stored.saturating_add(step.to.since(step.from)));
         Some(stored).max(by_ticks).max(by_wall)
     }
 }

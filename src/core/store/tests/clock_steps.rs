@@ -61,3 +61,28 @@ fn a_clock_step_dates_an_uplink_from_behind_the_clusters_time() {
     log.step_clock(2 * MONTH_S, 30);
     assert_eq!(log.state.last_seen_at(log.device()), Some(wall(MONTH_S + 10)));
 }
+
+#[test]
+fn a_boot_in_the_past_neither_shortens_nor_renews_a_deadline() {
+    let mut log = Log::with_session();
+    log.step_clock(MONTH_S, 0);
+    log.done(lasting(1, 7_200));
+    log.pass(600);
+    // The machine boots at the same time as before.
+    log.now = 0;
+    log.pass(60);
+    log.done(Command::SetTimeBack(wall(60)));
+    assert_eq!(log.device().queue[0].expires_at, Some(wall(MONTH_S + 7_200)));
+    log.step_clock(2 * MONTH_S, 60);
+    assert!(log.device().queue.iter().all(|one| one.expires_at < Some(wall(log.now))));
+}
+
+#[test]
+fn a_clock_step_does_not_date_an_uplink_from_before_the_boot() {
+    let mut log = Log::with_session();
+    log.propose(accept(uplink(8)));
+    log.now = -60;
+    log.pass(300);
+    log.step_clock(MONTH_S, 300);
+    assert_eq!(log.state.last_seen_at(log.device()), Some(wall(0)));
+}

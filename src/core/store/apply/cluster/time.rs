@@ -27,8 +27,7 @@ impl State {
             return Ok(Reply::Done);
         }
         let old_time = core::mem::replace(&mut self.core.now, to);
-        self.core.clock_step = None;
-        self.recompute_expiries(old_time, u64::MAX);
+        self.undo_clock_step(old_time);
         let ahead = self.devices.values().filter(|device| device.waits_since_after(to));
         for dev_eui in ahead.map(|device| device.dev_eui).collect::<Vec<_>>() {
             self.change_device(dev_eui, |device| device.wait_since(to));
