@@ -117,13 +117,16 @@ async fn write(
     let value = note.as_ref().map(history::Note::to_bytes).transpose();
     let value = value.map_err(|error| ApiError::invalid("text", error.to_string()))?;
     let (table, key) = history::Note::key(owner);
+    if !cx.state.supports(Feature::NoteConflicts) {
+        let receipt = cx.history()?.write(table, key, value).await?;
+        let coverage = Gaps::of_write(receipt).coverage(&cx.state);
+        return Ok(NoteDetails { note: note.map(shown), conflicts: Vec::new(), coverage });
+    }
     // The read also raises this member's clock, so the edit wins against all that it replaces.
     let before = cx.history()?.read(NoteVersions::query(owner)).await?;
     let mut receipt = cx.history()?.write(table, key, value.clone()).await?;
     receipt.missing.extend(&before.missing);
-    let is_kept = !receipt.missing.is_empty()
-        && cx.state.supports(Feature::NoteConflicts)
-        && !planted_bugs::planted(Bug::LosingNoteDropped);
+    let is_kept = !receipt.missing.is_empty() && !planted_bugs::planted(Bug::LosingNoteDropped);
     let kept = value.filter(|_| is_kept).map(|value| (receipt.stamp, value));
     let rows = NoteVersions::of(owner, &before).rows_after_edit(kept);
     if !rows.is_empty() {
