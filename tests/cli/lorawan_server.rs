@@ -74,8 +74,27 @@ fn devices_of_a_backup_are_answered_and_a_second_run_replaces_nothing() {
     assert_eq!(devices(&["--replace-session"]), [0, 0, 1, 2]);
     tern.ok(&["device", "get", "renamed"]);
 
+    let activate = |eui: &str, key: &str, f_cnt_down: &str| {
+        let device = ["device", "activate", eui, "--dev-addr", "00420001"];
+        let session = ["--nwk-s-key", key, "--app-s-key", key, "--fcnt-down", f_cnt_down];
+        tern.ok(&[&device[..], &session[..]].concat());
+    };
+    let (made_up, real) = ("0200000000420001", "70b3d57ed0000077");
+    for (f_cnt_down, must_join) in [("16383", false), ("16384", true)] {
+        activate(made_up, &"11".repeat(16), f_cnt_down);
+        let report = tern.ok(&[&command[..], &["--replace-session"]].concat());
+        assert_eq!(report.contains("has to join again"), must_join, "{report}");
+    }
+    let old = tern.json(&["device", "get", made_up])["device"].take();
+    let application = old["applicationId"].as_str().unwrap();
+    tern.ok(&["device", "delete", made_up]);
+    tern.ok(&["device", "add", real, "--application", application, "--profile", "meters (ABP)"]);
+    activate(real, "000000015a5a5a5a5a5a5a5a5a5a5a5a", "0");
+
     edit("devices.json", JOINED.to_uppercase().as_str(), "70B3D57ED0000009");
     let output = tern.run(&command);
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(!output.status.success() && report.contains("has given its session"), "{report}");
+    assert!(report.contains(&format!("device {real} has its address")), "{report}");
+    assert!(!tern.run(&["device", "get", made_up]).status.success());
 }

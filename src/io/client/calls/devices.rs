@@ -49,6 +49,7 @@ calls! {
     GetActivation(device) => request().at(device);
     DeactivateDevice(device) => request().at(device);
     GetRandomDevAddr(device) => request().at(device);
+    GetNextFCntDown(device) => request().at(device);
     ForceRejoin { device, request: rejoin } => request().at(device).body(rejoin);
 
     GetSummary(tenant) => request().query("tenantId", tenant);

@@ -4,15 +4,19 @@
 use std::collections::BTreeMap;
 
 use api::ops;
-use api::wire::{DeviceToImport, GivenDevice};
+use api::wire::{DeviceToImport, GivenDevice, ImportedSession, ListQuery};
 use client::CliError;
 use clock::WallTime;
 use device_file::lorawan_server::{DEV_ADDR_TAG, Device};
+use lorawan::MAX_FCNT_GAP;
 use serde_json::{Value, json};
 
 use super::{EXISTS, Import, Placed};
 use crate::migrate::devices::{BATCH, send};
 use crate::migrate::text;
+
+const MUST_JOIN: &str = "its new session has the old address, whose downlink counter here is too \
+                         far ahead: the device has to join again, or with ABP needs a new address";
 
 impl Import<'_> {
     pub(super) fn add_devices(
@@ -37,6 +41,13 @@ impl Import<'_> {
                 self.report.refuse("device", &eui, &why);
                 continue;
             }
+            if let Some(session) = &import.session
+                && let Some(other) = self.other_holder(&eui, session)?
+            {
+                let why = format!("device {other} has its address and network key here");
+                self.report.refuse("device", &eui, &why);
+                continue;
+            }
             match (last_seen.get(&eui), &parents[&profile]) {
                 (Some(seen), _) if *seen > last_seen_at.parse::<WallTime>().ok() => {
                     self.report.keep("device", &eui, "it has moved: this server has heard it last");
@@ -44,7 +55,14 @@ impl Import<'_> {
                 (Some(_), _) if import.session.is_none() => {
                     self.report.keep("device", &eui, EXISTS)
                 }
-                (Some(_), _) => sessions.push(json!(only_session(import))),
+                (Some(_), _) => {
+                    if let Some(session) = &import.session
+                        && self.would_miss_downlinks(&eui, session)?
+                    {
+                        self.report.remark("device", &eui, MUST_JOIN);
+                    }
+                    sessions.push(json!(only_session(import)));
+                }
                 (None, [Placed::Here(application), Placed::Here(profile)]) => {
                     import.device.application_id = Some(application.clone());
                     import.device.device_profile_id = Some(profile.clone());
@@ -59,6 +77,35 @@ impl Import<'_> {
         self.send_all(&new, &json!({"newOnly": true, "dryRun": self.args.dry_run}))?;
         let only_compares = self.args.dry_run || !self.args.replace_session;
         self.send_all(&sessions, &json!({"replaceSession": true, "dryRun": only_compares}))
+    }
+
+    /// Returns another device, of any tenant, that has this session.
+    fn other_holder(&self, eui: &str, given: &ImportedSession) -> Result<Option<String>, CliError> {
+        let query = ListQuery { search: given.dev_addr.clone(), ..ListQuery::default() };
+        let find = |query| ops::FindDevices { query, ..ops::FindDevices::default() };
+        for one in self.here.all(find, query)? {
+            if one.dev_eui != eui && self.has_same_key(&one.dev_eui, given)? == Some(true) {
+                return Ok(Some(one.dev_eui));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Compares the network keys; `None` if the device does not have the address of `given` here.
+    fn has_same_key(&self, eui: &str, given: &ImportedSession) -> Result<Option<bool>, CliError> {
+        let ours = self.here.call(ops::GetActivation(eui.into()))?.body.device_activation;
+        let ours = ours.filter(|ours| ours.dev_addr.eq_ignore_ascii_case(&given.dev_addr));
+        Ok(ours.map(|ours| ours.nwk_s_enc_key.eq_ignore_ascii_case(&given.nwk_s_enc_key)))
+    }
+
+    /// The server never lowers the downlink counter of an address, even for new keys.
+    fn would_miss_downlinks(&self, eui: &str, given: &ImportedSession) -> Result<bool, CliError> {
+        if self.has_same_key(eui, given)? != Some(false) {
+            return Ok(false);
+        }
+        let next = self.here.call(ops::GetNextFCntDown(eui.into()))?.body.f_cnt_down;
+        let last = given.n_f_cnt_down.saturating_sub(1 + u32::from(self.args.skip_downlinks));
+        Ok(next.saturating_sub(last) >= MAX_FCNT_GAP)
     }
 
     fn send_all(&mut self, imports: &[Value], options: &Value) -> Result<(), CliError> {
