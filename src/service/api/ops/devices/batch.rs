@@ -132,7 +132,7 @@ fn is_in(device: &Device, source: Option<Id>) -> Result<bool, String> {
 }
 
 /// A device that has joined counts as activated before its first uplink, too.
-pub(crate) const fn is_activated(device: &Device) -> bool {
+pub(crate) fn is_activated(device: &Device) -> bool {
     device.sessions().next().is_some()
 }
 
