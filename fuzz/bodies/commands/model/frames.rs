@@ -217,7 +217,7 @@ impl Model {
     /// Decides whether to accept a join-request. Each DevNonce is accepted only once. In LoRaWAN
     /// 1.0.4 and later, DevNonces must also increase. Each JoinNonce is used for only one join.
     fn judge_join(&mut self, join: &AcceptJoin) -> JoinReply {
-        let now = self.now;
+        let (now, step) = (self.now, self.join_nonce_step());
         let Some(device) = self.devices.get_mut(&join.dev_eui) else { return JoinReply::Gone };
         let profile = &self.profiles[&device.device_profile_id];
         let (flushes, profile) = (profile.flush_queue_on_activate, &profile.mac);
@@ -233,7 +233,7 @@ impl Model {
         if known || rises && passed {
             return JoinReply::DevNonceUsed;
         }
-        let next = keys.next_join_nonce;
+        let next = JoinNonce(keys.next_join_nonce.0.next_multiple_of(step));
         if join.expected_join_nonce != next {
             return JoinReply::JoinNonceMoved { next };
         }

@@ -26,8 +26,8 @@ use store::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
 use store::{
-    Command, Entry, EventRecord, Id, Member, MqttMessage, NodeIdentity, Proposal, Refusal, Reply,
-    Retained,
+    Command, Entry, EventRecord, Feature, Id, Member, MqttMessage, NodeIdentity, Proposal, Refusal,
+    Reply, Retained,
 };
 
 pub(crate) use clients::ClientSession;
@@ -92,6 +92,8 @@ pub(crate) struct Model {
     /// devices, so none is reused.
     epoch_floor: u32,
     join_nonce_floor: u32,
+    /// The nodes that hold one of the 15 lanes of JoinNonces.
+    lanes: Vec<NodeId>,
 }
 
 /// The result of a command: either a reply or the reason for rejecting the command. The reference
@@ -279,6 +281,7 @@ impl Model {
         let identity = identity.unwrap_or(&known.identity).clone();
         self.members.insert(node, Member { boot, feature_level, booted_at, identity, ..known });
         self.void(node);
+        self.assign_lanes();
         self.lose_clients(node);
         DONE
     }
@@ -311,6 +314,33 @@ impl Model {
         let all_know = live.all(|member| member.feature_level >= level);
         need(level >= self.level && all_know, invalid())?;
         self.level = level;
+        self.assign_lanes();
         DONE
+    }
+
+    /// With lanes, a committed join has a JoinNonce that is a multiple of 16.
+    pub(super) const fn join_nonce_step(&self) -> u32 {
+        if self.lanes.is_empty() { 1 } else { 16 }
+    }
+
+    fn assign_lanes(&mut self) {
+        let live = self.members.iter().filter(|(_, member)| member.is_live());
+        let live: Vec<NodeId> = live.map(|(id, _)| *id).collect();
+        if live.len() < 2 || !Feature::LocalJoins.is_in(self.level) {
+            return;
+        }
+        for member in &live {
+            if self.lanes.contains(member) {
+                continue;
+            }
+            if self.lanes.len() == 15 && self.lanes.iter().any(|holder| !live.contains(holder)) {
+                self.lanes.retain(|holder| live.contains(holder));
+                self.join_nonce_floor += 2_048;
+                let keys = self.devices.values_mut().filter_map(|device| device.keys.as_mut());
+                keys.for_each(|keys| keys.next_join_nonce.0 += 2_048);
+            }
+            self.lanes.push(*member);
+            self.lanes.truncate(15);
+        }
     }
 }

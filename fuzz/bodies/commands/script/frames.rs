@@ -161,6 +161,7 @@ impl Script<'_> {
         let known = StoredDevice::of(model, dev_eui);
         let keys = known.0.and_then(|device| device.keys.as_ref());
         let next = keys.map_or(JoinNonce(1), |keys| keys.next_join_nonce);
+        let next = JoinNonce(next.0.next_multiple_of(model.join_nonce_step()));
         let expected_join_nonce = match two(flags, 0) {
             0 | 1 => next,
             2 => JoinNonce(next.0 + 1),

@@ -90,7 +90,11 @@ fn a_frame_of_an_ended_session_is_accepted_once() {
     for _ in 0..4 {
         log.done(activate(ADDRESS, 5));
     }
-    assert!(!log.takes(late(20)), "four sessions are remembered");
+    assert!(log.takes(late(20)), "a member may still buffer it");
+    for _ in 0..508 {
+        log.done(activate(ADDRESS, 5));
+    }
+    assert!(!log.takes(late(21)), "512 sessions are remembered");
 }
 
 #[test]

@@ -43,7 +43,8 @@ impl Ledger {
     }
 
     fn join(&mut self, log: &mut Log, dev_nonce: u16) {
-        let next = log.device().keys.as_ref().unwrap().next_join_nonce.0;
+        let next = log.device().keys.as_ref().unwrap().next_join_nonce;
+        let next = log.state.committed_join_nonce(next).0;
         let reply = log.propose(Command::AcceptJoin(Box::new(join(dev_nonce, next)))).0;
         assert!(matches!(reply, Reply::Join(JoinReply::Accepted { .. })), "{reply:?}");
         assert!(self.join_nonces.insert(next), "JoinNonce {next} leaves twice");
