@@ -184,7 +184,7 @@ impl Model {
 
     /// Returns the `updated_at` of an object that is written now. No two changes get the same.
     fn version_after(&self, before: Option<WallTime>) -> WallTime {
-        let is_on = store::Feature::ConditionalUpdates.is_in(self.level);
+        let is_on = Feature::ConditionalUpdates.is_in(self.level);
         let next = before.filter(|_| is_on).map(|at| at.unix_micros().saturating_add(1));
         next.map_or(self.now, |micros| self.now.max(WallTime::from_unix_micros(micros)))
     }

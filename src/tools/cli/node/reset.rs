@@ -16,7 +16,7 @@ use crate::print::{Printer, clean};
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ResetArgs {
-    /// Configuration file that names the data folder.
+    /// Configuration file of the node.
     #[arg(long, env = "TERN_CONFIG", hide_env_values = true, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Do not ask. Without a terminal, the command needs this option.
