@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what a tier of the tests or `make dist` needs, unless it is there: packages of Debian,
-# programs of cargo into target/tools, a Python package into target/python, and Docker and Kubernetes
-# into target/engines.
+# programs of cargo into target/tools, a Python package into target/python, and Docker and
+# Kubernetes into target/engines.
 #   scripts/setup.sh first|full|dist [--announce]    --announce only says what it will install
 set -euo pipefail
 cd "$(dirname "$0")/.."
