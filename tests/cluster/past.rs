@@ -192,12 +192,13 @@ fn a_tenant_sees_only_its_own(node: &Tern) {
 
 /// Each node runs alone for a while, and thus without a majority.
 fn notes_are_written_on_both_sides(nodes: &mut [Tern; 2]) {
+    let other = traffic::dev_eui(1).to_string();
     nodes[0].ok(&["gateway", "note", GATEWAY, "--set", "old"]);
     nodes[1].stop();
     let written = nodes[0].run(&["device", "note", "device-0", "--set", "new battery\n\u{1b}[2J"]);
     let warning = String::from_utf8_lossy(&written.stderr);
     assert!(written.status.success() && warning.contains(&name(2)), "{warning}");
-    nodes[0].ok(&["device", "note", "device-1", "--set", "in the attic"]);
+    nodes[0].ok(&["device", "note", &other, "--set", "in the attic"]);
     let alone = graph(&nodes[0], DEVICE);
     assert_eq!((alone.total("uplinks"), alone.coverage.missing), (5.0, vec![name(2)]));
     assert!(alone.coverage.may_be_outdated && !alone.coverage.incomplete);
@@ -209,7 +210,7 @@ fn notes_are_written_on_both_sides(nodes: &mut [Tern; 2]) {
         serde_json::from_slice::<Value>(&output.stdout).ok()
     });
     assert_eq!(deleted["missing"], json!([name(1)]));
-    nodes[1].ok(&["device", "note", "device-1", "--set", "in the cellar"]);
+    nodes[1].ok(&["device", "note", &other, "--set", "in the cellar"]);
     let stale = get(&nodes[1], NOTE);
     assert_eq!((&stale["note"], &stale["mayBeOutdated"]), (&Value::Null, &json!(true)));
 
@@ -223,13 +224,13 @@ fn notes_are_written_on_both_sides(nodes: &mut [Tern; 2]) {
         assert_eq!(node.ok(&["gateway", "note", GATEWAY]), "there is no note\n");
         assert_eq!(get(node, NOTE)["conflicts"], json!([]));
     }
-    let [first, second] = nodes.each_ref().map(|node| node.ok(&["device", "note", "device-1"]));
+    let [first, second] = nodes.each_ref().map(|node| node.ok(&["device", "note", &other]));
     assert_eq!(first, second);
     for part in ["in the attic", "in the cellar", "conflicting note by local"] {
         assert_eq!(first.matches(part).count(), 1, "{first}");
     }
-    nodes[0].ok(&["device", "note", "device-1", "--set", "on the stairs"]);
-    let read = nodes[1].json(&["device", "note", "device-1"]);
+    nodes[0].ok(&["device", "note", &other, "--set", "on the stairs"]);
+    let read = nodes[1].json(&["device", "note", &other]);
     assert_eq!((&read["note"]["text"], &read["conflicts"]), (&json!("on the stairs"), &json!([])));
 }
 

@@ -41,8 +41,8 @@ const NOT_RUN: [(&str, &str, RunBy); 16] = [
     ("operate/kubernetes.md", "deploy/kubernetes/rollout.sh", RunBy(KUBERNETES, "/rollout.sh")),
 ];
 /// The languages of blocks that hold no commands.
-const NO_COMMANDS: [&str; 9] =
-    ["csv", "ini", "js", "json", "nginx", "python", "text", "toml", "yaml"];
+const NO_COMMANDS: [&str; 10] =
+    ["csv", "erlang", "ini", "js", "json", "nginx", "python", "text", "toml", "yaml"];
 /// Placeholders in the manual, and the texts that replace them in this test. `new_key` and
 /// `password` are shell functions that are defined in `tests/manual/prelude.sh`.
 const FILLED: [(&str, &str); 5] = [
