@@ -11,6 +11,9 @@ use tests::{Tern, eventually};
 const GATEWAY: &str = "0016c001ff10a235";
 const DEVICE: &str = "70b3d57ed0001234";
 const APP_KEY: &str = "00112233445566778899aabbccddeeff";
+/// A script that hangs is killed when it has had 2 s of a processor, at a low priority. On a busy
+/// machine the node waits up to 30 s for that, and then as long for a second process.
+const SCRIPT_ENDS_WITHIN: Duration = Duration::from_secs(90);
 
 /// On port 4 it hangs in a built-in function, where the engine counts no instructions.
 const SCRIPT: &str = "function decodeUplink(input) {
@@ -47,7 +50,7 @@ fn send(tern: &Tern, site: &Site, f_port: u8, bytes: &'static [u8]) -> (Value, S
     site.fleet.send(DEVICE.parse().unwrap(), AppUplink::confirmed(f_port, bytes)).unwrap();
     site.done();
     let data = json!(base64::Engine::encode(&base64::prelude::BASE64_STANDARD, bytes));
-    let [up, before] = eventually("the codec has ended", Duration::from_secs(20), || {
+    let [up, before] = eventually("the codec has ended", SCRIPT_ENDS_WITHIN, || {
         let (_, page) = tern.call("GET", "/api/v1/events?newestFirst=true&limit=2", "");
         let newest = [0, 1].map(|at| page["events"][at]["body"].clone());
         (newest[0]["fPort"] == f_port && newest[0]["data"] == data).then_some(newest)
