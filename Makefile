@@ -15,6 +15,7 @@ export CARGO_TARGET_DIR ?= $(CARGO_BUILD_TARGET_DIR)
 endif
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 ARCHITECTURES ?= amd64 arm64 armhf
+DIST := target/dist
 FUZZ_SECONDS ?= 600
 # How long `make explore` runs.
 SECONDS ?= 600
@@ -42,12 +43,12 @@ deb: nodejs ## the Debian package, in target/debian
 dist: busy nodejs ## archives, Debian packages and the image for ARCHITECTURES, in target/dist
 	@scripts/setup.sh dist --announce
 	@scripts/setup.sh dist
-	@deploy/dist/all.sh target/dist $(ARCHITECTURES)
+	@deploy/dist/all.sh $(DIST) $(ARCHITECTURES)
 
 dist-test: busy ## runs the package and the image of each of ARCHITECTURES; ARM under qemu
 	@scripts/setup.sh dist --announce
 	@scripts/setup.sh dist
-	@deploy/dist/test.sh target/dist $(ARCHITECTURES)
+	@deploy/dist/test.sh $(DIST) $(ARCHITECTURES)
 
 test: busy nodejs ## the first tier: all that must pass before a merge (installs what it needs)
 	@scripts/gate.sh first

@@ -19,6 +19,7 @@ if [ "$tier" != lint ]; then scripts/setup.sh "$tier" --announce; fi
 unset "${!TERN_@}" UPDATE WEB_TEST_BINARY
 . scripts/steps.sh
 target=${CARGO_TARGET_DIR:-target}
+dist=$(realpath -m "$target/gate/dist")
 # The benchmarks are linted, and built only by `make bench`.
 tested=(--locked --workspace --exclude benches)
 # A terminal shows the progress of a build, and a log only its errors.
@@ -46,6 +47,12 @@ planted_bugs() {
 determinism() {
   sim meta scenarios/first_light.toml --seed 1
   sim meta scenarios/swarm.toml --seed 1
+}
+
+# The second tier tests the program that users get. A release in target/dist stays as it is.
+native_release() { # target of make
+  DEB_COMPRESSION=gzip make --no-print-directory "$1" DIST="$dist" \
+    ARCHITECTURES="$(dpkg --print-architecture)"
 }
 
 documentation() {
@@ -116,13 +123,14 @@ step 'browser tests' scripts/web.sh test --tier first
 
 if [ "$tier" = full ]; then
   # Three nodes of a debug build use two cores for less than 100 uplinks a second.
-  measure 'build of the release' cargo build --locked "${quiet[@]}" --release -p tern
+  measure 'build of the release' native_release dist
   if has_passed 'build of the release'; then
-    TERN_RELEASE=$(realpath -m "$target/release/tern") \
-      step 'process tests, second tier' tests second --run-ignored only
+    step 'package and image' native_release dist-test
+    tar -xf "$dist"/tern-*.tar.gz -C "$dist" --strip-components 1 --wildcards '*/tern'
+    TERN_RELEASE=$dist/tern step 'process tests, second tier' tests second --run-ignored only
+    TERN_RELEASE=$dist/tern step 'upgrades from releases' scripts/upgrade.sh
   fi
   step 'browser tests, second tier' scripts/web.sh test --tier second
-  step 'upgrades from releases' scripts/upgrade.sh
   step 'licences and doubled crates' cargo deny --locked --offline check licenses bans sources
   step 'links of the code' documentation
 fi

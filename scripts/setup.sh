@@ -29,9 +29,6 @@ if [ "$tier" != first ]; then
   debian iproute2 command -v ip
   debian mmdebstrap command -v mmdebstrap
   debian python3-pip /usr/bin/python3 -c 'import pip'
-fi
-
-if [ "$tier" = dist ]; then
   debian bubblewrap command -v bwrap
   debian qemu-user-static command -v qemu-aarch64-static
   debian skopeo command -v skopeo

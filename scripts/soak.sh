@@ -67,7 +67,6 @@ cluster cluster-targets targets::real_servers_lose_nothing TERN_OUTAGE_SECONDS=6
 step upgrades scripts/upgrade.sh
 step broker-limits cargo test --locked -p broker --lib the_default_limits -- --ignored
 step installed deploy/installed.sh
-step packages make dist dist-test ARCHITECTURES=amd64
 step balancers cargo test --locked -p tern --test main deploy::balancers::losses -- --ignored --nocapture
 step first-starts env TERN_ROUNDS=50 cargo test --locked -p tern --test main -- --include-ignored \
   first_starts two_seeds_race etcd_v

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds each released version from the history of this repository, and runs the tests that take a
-# node and a cluster from it to today's build and back.
+# node and a cluster from it to today's build and back. TERN_RELEASE may name today's program.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # Versions 0.3.0, 0.2.0 and 0.1.0.
@@ -29,8 +29,10 @@ build() { # commit
   mv "$folder/target/debug/tern" "$folder/tern-$1"
 }
 
-cargo build --locked --quiet --release -p tern
-export TERN_RELEASE=$target/release/tern
+if [ -z "${TERN_RELEASE:-}" ]; then
+  cargo build --locked --quiet --release -p tern
+  export TERN_RELEASE=$target/release/tern
+fi
 status=0
 for release in "${releases[@]}"; do
   [ -x "$folder/tern-$release" ] || build "$release"

@@ -27,7 +27,7 @@ const NOT_RUN: [(&str, &str, RunBy); 16] = [
     ("start/install.md", "sha256sum", RunBy(INSTALLED, "'Debian package'")),
     ("start/install.md", "tar -xf", RunBy(INSTALLED, "'A copied binary as a service'")),
     ("start/install.md", "cargo install", RunBy(INSTALLED, "cargo install --locked")),
-    ("start/install.md", "make dist", RunBy(".github/workflows/release.yml", "make dist")),
+    ("start/install.md", "make dist", RunBy("scripts/gate.sh", "native_release dist-test")),
     ("operate/one-machine.md", "tern serve", RunBy("tests/cluster/names.rs", "fn four_nodes")),
     ("operate/balancers.md", "apt install keepalived", RunBy(INSTALLED, ".md keepalived")),
     ("operate/balancers.md", "apt install nginx", RunBy(INSTALLED, ".md nginx")),
