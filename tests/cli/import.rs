@@ -200,3 +200,22 @@ fn devices_move_from_one_new_server_to_another_by_export_and_import() {
         new.tern.ok(&["device", "delete", eui]);
     }
 }
+
+#[test]
+fn the_profile_decides_what_two_root_keys_mean() {
+    let fixture = Fixture::open();
+    fixture.tern.ok(&["profile", "add", "modern", "--mac-version", "1.1.0"]);
+    let (first, second, other) = ("70b3d57ed0000001", "70b3d57ed0000002", "ff".repeat(16));
+    let rows = format!("DevEUI,NwkKey,AppKey\n{first},{KEY},{other}\n{second},{KEY},{KEY}\n");
+    let file = fixture.file("keys.csv", rows);
+    let (done, text, error) = fixture.import(&file, &["--profile", "sensor"]);
+    assert!(!done && text.contains("AppKey and NwkKey differ"), "{text}{error}");
+    assert!(error.contains("1 of 2 devices cannot be taken"), "{error}");
+    let (done, text, error) = fixture.import(&file, &["--profile", "modern"]);
+    assert!(done, "{text}{error}");
+    for (eui, app_key) in [(first, other.as_str()), (second, KEY)] {
+        let keys = fixture.tern.json(&["device", "keys", eui]);
+        assert_eq!(keys["deviceKeys"]["nwkKey"], KEY);
+        assert_eq!(keys["deviceKeys"]["appKey"], app_key);
+    }
+}

@@ -113,7 +113,7 @@ impl DeviceRecord {
         if self.device.device.dev_eui.bytes().all(|digit| digit == b'0') {
             return Err("the DevEUI consists of zeros: take the one on the device's label".into());
         }
-        self.device.device_keys = self.root_keys()?;
+        self.device.device_keys = self.root_keys();
         // Some servers write an unused key as zeros, which would remove a stored one.
         if let Some(key) = self.gen_app_key.filter(|key| key.bytes().any(|digit| digit != b'0')) {
             let keys = self.device.device_keys.as_mut();
@@ -137,7 +137,7 @@ impl DeviceRecord {
 
     /// Converts the imported root keys to the API's `DeviceKeys` type. The API follows LoRaWAN 1.1
     /// naming, so the AppKey of a LoRaWAN 1.0 device is stored in the field `nwkKey`.
-    fn root_keys(&mut self) -> Result<Option<DeviceKeys>, String> {
+    fn root_keys(&mut self) -> Option<DeviceKeys> {
         let version = self.version.as_deref().map(|version| {
             let digits: String = version.chars().filter(char::is_ascii_digit).collect();
             digits.starts_with("11")
@@ -151,26 +151,23 @@ impl DeviceRecord {
             key.as_ref().is_some_and(|key| key.bytes().any(|digit| digit != b'0'))
         };
         let (nwk_key, app_key) = match (app, nwk) {
-            (None, None) => return Ok(None),
+            (None, None) => return None,
             // Some servers write an unused key as zeros.
-            (app, nwk) if !used(&app) && !used(&nwk) => return Ok(None),
+            (app, nwk) if !used(&app) && !used(&nwk) => return None,
             (Some(only), None) | (None, Some(only)) => (only, String::new()),
             (Some(app), Some(nwk)) if version == Some(true) => (nwk, app),
             (Some(app), Some(_)) if version == Some(false) => (app, String::new()),
-            (Some(app), Some(nwk)) if app == nwk => (nwk, String::new()),
             (app, nwk) if used(&app) != used(&nwk) => {
                 let one = if used(&app) { app } else { nwk };
                 (one.unwrap_or_default(), String::new())
             }
-            (Some(_), Some(_)) => {
-                return Err(
-                    "AppKey and NwkKey differ, but LoRaWAN 1.0 has only the AppKey. Leave out \
-                            the NwkKey, or add a column `lorawan_version` with 1.0.3 or 1.1"
-                        .into(),
-                );
+            // Only the server knows which profile the device will have.
+            (Some(app), Some(nwk)) => {
+                self.device.keys_by_profile = true;
+                (nwk, app)
             }
         };
-        Ok(Some(DeviceKeys { nwk_key, app_key, ..DeviceKeys::default() }))
+        Some(DeviceKeys { nwk_key, app_key, ..DeviceKeys::default() })
     }
 }
 

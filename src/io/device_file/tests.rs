@@ -176,7 +176,7 @@ fn each_doubtful_row_has_its_line_and_its_reason() {
 }
 
 #[test]
-fn two_keys_are_told_apart_or_refused() {
+fn two_keys_are_told_apart_or_left_to_the_profile() {
     let other = "ff".repeat(16);
     let keys = |version: &str, app: &str, nwk: &str| {
         let text =
@@ -189,10 +189,10 @@ fn two_keys_are_told_apart_or_refused() {
     };
     assert_eq!(keys("1.0.3", KEY, &other), made(KEY, ""));
     assert_eq!(keys("MAC_V1_1", KEY, &other), made(&other, KEY));
-    assert_eq!(keys("", KEY, KEY), made(KEY, ""));
+    assert_eq!(keys("", KEY, KEY), made(KEY, KEY));
     assert_eq!(keys("", &"00".repeat(16), KEY), made(KEY, ""));
     assert_eq!(keys("", "", ""), Ok(None));
-    assert!(keys("", KEY, &other).unwrap_err().contains("lorawan_version"));
+    assert_eq!(keys("", KEY, &other), made(&other, KEY));
 }
 
 #[test]

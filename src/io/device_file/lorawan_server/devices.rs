@@ -131,6 +131,7 @@ impl Converter<'_> {
                 session,
                 queue: Vec::new(),
                 region,
+                keys_by_profile: false,
             },
             profile,
             last_seen_at: text(record, "last_rx").max(text(record, "last_reset")).to_owned(),

@@ -171,6 +171,30 @@ pub struct DeviceToImport {
     /// The device's region or frequency plan, like `EU868` or `US_902_928_FSB_2`. The device is
     /// refused if its profile has another region.
     pub region: Option<String>,
+    /// Set this if the source lists both root keys, but no LoRaWAN version. A profile of 1.1 takes
+    /// both. Any other takes one, and refuses two that differ.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub keys_by_profile: bool,
+}
+
+impl DeviceToImport {
+    /// Applies `keys_by_profile` for a profile of LoRaWAN 1.0.
+    ///
+    /// * Errors: the keys differ, so it is unknown which of them the device has.
+    pub fn keep_one_root_key(&mut self) -> Result<(), &'static str> {
+        if self.keys_by_profile
+            && let Some(keys) = &mut self.device_keys
+        {
+            if !keys.app_key.is_empty() && !keys.app_key.eq_ignore_ascii_case(&keys.nwk_key) {
+                return Err(
+                    "AppKey and NwkKey differ, but the profile is of LoRaWAN 1.0. Choose a \
+                            profile of 1.1, or leave out the NwkKey",
+                );
+            }
+            keys.app_key.clear();
+        }
+        Ok(())
+    }
 }
 
 /// A device's registration in an import. Only the DevEUI is required.

@@ -91,6 +91,7 @@ impl RequestContext {
         };
         let session = newest_session(one).filter(|_| query.sessions);
         Ok(DeviceToImport {
+            keys_by_profile: false,
             device: GivenDevice {
                 dev_eui: one.dev_eui.to_string(),
                 name: Some(one.name.clone()),

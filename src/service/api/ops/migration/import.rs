@@ -62,7 +62,14 @@ async fn import_device(
         replace_keys: import.replace_keys,
         ..DevicesImport::default()
     };
-    let given = wire::DeviceToImport { device, device_keys, session, queue, region: None };
+    let given = wire::DeviceToImport {
+        device,
+        device_keys,
+        session,
+        queue,
+        region: None,
+        keys_by_profile: false,
+    };
     let mut verdict = DeviceVerdict::default();
     match cx.import_of(given, &options, &mut verdict)? {
         Some(one) => cx.commit(cx.import_commands(vec![one])).await.map(|_| verdict),
@@ -287,6 +294,9 @@ impl RequestContext {
         if let Some(plan) = given.region.as_deref().filter(|plan| !plan.trim().is_empty()) {
             let note = frequency_plan::check(plan, &profile.region, profile.channels);
             verdict.notes.extend(note.map_err(|why| ApiError::invalid("region", why))?);
+        }
+        if !profile.mac_version.is_1_1() {
+            given.keep_one_root_key().map_err(|why| ApiError::invalid("deviceKeys", why))?;
         }
         let mut one = self.imported(new, given)?;
         one.keys.iter_mut().for_each(|keys| keys.join_nonce = options.join_nonce);

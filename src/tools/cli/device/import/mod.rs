@@ -188,7 +188,9 @@ fn send_batch(
     }
     // A server that does not know `replaceSession` would replace sessions unasked.
     if let Err(CliError::Refused { status, message }) = &response
-        && (matches!(status, 404 | 405) || message.contains("`replace"))
+        && (matches!(status, 404 | 405)
+            || message.contains("`replace")
+            || message.contains("keysByProfile"))
     {
         let text = "the server is older than this command: upgrade it first";
         return Err(CliError::Usage(text.into()));

@@ -63,14 +63,20 @@ impl Placement {
 
     /// Returns the results that a new server will give for some rows. It has no devices yet.
     pub(super) fn predict(&self, rows: &[Row], batch: &[usize]) -> Vec<DeviceVerdict> {
+        // The profile that an import makes is of LoRaWAN 1.0.
+        let makes_profile = self.missing.iter().any(|(parent, _)| *parent == Parent::Profile);
         let verdict = |entry: &DeviceToImport| {
             let plan = entry.region.as_ref().zip(self.region.as_ref());
             let error = plan.and_then(|(plan, ours)| frequency_plan::check(plan, ours, None).err());
+            let error = error.map(|why| format!("region: {why}")).or_else(|| {
+                let why = entry.clone().keep_one_root_key().err().filter(|_| makes_profile)?;
+                Some(format!("deviceKeys: {why}"))
+            });
             DeviceVerdict {
                 dev_eui: entry.device.dev_eui.clone(),
                 action: if error.is_some() { ImportAction::Refused } else { ImportAction::Created },
                 is_keyless: entry.device_keys.is_none() && entry.session.is_none(),
-                error: error.map_or_else(String::new, |why| format!("region: {why}")),
+                error: error.unwrap_or_default(),
                 ..DeviceVerdict::default()
             }
         };
