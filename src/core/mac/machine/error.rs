@@ -222,6 +222,12 @@ pub enum UplinkError {
         /// DevNonce in the join-request.
         dev_nonce: DevNonce,
     },
+    /// The node has no quorum, and no room for another local join.
+    #[error("join from {dev_eui}: too many joins already wait for a quorum")]
+    JoinBufferFull {
+        /// The device that sent the join-request.
+        dev_eui: DevEui,
+    },
     /// All JoinNonces for the device's root key are used up.
     #[error("join from {dev_eui}: JoinNonce {} does not fit 24 bits", next.0)]
     JoinNonceExhausted {
@@ -295,6 +301,7 @@ impl UplinkError {
             Self::NoRootKey { .. } => "no_root_key",
             Self::JoinMic { .. } => "join_mic",
             Self::DevNonceUsed { .. } => "dev_nonce_used",
+            Self::JoinBufferFull { .. } => "join_buffer_full",
             Self::JoinNonceExhausted { .. } => "join_nonce_exhausted",
             Self::JoinOutOfBand { .. } => "join_out_of_band",
             Self::LateCopy { .. } => "late_copy",
@@ -367,6 +374,7 @@ impl UplinkError {
             Self::DevNonceUsed { dev_eui, .. } => {
                 format!("if the device forgets its nonces: tern device flush-nonces {dev_eui}")
             }
+            Self::JoinBufferFull { .. } => "bring the majority back".into(),
             Self::JoinNonceExhausted { .. } => "give the device a new AppKey".into(),
             Self::JoinOutOfBand { report, .. } => report.remedy(),
             Self::MicBudget { .. } => "give each ABP device an address of its own".into(),
@@ -400,6 +408,7 @@ impl UplinkError {
             | Self::DevNonceUsed { dev_eui, .. }
             | Self::JoinOutOfBand { dev_eui, .. }
             | Self::LateCopy { dev_eui, .. }
+            | Self::JoinBufferFull { dev_eui }
             | Self::JoinNonceExhausted { dev_eui, .. } => Some(*dev_eui),
             Self::Crc
             | Self::Parse(_)
@@ -445,6 +454,7 @@ impl UplinkError {
             | Self::RejoinReplayed { .. }
             | Self::RejoinTooSoon { .. }
             | Self::DevNonceUsed { .. }
+            | Self::JoinBufferFull { .. }
             | Self::JoinNonceExhausted { .. }
             | Self::JoinOutOfBand { .. }
             | Self::LateCopy { .. }
@@ -480,6 +490,7 @@ impl UplinkError {
             | Self::RejoinTooSoon { .. }
             | Self::DevNonceUsed { .. }
             | Self::JoinOutOfBand { .. }
+            | Self::JoinBufferFull { .. }
             | Self::JoinNonceExhausted { .. } => Some(LogCode::Otaa),
             Self::Crc
             | Self::Parse(_)

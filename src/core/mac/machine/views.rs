@@ -54,6 +54,8 @@ pub struct LocalJoinView {
     pub join_nonce: Option<JoinNonce>,
     /// Whether an earlier local join of the device waits for the log.
     pub has_joined: bool,
+    /// Whether the node has no room for another local join.
+    pub is_full: bool,
 }
 
 /// A registered gateway.

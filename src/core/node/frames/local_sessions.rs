@@ -78,7 +78,7 @@ impl LocalSessions {
         own: NodeId,
         dev_eui: DevEui,
     ) -> Option<LocalJoinView> {
-        let lane = state.join_lane(own).filter(|_| self.is_enabled && self.len() < JOINS_MAX)?;
+        let lane = state.join_lane(own).filter(|_| self.is_enabled)?;
         let committed = state.device(dev_eui)?.keys.as_ref()?.next_join_nonce;
         // Some devices demand a higher JoinNonce than their last, from whichever node that came.
         let latest = self.of_device(dev_eui).next_back().map(|one| one.join.expected_join_nonce);
@@ -86,7 +86,11 @@ impl LocalSessions {
         let lowest = last.map_or(0, |last| last.0.saturating_add(1)).max(committed.0);
         let next = lane.first_from(JoinNonce(lowest));
         let join_nonce = (next.0 - committed.0 < LOCAL_NONCE_WINDOW).then_some(next);
-        Some(LocalJoinView { join_nonce, has_joined: latest.is_some() })
+        Some(LocalJoinView {
+            join_nonce,
+            has_joined: latest.is_some(),
+            is_full: self.len() >= JOINS_MAX,
+        })
     }
 
     /// Records a JoinNonce of this node. Returns whether it is the highest so far.

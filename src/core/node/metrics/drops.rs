@@ -37,6 +37,7 @@ pub(crate) enum DropReason {
     UplinkTooOld,
     UplinkFCnt,
     UplinkNotServing,
+    JoinBufferFull,
     DownlinkDiscarded,
     MulticastMissed,
     MulticastFCntForgotten,
@@ -87,6 +88,11 @@ impl DropReason {
                 "uplink_not_serving",
                 "frames that came by MQTT at QoS 0 while the node served no gateways",
                 "`tern cluster status` says why; at QoS 1 a forwarder sends such frames again",
+            ),
+            Self::JoinBufferFull => (
+                "join_buffer_full",
+                "join-requests that came while too many joins waited for a quorum",
+                "bring the majority back",
             ),
             Self::DownlinkDiscarded => (
                 "downlink_discarded",
@@ -210,6 +216,7 @@ impl Drops {
             Some(format!("It has dropped {what}, {} since its start: {advice}.", drops.count))
         };
         of(DropReason::UplinkBufferFull)
+            .or_else(|| of(DropReason::JoinBufferFull))
             .or_else(|| of(DropReason::UplinkOverload))
             .or_else(|| of(DropReason::UplinkTooOld))
             .or_else(|| of(DropReason::UplinkFCnt))
@@ -308,6 +315,8 @@ pub(crate) fn count_refused_uplink(cx: &mut Context, now: Now, rx: &Uplink, erro
 pub(crate) fn count_dropped_uplink(cx: &mut Context, now: Now, verdict: &FrameReport) {
     let reason = if matches!(verdict.outcome, FrameOutcome::Dropped { .. }) {
         DropReason::UplinkBufferFull
+    } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::JoinBufferFull { .. })) {
+        DropReason::JoinBufferFull
     } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
         // A restart of the device ends its session, too, and no operator knows of that.
         let may_restart = cx.state.device(verdict.dev_eui).is_some_and(|device| {

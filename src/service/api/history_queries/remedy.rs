@@ -36,6 +36,7 @@ pub(super) fn of_frame(
         UplinkError::NoRootKey { dev_eui },
         UplinkError::JoinMic { dev_eui },
         UplinkError::DevNonceUsed { dev_eui, dev_nonce: DevNonce(0) },
+        UplinkError::JoinBufferFull { dev_eui },
         UplinkError::JoinNonceExhausted { dev_eui, next: JoinNonce(0) },
         UplinkError::MicBudget { dev_addr },
         UplinkError::Overloaded { frames: 0 },

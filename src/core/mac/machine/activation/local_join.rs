@@ -9,7 +9,7 @@ use rand_chacha::rand_core::Rng as _;
 
 use crate::machine::Mac;
 use crate::machine::effect::{Effect, LogLevel};
-use crate::machine::error::LogCode;
+use crate::machine::error::{LogCode, UplinkError};
 use crate::machine::flow::{Body, Flow, FlowKey, Stage};
 use crate::machine::receive::forward::Owner;
 use crate::machine::views::Devices;
@@ -72,6 +72,9 @@ impl Mac {
         if devices.is_nonce_used(dev_eui, join_eui, dev_nonce) {
             // Another node of this side has answered.
             return self.done(now, flow);
+        }
+        if view.is_full {
+            return self.refuse(now, flow, UplinkError::JoinBufferFull { dev_eui });
         }
         let Some(nonce) = view.join_nonce else {
             return self.log(now, dev_eui, LogLevel::Error, LogCode::Otaa, NONCES_USED_UP.into());

@@ -6,7 +6,7 @@ use lorawan::{
     Key, NetId, TxStatus, derive_session_1_0,
 };
 
-use super::super::{Effect, FrameOutcome, LogCode, NotSent};
+use super::super::{Effect, FrameOutcome, LocalJoinView, LogCode, NotSent};
 use super::world::{GATEWAY, World};
 use crate::fixtures::{DEV_EUI, bytes, lora};
 use crate::{JoinReply, MacVersion, SessionEpoch, SessionKeys, UplinkError};
@@ -239,4 +239,19 @@ fn addresses_of_sessions_are_not_drawn() {
     distinct.sort_unstable();
     distinct.dedup();
     assert_eq!(distinct.len(), drawn.len());
+}
+
+#[test]
+fn a_node_without_room_for_a_local_join_refuses_it_and_says_so() {
+    let mut world = World::new("EU868");
+    let join_nonce = Some(JoinNonce(17));
+    world.state.local_join = Some(LocalJoinView { join_nonce, has_joined: false, is_full: true });
+    world.no_quorum = true;
+    world.mac.handle_quorum(world.now(), false);
+    hear(&mut world, 1_000, &request(1)).unwrap();
+    world.run_to(9_000);
+    let full = UplinkError::JoinBufferFull { dev_eui: DEV_EUI };
+    assert!(world.seen.logs.iter().any(|log| log.description == full.to_string()));
+    assert_eq!(world.seen.outcomes, [FrameOutcome::Refused(full)]);
+    assert!(world.seen.sent.is_empty());
 }

@@ -13,7 +13,7 @@ use lorawan::{
 
 use super::super::{
     Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameTrace, GatewayView, JoinView, LinkView,
-    LogEvent, Mac, MacConfig, Milestone, Owner, SessionView, UplinkError,
+    LocalJoinView, LogEvent, Mac, MacConfig, Milestone, Owner, SessionView, UplinkError,
 };
 use crate::fixtures::{DEV_ADDR, DEV_EUI, OWNER, case_keys, lora, profile, sealed, session};
 use crate::transition::{
@@ -83,11 +83,16 @@ pub(super) struct State {
     pub(super) link: Option<LinkView>,
     pub(super) has_codec: bool,
     pub(super) supports_1_1: bool,
+    pub(super) local_join: Option<LocalJoinView>,
 }
 
 impl Devices for State {
     fn supports_1_1(&self) -> bool {
         self.supports_1_1
+    }
+
+    fn local_join(&self, _: DevEui) -> Option<LocalJoinView> {
+        self.local_join
     }
 
     fn gap_horizon(&self) -> GapHorizon {
@@ -277,6 +282,7 @@ impl World {
                 link: None,
                 has_codec: false,
                 supports_1_1: true,
+                local_join: None,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
