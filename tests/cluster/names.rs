@@ -186,3 +186,11 @@ fn four_nodes_need_only_their_names() {
     let absent = machine.tern(&["cluster", "join", "node5@127.0.0.1"]).output().unwrap();
     assert!(String::from_utf8_lossy(&absent.stderr).contains("node_down"), "{absent:?}");
 }
+
+#[test]
+fn names_with_a_host_says_what_to_type() {
+    let machine = Machine::new(Ipv4Addr::LOCALHOST, Vec::new());
+    let output = machine.tern(&["names", "127.0.0.1"]).output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("`tern names` on 127.0.0.1"), "{error}");
+}

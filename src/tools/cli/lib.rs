@@ -201,7 +201,11 @@ enum Command {
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// List the nodes that you run on this machine, with their addresses and data folders.
-    Names,
+    Names {
+        /// Accepted only to tell users of `net_adm:names(Host)` what to type instead.
+        #[arg(hide = true)]
+        host: Option<String>,
+    },
     /// Show the tables, and change which member keeps which copy.
     #[command(subcommand, after_help = db::HELP)]
     Db(db::DbCommand),
@@ -275,7 +279,9 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         Command::Demo(args) => return serve::demo(args, out.json, page),
         Command::Bench(command) => return bench::run(&command, &common, &out).map(|()| ok()),
         Command::Doctor(args) => return doctor::run(&args, &common, &out),
-        Command::Names => return names::run(&common, &out).map(|()| ok()),
+        Command::Names { host } => {
+            return names::run(host.as_deref(), &common, &out).map(|()| ok());
+        }
         Command::Frame(command) => return frame::command::run(command, &out),
         Command::Version => return login::version(&common, &out),
         Command::Login(args) => return login::login(&args, &common, &out).map(|()| ok()),
@@ -377,7 +383,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         | Command::Demo(_)
         | Command::Bench(_)
         | Command::Doctor(_)
-        | Command::Names
+        | Command::Names { .. }
         | Command::Frame(_)
         | Command::Version
         | Command::Login(_)

@@ -8,7 +8,13 @@ use runtime::names::Names;
 use crate::Common;
 use crate::print::{Printer, cells};
 
-pub(crate) fn run(common: &Common, out: &Printer) -> Result<(), CliError> {
+pub(crate) fn run(host: Option<&str>, common: &Common, out: &Printer) -> Result<(), CliError> {
+    if let Some(host) = host {
+        return Err(CliError::Usage(format!(
+            "this command takes no host: run `tern names` on {host}, or `tern cluster status` to \
+             see the members of a cluster"
+        )));
+    }
     if let Some(url) = &common.url {
         eprintln!("note: this command lists the nodes of this machine, not of {url}");
     }
