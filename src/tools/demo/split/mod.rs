@@ -30,6 +30,8 @@ use crate::fleet::{Fleet, FleetConfig, FleetEvent};
 
 /// Index of the node that the partition isolates.
 const ALONE: usize = 2;
+/// Index of the device that restarts when the partition begins. Only the isolated node hears it.
+const RESTARTS: usize = 3;
 /// Number of simulated devices.
 const DEVICES: u8 = 6;
 /// Duration of the network partition.
@@ -121,6 +123,7 @@ fn explain(output: Output) -> Result<(), DemoError> {
     let text = format!(
         "Three nodes are one server. In half a minute, node n3 loses its links to n1 and n2 for\n\
          {seconds} seconds. Its gateway stays, so both sides go on taking readings.\n\
+         A device that only n3 hears restarts, and has to join there.\n\
          Then devices, gateways and an MQTT client count what was lost: it must be nothing.\n"
     );
     output.note(&text, &json!({"note": "starting", "nodes": NODES, "seconds": seconds}))
@@ -254,7 +257,10 @@ impl SplitDemo {
                 let seconds = CUT.as_secs();
                 let text = format!("n3 IS CUT OFF from n1 and n2 for {seconds} seconds");
                 self.note(&text, "cut off")?;
-                self.output.heads("n1 and n2 report:", "n3 reports:")
+                self.output.heads("n1 and n2 report:", "n3 reports:")?;
+                self.sensors[RESTARTS].joined = false;
+                let name = &self.sensors[RESTARTS].name;
+                self.say(ALONE, &format!("{name}: RESTARTS, and asks to join"))
             }
             Stage::Warm { .. } if self.count_at <= now => {
                 self.count_at = now + COUNT_EVERY;
@@ -304,7 +310,7 @@ impl SplitDemo {
         let pace = if is_warm { PACE } else { PACE_BEFORE };
         let all_joined = self.sensors.iter().all(|sensor| sensor.joined);
         for sensor in self.sensors.iter_mut().filter(|sensor| sensor.next <= now) {
-            if !all_joined && sensor.joined {
+            if !is_warm && !all_joined && sensor.joined {
                 continue;
             }
             if !sensor.joined {
@@ -342,32 +348,45 @@ impl SplitDemo {
                     return self.show_ack(node, &frame.phy_payload);
                 }
             }
-            FleetEvent::Device { dev_eui, effect } => self.follow(dev_eui, &effect),
-            FleetEvent::Refused { .. }
-            | FleetEvent::Decided { .. }
-            | FleetEvent::Dropped { .. } => {}
+            FleetEvent::Device { dev_eui, effect } => self.follow(dev_eui, &effect)?,
+            FleetEvent::Refused { dev_eui, .. } => {
+                // A device cannot join while the receive windows of its last frame are open.
+                let sensor = &mut self.sensors[RESTARTS];
+                if sensor.dev_eui == dev_eui && !sensor.joined {
+                    sensor.next = self.clock.now().instant;
+                }
+            }
+            FleetEvent::Decided { .. } | FleetEvent::Dropped { .. } => {}
         }
         Ok(())
     }
 
-    fn follow(&mut self, dev_eui: DevEui, effect: &DeviceEffect) {
+    fn follow(&mut self, dev_eui: DevEui, effect: &DeviceEffect) -> Result<(), DemoError> {
         let find = |sensor: &Sensor| sensor.dev_eui == dev_eui;
-        let Some(number) = self.sensors.iter().position(find) else { return };
+        let Some(number) = self.sensors.iter().position(find) else { return Ok(()) };
         let now = self.clock.now().instant;
+        let cut_off = is_alone(number) && matches!(self.stage, Stage::Cut { .. });
+        let latest = self.addresses.iter().rfind(|(_, device)| *device == dev_eui);
+        let session = latest.map(|(dev_addr, _)| *dev_addr).unwrap_or_default();
         match effect {
             DeviceEffect::Joined { dev_addr, .. } => {
                 self.addresses.push((*dev_addr, dev_eui));
                 self.sensors[number].joined = true;
-                if self.sensors.iter().all(|sensor| sensor.joined) {
+                let all_joined = self.sensors.iter().all(|sensor| sensor.joined);
+                if all_joined && matches!(self.stage, Stage::Warm { .. }) {
                     self.take_turns(now);
+                }
+                if cut_off {
+                    self.stats.activated_alone(*dev_addr);
+                    let name = &self.sensors[number].name;
+                    self.say(ALONE, &format!("{name}: HAS JOINED without a majority"))?;
                 }
             }
             DeviceEffect::Transmit { sent: Sent::Data { fcnt, .. }, frame } => {
-                let cut_off = is_alone(number) && matches!(self.stage, Stage::Cut { .. });
-                self.stats.sent(now, (dev_eui, *fcnt), &frame.phy_payload, cut_off);
+                self.stats.sent(now, (session, *fcnt), &frame.phy_payload, cut_off);
             }
             DeviceEffect::Done { fcnt, acked: true, .. } => {
-                self.stats.acknowledged(now, dev_eui, *fcnt);
+                self.stats.acknowledged(now, session, *fcnt);
             }
             DeviceEffect::Transmit { .. }
             | DeviceEffect::Judged(_)
@@ -380,6 +399,7 @@ impl SplitDemo {
             | DeviceEffect::Status(_)
             | DeviceEffect::Done { .. } => {}
         }
+        Ok(())
     }
 
     /// Prints a line when the given node's gateway transmits an acknowledgement to a device.
@@ -418,9 +438,9 @@ impl SplitDemo {
     /// Records an MQTT uplink event in the demo's statistics.
     fn take(&mut self, event: Option<&Event>) {
         let Some(event) = event.filter(|event| event.kind == "up") else { return };
-        if let Ok(dev_eui) = event.text("/deviceInfo/devEui").parse() {
+        if let Ok(dev_addr) = event.text("/devAddr").parse() {
             let now = self.clock.now().instant;
-            self.stats.arrived(now, dev_eui, event.fcnt(), event.text("/deduplicationId"));
+            self.stats.arrived(now, dev_addr, event.fcnt(), event.text("/deduplicationId"));
         }
     }
 
@@ -460,6 +480,7 @@ mod tests {
         assert_eq!(counts, [1, 1, 1, 1, 2, 1]);
         let alone: Vec<_> = (0..6).filter(|number| is_alone(*number)).collect();
         assert_eq!(alone, [1, 3, 5]);
+        assert!(is_alone(RESTARTS));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
-use lorawan::{DevAddr, DevEui, Frame};
+use lorawan::{DevAddr, Frame};
 use serde_json::{Value, json};
 
 /// The time that a device needs to send an uplink and wait for the acknowledgement. An uplink sent
@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 /// partition.
 const EXCHANGE: Duration = Duration::from_secs(3);
 
-/// Identifies an uplink by DevEUI and frame counter.
-type Key = (DevEui, u32);
+/// Identifies an uplink by DevAddr and frame counter, which starts anew with each join.
+type Key = (DevAddr, u32);
 
 /// The history of one uplink that carries a sensor reading.
 #[derive(Debug, Default)]
@@ -47,6 +47,8 @@ pub(super) struct SplitStats {
     f_cnts_reused: usize,
     /// The time at which the network partition healed.
     joined_at: Option<Instant>,
+    /// The sessions that began on the isolated side of the network partition.
+    local_sessions: BTreeSet<DevAddr>,
 }
 
 /// A snapshot of the demo's statistics.
@@ -62,6 +64,10 @@ pub(super) struct Counts {
     /// Number of confirmed uplinks that the isolated node acknowledged while the network was
     /// partitioned. Uplinks sent in the last few seconds before the network recovered are excluded.
     pub(super) acknowledged: usize,
+    /// Number of join-accepts that devices received from the isolated node.
+    pub(super) joins: usize,
+    /// Number of uplinks in the sessions of these joins that reached the MQTT subscriber.
+    pub(super) after_join: usize,
     /// Number of delayed uplinks. An uplink is counted as delayed if it was sent on the minority
     /// side of the partition and reached the MQTT subscriber only after the network recovered.
     pub(super) late: usize,
@@ -85,14 +91,14 @@ impl SplitStats {
     pub(super) fn sent(
         &mut self,
         now: Instant,
-        (dev_eui, fcnt): (DevEui, u32),
+        (dev_addr, fcnt): (DevAddr, u32),
         frame: &Bytes,
         cut_off: bool,
     ) {
         let confirmed = matches!(Frame::parse(frame), Ok(Frame::Data(data)) if data.confirmed);
         let new = || UplinkHistory { confirmed, sent_at: now, cut_off, ..UplinkHistory::default() };
-        self.readings.entry((dev_eui, fcnt)).or_insert_with(new);
-        self.frames.insert(frame.clone(), (dev_eui, fcnt));
+        self.readings.entry((dev_addr, fcnt)).or_insert_with(new);
+        self.frames.insert(frame.clone(), (dev_addr, fcnt));
     }
 
     /// Records that a gateway has forwarded an uplink and the given node has accepted it.
@@ -104,15 +110,15 @@ impl SplitStats {
     }
 
     /// Records that a device has received the acknowledgement for an uplink.
-    pub(super) fn acknowledged(&mut self, now: Instant, dev_eui: DevEui, fcnt: u32) {
-        if let Some(reading) = self.readings.get_mut(&(dev_eui, fcnt)) {
+    pub(super) fn acknowledged(&mut self, now: Instant, dev_addr: DevAddr, fcnt: u32) {
+        if let Some(reading) = self.readings.get_mut(&(dev_addr, fcnt)) {
             reading.acknowledged_at.get_or_insert(now);
         }
     }
 
     /// Records an uplink event that the MQTT subscriber has received.
-    pub(super) fn arrived(&mut self, now: Instant, dev_eui: DevEui, fcnt: u32, id: &str) {
-        let reading = self.readings.entry((dev_eui, fcnt)).or_default();
+    pub(super) fn arrived(&mut self, now: Instant, dev_addr: DevAddr, fcnt: u32, id: &str) {
+        let reading = self.readings.entry((dev_addr, fcnt)).or_default();
         reading.events.insert(id.to_owned());
         reading.arrived_at.get_or_insert(now);
     }
@@ -123,6 +129,11 @@ impl SplitStats {
         let Ok(Frame::Data(data)) = Frame::parse(frame) else { return };
         let first = self.downlinks.entry((data.dev_addr, data.fcnt)).or_insert(frame.clone());
         self.f_cnts_reused += usize::from(first != frame);
+    }
+
+    /// Records that a device has joined on the isolated side of the network partition.
+    pub(super) fn activated_alone(&mut self, dev_addr: DevAddr) {
+        self.local_sessions.insert(dev_addr);
     }
 
     /// Records that the network partition has healed.
@@ -137,9 +148,9 @@ impl SplitStats {
 
     /// Returns whether every device has received at least `least` acknowledgements.
     pub(super) fn is_warm(&self, devices: usize, least: usize) -> bool {
-        let mut acknowledged = BTreeMap::<DevEui, usize>::new();
-        for ((dev_eui, _), reading) in &self.readings {
-            *acknowledged.entry(*dev_eui).or_default() +=
+        let mut acknowledged = BTreeMap::<DevAddr, usize>::new();
+        for ((dev_addr, _), reading) in &self.readings {
+            *acknowledged.entry(*dev_addr).or_default() +=
                 usize::from(reading.acknowledged_at.is_some());
         }
         acknowledged.len() == devices && acknowledged.values().all(|count| *count >= least)
@@ -148,7 +159,10 @@ impl SplitStats {
     /// Computes the statistics for the demo so far.
     pub(super) fn counts(&self) -> Counts {
         let mut counts = Counts { f_cnts_reused: self.f_cnts_reused, ..Counts::default() };
-        for reading in self.readings.values() {
+        counts.joins = self.local_sessions.len();
+        for ((dev_addr, _), reading) in &self.readings {
+            let is_local = self.local_sessions.contains(dev_addr);
+            counts.after_join += usize::from(is_local && !reading.events.is_empty());
             counts.sent += 1;
             counts.accepted += usize::from(!reading.takers.is_empty());
             counts.both += usize::from(reading.takers.len() > 1);
@@ -181,6 +195,8 @@ impl Counts {
             "accepted": self.accepted,
             "confirmedWhileCutOff": self.confirmed_alone,
             "acknowledgedWhileCutOff": self.acknowledged,
+            "joinedWhileCutOff": self.joins,
+            "deliveredAfterJoin": self.after_join,
             "late": self.late,
             "heardByBothSides": self.both,
             "duplicate": self.duplicate,
@@ -190,7 +206,7 @@ impl Counts {
     }
 
     /// Formats the statistics as a human-readable table.
-    pub(super) fn table(&self) -> [String; 7] {
+    pub(super) fn table(&self) -> [String; 8] {
         let row = |name: &str, count: usize, what: &str| format!("{name:<28}{count:>5}   {what}");
         let acknowledged =
             format!("of {} confirmed readings that only n3 heard", self.confirmed_alone);
@@ -198,11 +214,13 @@ impl Counts {
             "buffered by n3, delivered within {:.1} s of the return",
             self.caught_up.as_secs_f64()
         );
+        let joins = format!("by n3 alone; {} readings since then were delivered", self.after_join);
         let both = format!("although nodes on both sides took {} of the readings", self.both);
         [
             row("sent", self.sent, "readings, by the devices"),
             row("accepted", self.accepted, "from a gateway, by a node"),
             row("acknowledged while cut off", self.acknowledged, &acknowledged),
+            row("joined while cut off", self.joins, &joins),
             row("late", self.late, &late),
             row("duplicate", self.duplicate, &both),
             row("lost", self.lost, "readings that no MQTT event has delivered"),
@@ -227,7 +245,7 @@ impl Counts {
 mod tests {
     use super::*;
 
-    const DEVICE: DevEui = DevEui::from_be_bytes([1; 8]);
+    const DEVICE: DevAddr = DevAddr::from_be_bytes([1; 4]);
 
     /// Builds a test frame with frame counter 7. The payload is not encrypted, and the MIC is
     /// invalid.
@@ -275,6 +293,18 @@ mod tests {
         stats.joined(Instant::from_millis(5_000));
         let seen = stats.counts();
         assert_eq!((seen.confirmed_alone, seen.acknowledged), (2, 1));
+    }
+
+    #[test]
+    fn a_new_session_counts_its_frames_anew() {
+        let (mut stats, new) = (SplitStats::default(), DevAddr::from_be_bytes([2; 4]));
+        stats.arrived(Instant::ZERO, DEVICE, 7, "a");
+        stats.activated_alone(new);
+        stats.sent(Instant::ZERO, (new, 7), &frame(0x80, 1), true);
+        assert_eq!((stats.counts().lost, stats.counts().after_join), (1, 0));
+        stats.arrived(Instant::ZERO, new, 7, "b");
+        let seen = stats.counts();
+        assert_eq!((seen.joins, seen.after_join, seen.failure()), (1, 1, None));
     }
 
     #[test]
