@@ -297,8 +297,8 @@ fn what_is_said_of_a_cluster() {
     let [n1, mut n2] = cluster_of();
     let output = n1.run(&["cluster", "status"]);
     let note = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(note.contains("two are less available than one"), "{note}");
-    eventually("the joiner says it", SOON, || n2.log().contains("less available").then_some(()));
+    assert!(note.contains("serves devices but commits nothing"), "{note}");
+    eventually("the joiner says it", SOON, || n2.log().contains("commits nothing").then_some(()));
     n2.kill();
     eventually("it is missed", SOON, || {
         let said = n1.ok(&["cluster", "status"]);

@@ -12,9 +12,9 @@ use crate::identity::{NodeKey, NodeName};
 /// Message shown to the operator after a node has joined a cluster.
 pub const JOINED: &str = "Join the cluster successfully.";
 /// What the operator is told when a cluster has, or is about to have, two voters.
-pub const TWO_VOTERS: &str = "two members: if either is away nothing can be committed, so two are \
-    less available than one; add a third, which can be a small machine that only votes \
-    (node.witness)";
+pub const TWO_VOTERS: &str = "two members: while either is away, the other serves devices but \
+    commits nothing, so changes and downlinks of applications wait; add a third, which can be a \
+    small machine that only votes (node.witness)";
 /// Message shown to the operator after a node has left the cluster.
 pub const LEFT: &str = "Leave the cluster successfully.";
 /// Message shown to the operator after a member has been removed.

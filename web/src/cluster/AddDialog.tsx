@@ -60,8 +60,8 @@ export function AddDialog({ voters, onClose }: { voters: number; onClose: () => 
         </Notice>
         {voters === 1 && (
           <Notice tone="warning" title="Two voters need each other">
-            While either is away, nothing can be committed. Add a third node, which can be a
-            witness: a small machine that only votes.
+            While either is away, the other serves devices but refuses changes. Add a third node,
+            which can be a witness: a small machine that only votes.
           </Notice>
         )}
         {found && (
