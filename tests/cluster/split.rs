@@ -121,6 +121,7 @@ fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
     let output = nodes[0].run(&["cluster", "status"]);
     let notes = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(notes.contains("no quorum") && notes.contains("2 frames wait"), "{notes}");
+    assert!(notes.contains("works: joins") && notes.contains("waits: ADR"), "{notes}");
     let (_, split) = nodes[0].call("GET", "/api/v1/cluster/partitions", "");
     assert_eq!(split["partitioned"], true, "{split}");
     assert_eq!(split["cliques"], serde_json::json!([[name(1)]]));

@@ -54,6 +54,11 @@ testAlone('both sides show a split, and the smaller one what waits on it', async
   await page.getByText('This node reaches 1 of 3 voters, and a change needs 2.').waitFor();
   const sent = radio.send(device, { hex: 'c0ffee' });
   await page.getByText(`1 frame waits on ${n1.name}`).waitFor();
+  const works = page.getByRole('list', { name: 'Works on this node' });
+  const waits = page.getByRole('list', { name: 'Waits for the majority' });
+  await works.getByText('Joins (no join waits to be committed).').waitFor();
+  await waits.getByText('Queued downlinks of applications').waitFor();
+  assert.doesNotMatch(await works.innerText(), /MQTT|integrations/);
   assert.ok(await page.getByRole('button', { name: 'Add a node' }).isDisabled());
   await assertAccessible(page);
   await majority.getByText('Survives no further failure').waitFor();
@@ -64,6 +69,7 @@ testAlone('both sides show a split, and the smaller one what waits on it', async
 
   await world.cluster.heal();
   await page.getByText('Survives one more failure').waitFor();
+  await works.waitFor({ state: 'detached' });
   await page.getByText('1 frame waits').waitFor({ state: 'detached' });
   await majority.goto(`${n3.url}#/devices/${device.devEui}`);
   await majority.getByRole('table', { name: 'Events' }).getByText('c0ffee').waitFor();

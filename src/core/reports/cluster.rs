@@ -72,6 +72,10 @@ pub struct ClusterInfo {
     pub members: Vec<MemberInfo>,
     /// Advice for the operator about the state of the cluster.
     pub advice: Vec<String>,
+    /// What works on the responding node without a quorum; empty with a quorum.
+    pub works: Vec<String>,
+    /// What waits on the responding node for a quorum; empty with a quorum.
+    pub waits: Vec<String>,
 }
 
 /// Statistics on the uplinks that a node buffers on disk while the cluster is unable to commit

@@ -34,6 +34,10 @@ pub struct ClusterMembers {
     pub members: Vec<MemberDetails>,
     /// Advice for the operator about the state of the cluster.
     pub advice: Vec<String>,
+    /// What works on the responding node without a quorum; empty with a quorum.
+    pub works: Vec<String>,
+    /// What waits on the responding node for a quorum; empty with a quorum.
+    pub waits: Vec<String>,
 }
 
 /// One member: what the responding node knows about it, and what it reports itself.

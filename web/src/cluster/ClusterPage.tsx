@@ -19,6 +19,7 @@ import { AddDialog } from './AddDialog.tsx';
 import { BackupDialog } from './BackupDialog.tsx';
 import { ClusterTabs } from './ClusterTabs.tsx';
 import { Picture } from './Picture.tsx';
+import { Services } from './Services.tsx';
 import { FreeDisk, FreeMemory, MemberName, role, StateBadge, UNKNOWN } from './status.tsx';
 import { useCluster } from './useCluster.ts';
 import { type Cluster, type Member, memberProblems, verdict } from './verdict.ts';
@@ -109,6 +110,7 @@ function Status({ cluster }: { cluster: Cluster }) {
           {text}
         </Notice>
       </div>
+      <Services cluster={cluster} />
       <div class="columns">
         <Card title="Who hears whom">
           <Picture cluster={cluster} />

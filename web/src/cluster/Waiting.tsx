@@ -37,11 +37,7 @@ export function Waiting({ cluster, member }: { cluster: Cluster; member: Member 
   if (!kept || (kept.frames === 0 && cluster.quorum)) return null;
   const joins = kept.joins > 0 && ` Joins answered without a majority: ${number(kept.joins)}.`;
   if (kept.frames === 0) {
-    return (
-      <Notice title={<>No frame waits on {name} yet</>}>
-        It goes on answering its devices, and keeps their frames on disk.{joins}
-      </Notice>
-    );
+    return <Notice title={<>No frame waits on {name} yet</>}>{joins}</Notice>;
   }
   const waits = count(kept.frames, 'frame waits', 'frames wait');
   return (
@@ -53,7 +49,7 @@ export function Waiting({ cluster, member }: { cluster: Cluster; member: Member 
       }
     >
       The oldest came <Ago time={kept.since} />. Acknowledged to devices:{' '}
-      {number(kept.acknowledged)}. They are on disk, and become events when a majority takes them.
+      {number(kept.acknowledged)}. They become events when a majority takes them.
       {joins}
     </Notice>
   );

@@ -24,6 +24,10 @@ export function memberLink(member: Pick<Member, 'name'>): string {
   return `#/cluster/${encodeURIComponent(member.name)}`;
 }
 
+const TWO_WAYS_OUT =
+  'Bring the missing voter back and then add a witness. If it is lost for good, give it up: ' +
+  'run “tern cluster recover” on the voter that is left.';
+
 /** How many more failures the cluster survives, and why. */
 export function verdict(cluster: Cluster): Verdict {
   const voters = cluster.members.filter((member) => member.votes);
@@ -35,11 +39,8 @@ export function verdict(cluster: Cluster): Verdict {
       running >= needed
         ? `This node reaches ${votes}, but they have no leader yet.`
         : `This node reaches ${votes}, and a change needs ${needed}.`;
-    return {
-      tone: 'bad',
-      title: 'No majority',
-      text: `${text} Frames are kept on disk meanwhile.`,
-    };
+    const remedy = voters.length === 2 && running < needed ? ` ${TWO_WAYS_OUT}` : '';
+    return { tone: 'bad', title: 'No majority', text: text + remedy };
   }
   if (cluster.members.length <= 1) {
     const text = 'With three nodes, the network goes on when one of them fails.';

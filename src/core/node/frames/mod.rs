@@ -14,3 +14,4 @@ pub(crate) mod new_sessions;
 pub(crate) mod no_quorum;
 pub(crate) mod notices;
 pub(crate) mod provisional;
+mod services;

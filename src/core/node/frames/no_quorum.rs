@@ -107,16 +107,7 @@ impl QuorumLoss {
         }
         info.no_quorum_since = self.since.filter(|_| !info.quorum);
         if !info.quorum {
-            let waits = match stats.frames {
-                0 => "no frame waits yet".to_owned(),
-                1 => "1 frame waits".to_owned(),
-                many => format!("{many} frames wait"),
-            };
-            info.advice.push(format!(
-                "this node still takes frames, acknowledges them with its reserved frame \
-                         counters and buffers them: {waits}; they become events when the majority \
-                         is back"
-            ));
+            super::services::describe(cx, &mut info);
         }
         info
     }

@@ -274,6 +274,8 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
     ("writtenAt", r#""2026-11-20T12:00:00Z""#),
     ("version", r#""0.4.0""#),
     ("votes", "true"),
+    ("waits", "[]"),
+    ("works", "[]"),
     ("history.resolution", r#""hour""#),
     ("history.level", "true"),
     ("history.times", r#"["2026-11-20T11:00:00Z", "2026-11-20T12:00:00Z"]"#),

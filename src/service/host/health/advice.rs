@@ -15,7 +15,12 @@ pub(crate) fn about_members(members: &[MemberInfo], quorum: bool) -> Vec<String>
                     cluster recover`";
         advice.push(text.to_owned());
     }
-    if members.iter().filter(|one| one.schema != SchemaCopy::Ram.name()).count() == 2 {
+    if !quorum && members.iter().filter(|one| one.votes).count() == 2 {
+        let text = "two voters have two ways out: bring the missing one back and then add a \
+                    witness (node.witness), or give it up with `tern cluster recover` on the voter \
+                    that is left";
+        advice.push(text.to_owned());
+    } else if members.iter().filter(|one| one.schema != SchemaCopy::Ram.name()).count() == 2 {
         advice.push(TWO_VOTERS.to_owned());
     }
     let joining = MemberStatus::Joining.name();
@@ -51,6 +56,8 @@ mod tests {
         let member = MemberInfo::default;
         assert!(about_members(&[member()], true).is_empty());
         assert!(about_members(&[member(), member()], true)[0].contains("add a third"));
+        let voter = || MemberInfo { votes: true, ..member() };
+        assert!(about_members(&[voter(), voter()], false)[1].contains("two ways out"));
         let three = [member(), member(), member()];
         assert!(about_members(&three, false)[0].contains("no quorum"));
         let (status, name) = ("joining".to_owned(), "n4@wrong".to_owned());

@@ -484,6 +484,11 @@ fn finish(message: &str, info: &Reply<ClusterInfo>, out: &Printer) -> Result<(),
 /// Prints the server's advice to standard error, so that the advice does not disturb programs that
 /// parse standard output.
 fn advise(info: &ClusterInfo) {
+    for (label, texts) in [("works", &info.works), ("waits", &info.waits)] {
+        for text in texts {
+            eprintln!("{label}: {}", clean(text));
+        }
+    }
     for text in &info.advice {
         eprintln!("note: {}", clean(text));
     }

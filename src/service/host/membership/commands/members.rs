@@ -169,6 +169,8 @@ impl<W: World> MembershipApi<W> {
             failure_tolerance: tolerance.unwrap_or(0),
             members: reported.iter().map(with_alerts).collect(),
             advice: cluster.advice,
+            works: cluster.works,
+            waits: cluster.waits,
         })
     }
 
