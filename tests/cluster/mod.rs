@@ -21,6 +21,7 @@ mod join;
 mod kills;
 mod leave;
 mod listen;
+mod local_delivery;
 mod members;
 mod merge;
 mod migration;

@@ -52,12 +52,12 @@ pub use link::{
 };
 pub use local_join::{JoinLane, LOCAL_NONCE_WINDOW};
 pub use machine::{
-    AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferStats,
-    BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect,
-    FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace, GATEWAY_DELAY_DEFAULT,
-    GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView, LogCode, LogEvent, LogLevel,
-    Mac, MacConfig, Milestone, MulticastRequest, MulticastTurn, NotSent, Owner, PersistedFCnt,
-    ReceptionTrace, SessionView, TurnGateway, UplinkContent, UplinkError, WrongPlan,
+    AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferPosition,
+    BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix,
+    Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
+    GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView, LogCode,
+    LogEvent, LogLevel, Mac, MacConfig, Milestone, MulticastRequest, MulticastTurn, NotSent, Owner,
+    PersistedFCnt, ReceptionTrace, SessionView, TurnGateway, UplinkContent, UplinkError, WrongPlan,
 };
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;

@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 
 use clock::WallTime;
+use mac::BufferPosition;
 use reports::Metric;
 use reports::metrics::{catalog, number};
 use secrets::Vault;
+use store::held_events::HeldEvent;
 use store::integrations::Integration;
-use store::{Feature, NodeId, State};
+use store::{Feature, Id, NodeId, SiteName, State};
 
 use crate::context::Context;
+use crate::frames::{local_records, provisional};
 
 /// A node that leads or delivers, at one moment.
 #[derive(Clone, Debug)]
@@ -24,6 +27,8 @@ pub struct DeliveryView {
     pub leads: bool,
     /// The nodes that can deliver; empty during an upgrade, when the leader delivers everything.
     pub servers: BTreeSet<NodeId>,
+    /// Its site, while it has no quorum. It then owns no integration.
+    pub cut_off_site: Option<SiteName>,
 }
 
 impl DeliveryView {
@@ -31,10 +36,70 @@ impl DeliveryView {
     pub fn owns(&self, one: &Integration) -> bool {
         if self.servers.is_empty() { self.leads } else { one.progress.owner == Some(self.node) }
     }
+
+    /// Returns whether this node sends early copies of events to an integration.
+    pub fn delivers_locally(&self, one: &Integration) -> bool {
+        one.site.is_some() && one.site == self.cut_off_site && !one.is_paused
+    }
+}
+
+/// One read of the buffered uplinks.
+#[derive(Debug, Default)]
+pub struct BufferedEvents {
+    /// The uplinks that were read, of any application.
+    pub visited: Vec<BufferPosition>,
+    /// The events that this node delivers.
+    pub events: Vec<HeldEvent>,
+    /// Number of uplinks whose event has no final id yet.
+    pub skipped: usize,
+}
+
+pub(crate) fn buffered_events(
+    cx: &Context,
+    application: Id,
+    after: Option<BufferPosition>,
+    limit: usize,
+) -> BufferedEvents {
+    let mut page = BufferedEvents::default();
+    for (position, primary, accept) in cx.mac.buffered_after(after).take(limit) {
+        page.visited.push(position);
+        let peer_delivers = primary != cx.node
+            && cx.peers.serves(primary)
+            && cx.state.member_site(primary) == cx.rules.site;
+        let device = cx.state.device(accept.dev_eui);
+        let is_own = device.is_some_and(|device| device.application_id == application);
+        // A retransmission has the id of the committed event, but another time.
+        if peer_delivers || !is_own || local_records::is_last_committed(cx, &accept) {
+            continue;
+        }
+        // The id follows from the session epoch, which the log chooses for a restarted device.
+        if accept.f_cnt_reset {
+            page.skipped += 1;
+        } else if let Some(record) = provisional::record_of(cx, &accept) {
+            let (decoded, awaits_codec) = (accept.decoded, accept.awaits_codec);
+            page.events.push(HeldEvent { record, decoded, awaits_codec });
+        }
+    }
+    page
+}
+
+fn cut_off_view(cx: &Context) -> Option<DeliveryView> {
+    let site = cx.rules.site.filter(|_| cx.peers.is_serving() && !cx.has_left)?;
+    cx.state.integrations().any(|one| one.site == Some(site)).then(|| DeliveryView {
+        node: cx.node,
+        state: cx.state.clone(),
+        vault: cx.vault.clone(),
+        leads: false,
+        servers: BTreeSet::new(),
+        cut_off_site: Some(site),
+    })
 }
 
 pub(crate) fn delivery_view(cx: &Context) -> Option<DeliveryView> {
-    let leader = cx.leader.filter(|_| !cx.halted)?;
+    if cx.halted {
+        return None;
+    }
+    let Some(leader) = cx.leader else { return cut_off_view(cx) };
     let leads = leader == cx.node;
     let is_spread = cx.state.supports(Feature::SpreadDelivery);
     let owns = |integration: &Integration| is_spread && integration.progress.owner == Some(cx.node);
@@ -56,6 +121,7 @@ pub(crate) fn delivery_view(cx: &Context) -> Option<DeliveryView> {
         vault: cx.vault.clone(),
         leads,
         servers,
+        cut_off_site: None,
     })
 }
 

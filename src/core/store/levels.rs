@@ -177,8 +177,8 @@ features! {
         NoteConflicts: "keeping a note that has lost to another across a split",
         /// Every member can be the owner of an integration.
         SpreadDelivery: "integrations on all nodes",
-        /// The command `SetMemberSite`, and [`crate::model::Gateway::site`].
-        Sites: "sites of nodes and gateways",
+        /// The command `SetMemberSite`, and the `site` of a gateway or an integration.
+        Sites: "sites of nodes, gateways and integrations",
         /// [`crate::redecode`].
         Redecode: "decoding stored uplinks anew for an integration",
         /// [`crate::model::MqttAccount::is_strict`].

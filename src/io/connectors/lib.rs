@@ -43,6 +43,29 @@ impl Connector for Connectors {
         target: &Target,
         downlinks: Option<DownlinkSink>,
     ) -> Box<dyn TargetClient> {
+        let id_suffix = if downlinks.is_some() { "" } else { "test" };
+        self.client_with(one, target, downlinks, id_suffix)
+    }
+
+    fn local_client(
+        &self,
+        one: &Integration,
+        target: &Target,
+        node: store::NodeId,
+    ) -> Box<dyn TargetClient> {
+        // An MQTT broker may refuse a client id of more than 23 bytes.
+        self.client_with(one, target, None, &format!("n{:x}", node.0 & 0xFFFF))
+    }
+}
+
+impl Connectors {
+    fn client_with(
+        &self,
+        one: &Integration,
+        target: &Target,
+        downlinks: Option<DownlinkSink>,
+        id_suffix: &str,
+    ) -> Box<dyn TargetClient> {
         let server = match Server::new(target, !one.is_trusted && !self.allows_private) {
             Ok(server) => server,
             Err(why) => return Box::new(Unusable(why)),
@@ -53,7 +76,7 @@ impl Connector for Connectors {
                 Box::new(http::Http::new(server, proxy))
             }
             Kind::PostgreSql => Box::new(postgres::Postgres::new(server)),
-            Kind::Mqtt => Box::new(mqtt::Mqtt::new(server, one, downlinks)),
+            Kind::Mqtt => Box::new(mqtt::Mqtt::new(server, one, downlinks, id_suffix)),
             Kind::Amqp => Box::new(amqp::Amqp::new(server)),
             Kind::Kafka => Box::new(kafka::Kafka::new(server)),
         }

@@ -57,12 +57,16 @@ struct Link {
 }
 
 impl Mqtt {
-    /// Without `downlinks` it is a test, which must not take over the session.
-    pub(crate) fn new(server: Server, one: &Integration, downlinks: Option<DownlinkSink>) -> Self {
+    /// `id_suffix` keeps a test or a local delivery from taking over the owner's session.
+    pub(crate) fn new(
+        server: Server,
+        one: &Integration,
+        downlinks: Option<DownlinkSink>,
+        id_suffix: &str,
+    ) -> Self {
         let url = &server.url;
         let own = || format!("tern{}", hex::encode(&one.id.0[..7]));
-        let id = url.query.get("client_id").cloned().unwrap_or_else(own);
-        let id = if downlinks.is_some() { id } else { id + "test" };
+        let id = url.query.get("client_id").cloned().unwrap_or_else(own) + id_suffix;
         let version = if url.query.get("version").is_some_and(|it| it != "5") {
             Version::V311
         } else {

@@ -74,6 +74,7 @@ function commandOf(one: Integration): string {
     'command-topic': one.commandTopic,
     'target-timeout': one.timeoutSeconds > 0 && String(one.timeoutSeconds),
     strict: one.isStrict && 'true',
+    site: one.site ?? '',
   } as const;
   if (one.id) return tern('integration update', [one.id], options);
   return tern('integration add', [one.name], {
@@ -84,7 +85,8 @@ function commandOf(one: Integration): string {
   });
 }
 
-type Bind = ReturnType<typeof useValues<Omit<Integration, 'events'> & { events: string }>>['bind'];
+type Values = Omit<Integration, 'events' | 'site'> & { events: string; site: string };
+type Bind = ReturnType<typeof useValues<Values>>['bind'];
 
 function FieldsOfKind({ kind, bind }: { kind: Kind; bind: Bind }) {
   return (
@@ -140,6 +142,11 @@ function FieldsOfKind({ kind, bind }: { kind: Kind; bind: Bind }) {
 function ConnectionFields({ bind }: { bind: Bind }) {
   return (
     <>
+      <TextField
+        label="Site"
+        hint="Nodes with this node.site deliver uplinks also without a quorum."
+        {...bind('site')}
+      />
       <NumberField
         label="Timeout in seconds"
         hint="0 means 30 s."
@@ -180,7 +187,11 @@ export function IntegrationDialog(props: {
 }) {
   const { applicationId, old, onClose } = props;
   const opened = old?.integration ?? { ...BLANK, applicationId };
-  const { values, bind } = useValues({ ...opened, events: opened.events.join(', ') });
+  const { values, bind } = useValues<Values>({
+    ...opened,
+    events: opened.events.join(', '),
+    site: opened.site ?? '',
+  });
   const events = values.events.split(/[\s,;]+/).filter(Boolean);
   const integration = withoutUnused({ ...values, events });
   const save = async () => {

@@ -7,6 +7,7 @@
 //! owner that does not reach the target hands the integration on to the next node.
 
 mod device_queue;
+mod local;
 mod outcome;
 mod owners;
 mod scheduler;
@@ -21,6 +22,7 @@ use planted_bugs::Bug;
 use store::integrations::{DeliveryStep, Integration, Progress};
 use store::{Event, EventRecord, Feature, NodeId, State};
 
+pub use self::local::{LocalDelivery, LocalStep};
 pub use self::outcome::{Cause, Outcome};
 pub use self::owners::Owners;
 pub use self::scheduler::Request;

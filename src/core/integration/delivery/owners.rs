@@ -3,12 +3,15 @@
 //! The leader gives an integration without a serving owner to the node that has the fewest. It
 //! evens the numbers out only once after the serving nodes have changed. Otherwise it would take
 //! an integration away from the one node that reaches its target, again and again.
+//!
+//! An integration with a site goes to a node there. For the same reason, it returns there only once
+//! after its site, the leader or the serving nodes have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant};
 use store::integrations::{DeliveryStep, Integration};
-use store::{Id, NodeId};
+use store::{Id, NodeId, SiteName};
 
 /// An owner keeps its integrations if it serves again within this time.
 const GRACE: Duration = Duration::from_secs(1);
@@ -26,6 +29,8 @@ pub struct Owners {
     /// Since when each owner does not serve.
     absent: BTreeMap<NodeId, Instant>,
     appoint_at: Instant,
+    /// The integrations whose site had a serving node in the last round.
+    sited: BTreeSet<(Id, SiteName)>,
 }
 
 impl Owners {
@@ -35,6 +40,7 @@ impl Owners {
         now: Instant,
         (leader, servers): (NodeId, &BTreeSet<NodeId>),
         integrations: impl Iterator<Item = &'a Integration>,
+        site_of: impl Fn(NodeId) -> Option<SiteName>,
     ) -> Vec<(Id, DeliveryStep)> {
         if self.servers != *servers {
             (self.servers, self.changed_at) = (servers.clone(), Some(now));
@@ -44,8 +50,16 @@ impl Owners {
         }
         let mut owned: BTreeMap<_, _> = servers.iter().map(|node| (*node, Vec::new())).collect();
         let (before, mut homeless) = (core::mem::take(&mut self.absent), Vec::new());
+        let evens_out = self.changed_at.take_if(|at| now.since(*at) >= STABLE_FOR).is_some();
+        let is_away =
+            |one: &Integration, node: NodeId| one.site.is_some() && one.site != site_of(node);
+        let sited = core::mem::take(&mut self.sited);
         for one in integrations {
+            let site = one.site.filter(|_| servers.iter().any(|node| !is_away(one, *node)));
+            let returns = site.is_some_and(|site| evens_out || !sited.contains(&(one.id, site)));
+            self.sited.extend(site.map(|site| (one.id, site)));
             match one.progress.owner.map(|node| (node, owned.get_mut(&node))) {
+                Some((node, Some(_))) if returns && is_away(one, node) => homeless.push(one),
                 Some((_, Some(own))) => own.push(one),
                 Some((node, None)) => {
                     let since = before.get(&node).copied().unwrap_or(now);
@@ -55,10 +69,11 @@ impl Owners {
                 None => homeless.push(one),
             }
         }
-        let evens_out = self.changed_at.take_if(|at| now.since(*at) >= STABLE_FOR).is_some();
         let mut claims = Vec::new();
         while let Some(one) = homeless.pop().or_else(|| evens_out.then(|| spare(&mut owned))?) {
-            let least = owned.iter_mut().min_by_key(|(node, own)| (own.len(), **node != leader));
+            let least = owned
+                .iter_mut()
+                .min_by_key(|(node, own)| (is_away(one, **node), own.len(), **node != leader));
             let Some((node, own)) = least else { break };
             own.insert(0, one);
             claims.push((one.id, DeliveryStep::Claim(*node, one.progress.fence + 1)));
@@ -70,10 +85,13 @@ impl Owners {
     }
 }
 
-/// Takes an integration from a node that has two more than another.
+/// Takes an integration without a site from a node that has two more than another.
 fn spare<'a>(owned: &mut BTreeMap<NodeId, Vec<&'a Integration>>) -> Option<&'a Integration> {
     let fewest = owned.values().map(Vec::len).min()?;
-    owned.values_mut().filter(|own| own.len() > fewest + 1).max_by_key(|own| own.len())?.pop()
+    let full = owned.values_mut().filter(|own| own.len() > fewest + 1);
+    let movable = full.filter_map(|own| Some((own.iter().rposition(|it| it.site.is_none())?, own)));
+    let (last, own) = movable.max_by_key(|(_, own)| own.len())?;
+    Some(own.remove(last))
 }
 
 /// Returns the node to which `own` hands an integration on, if another one serves.

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use clock::{Duration, Instant, WallTime};
 use lorawan::DevEui;
+use store::held_events::HeldEvent;
 use store::integrations::{DeliveryStep, Integration, Progress};
-use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, NodeId};
+use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, NodeId, State};
 
 use super::scheduler::{Done, Scheduler};
-use super::{Cause, Outcome, Owners};
-use crate::target::Kind;
+use super::{Cause, LocalDelivery, LocalStep, Outcome, Owners};
+use crate::target::{Kind, Target};
 
 /// Each request takes so long.
 const TICK: Duration = Duration::from_millis(20);
@@ -30,6 +31,19 @@ fn device_of(record: &EventRecord) -> u8 {
     record.device.dev_eui.to_be_bytes()[0]
 }
 
+fn event(sequence: u64, device: u8) -> EventRecord {
+    let dev_eui = DevEui::from_be_bytes([device; 8]);
+    let (level, code) = (LogLevel::Info, LogCode::Unknown);
+    EventRecord {
+        sequence,
+        id: Id::default(),
+        time: WallTime::UNIX_EPOCH,
+        device: Arc::new(DeviceInfo { dev_eui, ..DeviceInfo::default() }),
+        event: Event::Log { level, code, description: String::new(), context: [].into() },
+        history: None,
+    }
+}
+
 impl Bench {
     fn new(kind: Kind) -> Self {
         let (scheduler, now) = (Scheduler::new(kind), Instant::from_secs(100));
@@ -40,17 +54,7 @@ impl Bench {
     fn push(&mut self, devices: impl IntoIterator<Item = u8>) {
         for device in devices {
             self.last_sequence += 1;
-            let dev_eui = DevEui::from_be_bytes([device; 8]);
-            let (level, code) = (LogLevel::Info, LogCode::Unknown);
-            let record = EventRecord {
-                sequence: self.last_sequence,
-                id: Id::default(),
-                time: WallTime::UNIX_EPOCH,
-                device: Arc::new(DeviceInfo { dev_eui, ..DeviceInfo::default() }),
-                event: Event::Log { level, code, description: String::new(), context: [].into() },
-                history: None,
-            };
-            self.scheduler.push(record, false);
+            self.scheduler.push(event(self.last_sequence, device), false);
         }
     }
 
@@ -210,9 +214,8 @@ fn only_a_failure_of_something_new_says_that_the_target_is_not_reached() {
     assert_eq!(bench.scheduler.unreached_since(), None, "it answers");
 }
 
-#[test]
-fn integrations_are_spread_and_evened_out_once_after_the_nodes_have_changed() {
-    let integration = |number| Integration {
+fn integration(number: u8) -> Integration {
+    Integration {
         id: Id([number; 16]),
         application_id: Id::default(),
         name: String::new(),
@@ -223,12 +226,17 @@ fn integrations_are_spread_and_evened_out_once_after_the_nodes_have_changed() {
         progress: Progress::default(),
         set_aside: None,
         redecode: None,
-    };
+        site: None,
+    }
+}
+
+#[test]
+fn integrations_are_spread_and_evened_out_once_after_the_nodes_have_changed() {
     let (mut all, mut owners) = ([0, 1, 2, 3, 4, 5].map(integration), Owners::default());
     let mut counts_at = |seconds, servers: &[u64]| {
         let servers = servers.iter().copied().map(NodeId).collect();
         let now = Instant::from_secs(seconds);
-        for (id, step) in owners.appoint(now, (NodeId(1), &servers), all.iter()) {
+        for (id, step) in owners.appoint(now, (NodeId(1), &servers), all.iter(), |_| None) {
             let DeliveryStep::Claim(node, _) = step else { panic!("{step:?}") };
             all[usize::from(id.0[0])].progress.owner = Some(node);
         }
@@ -240,4 +248,67 @@ fn integrations_are_spread_and_evened_out_once_after_the_nodes_have_changed() {
     assert_eq!(counts_at(4, &[1, 2]), [3, 3, 0]);
     assert_eq!(counts_at(5, &[1, 2, 3]), [3, 3, 0]);
     assert_eq!(counts_at(40, &[1, 2, 3]), [2, 2, 2]);
+}
+
+#[test]
+fn an_integration_returns_to_its_site_once_after_a_change() {
+    let site = store::SiteName::optional("north").unwrap();
+    let (mut one, mut owners) = (Integration { site, ..integration(1) }, Owners::default());
+    let mut claim_at = |seconds, owner: Option<u64>, servers: &[u64]| {
+        one.progress.owner = owner.map(NodeId);
+        let servers = servers.iter().copied().map(NodeId).collect();
+        let site_of = |node: NodeId| site.filter(|_| node == NodeId(2));
+        let (now, all) = (Instant::from_secs(seconds), core::iter::once(&one));
+        owners.appoint(now, (NodeId(1), &servers), all, site_of).pop().map(|(_, step)| step)
+    };
+    let claim = |node| Some(DeliveryStep::Claim(NodeId(node), 1));
+    assert_eq!(claim_at(1, None, &[1, 2]), claim(2));
+    assert_eq!(claim_at(2, Some(1), &[1, 2]), None, "node 2 has handed it on");
+    assert_eq!(claim_at(3, None, &[1]), claim(1));
+    assert_eq!(claim_at(4, Some(1), &[1, 2]), claim(2));
+}
+
+fn local(target: Target, next_event: u64) -> LocalDelivery {
+    let progress = Progress { next: 5, ..Progress::default() };
+    LocalDelivery::new(
+        Instant::ZERO,
+        &Integration { progress, ..integration(1) },
+        target,
+        next_event,
+    )
+}
+
+fn held(awaits_codec: bool) -> HeldEvent {
+    HeldEvent { record: event(0, 1), decoded: None, awaits_codec }
+}
+
+#[test]
+fn local_delivery_outwaits_an_election_sends_the_log_before_the_buffer_and_backs_off() {
+    let (mut local, state, at) =
+        (local(Target::default(), 6), State::default(), Instant::from_secs);
+    assert_eq!(local.poll(at(2), &state), LocalStep::Wait);
+    assert!(matches!(local.poll(at(3), &state), LocalStep::ReadLog(5, _)));
+    local.handle_log(vec![event(5, 1)]);
+    assert!(local.handle_uplink(held(false), None));
+    let (failed, taken) = (Cause::Unavailable.because("down"), Outcome::Delivered);
+    for (second, sequence, outcome) in [(3, 5, failed), (4, 5, taken.clone()), (5, 7, taken)] {
+        assert!(matches!(local.poll(at(second), &state), LocalStep::ReadBuffer(..)));
+        local.handle_buffer(at(second), &[], Vec::new());
+        let LocalStep::Send(request) = local.poll(at(second), &state) else { panic!("{second}") };
+        assert_eq!(request.events, [event(sequence, 1)]);
+        assert_eq!(local.handle_sent(at(second), request.id, vec![outcome]), 0);
+        if second == 3 {
+            assert_eq!(local.poll(at(3), &state), LocalStep::Wait);
+        }
+    }
+}
+
+#[test]
+fn local_delivery_keeps_to_the_filter_and_writes_no_row_whose_values_may_yet_come() {
+    let events = vec!["join".to_owned()];
+    let mut local = local(Target { kind: Kind::PostgreSql, events, ..Target::default() }, 5);
+    local.handle_buffer(Instant::ZERO, &[], vec![held(false)]);
+    assert_eq!(local.poll(Instant::ZERO, &State::default()), LocalStep::Wait);
+    assert!(!local.handle_uplink(held(true), None));
+    assert!(local.handle_uplink(held(true), Some("{}".to_owned())));
 }

@@ -40,7 +40,7 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 pub use activation::dev_addr::DevAddrPrefix;
 pub use answer::f_cnt_allocator::PersistedFCnt;
-pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferStats, FrameId};
+pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferPosition, BufferStats, FrameId};
 pub use effect::{
     BufferWrite, CounterKind, Effect, FCntWrite, FrameOutcome, FrameReport, LogEvent, LogLevel,
     Milestone, NotSent,

@@ -205,10 +205,14 @@ pub(crate) fn handle_buffer_request(cx: &mut Context, now: Now, from: NodeId, fr
 /// otherwise.
 fn accepted_name(cx: &Context, frame: &[u8]) -> Option<FrameId> {
     let accept: AcceptUplink = minicbor::decode(frame).ok()?;
-    let device = cx.state.device(accept.dev_eui)?;
-    let session = device.sessions().find(|session| session.epoch == accept.session_epoch)?;
-    let last = (session.uplink.last, session.uplink.digest);
-    (last == (Some(accept.f_cnt), Some(accept.digest))).then(|| FrameId::of(&accept))
+    is_last_committed(cx, &accept).then(|| FrameId::of(&accept))
+}
+
+pub(crate) fn is_last_committed(cx: &Context, accept: &AcceptUplink) -> bool {
+    let Some(device) = cx.state.device(accept.dev_eui) else { return false };
+    let session = device.sessions().find(|session| session.epoch == accept.session_epoch);
+    let last = session.map(|session| (session.uplink.last, session.uplink.digest));
+    last == Some((Some(accept.f_cnt), Some(accept.digest)))
 }
 
 /// The decoded form of one record that the node reads from its disk at boot.

@@ -27,9 +27,17 @@ pub(super) fn event_of(cx: &Context, name: &FrameId) -> Id {
 /// Publishes an uplink over MQTT before the cluster has committed it, and marks the event as
 /// provisional.
 pub(crate) fn publish(cx: &mut Context, now: Now, accept: &AcceptUplink) {
-    let Some(device) = cx.state.device(accept.dev_eui).filter(|_| cx.rules.provisional) else {
+    let Some(record) = cx.rules.provisional.then(|| record_of(cx, accept)).flatten() else {
         return;
     };
+    let mut body = event_json::body(&record);
+    body["provisional"] = json!(true);
+    publish_locally(cx, now, &event_json::topic(&record), &body);
+}
+
+/// Returns the `up` event that the log will make of an uplink, without a sequence number.
+pub(crate) fn record_of(cx: &Context, accept: &AcceptUplink) -> Option<EventRecord> {
+    let device = cx.state.device(accept.dev_eui)?;
     let session = device.sessions().find(|session| session.epoch == accept.session_epoch);
     let session = session.or(cx.local_sessions.session((accept.dev_eui, accept.session_epoch)));
     let up = UpEvent {
@@ -47,17 +55,14 @@ pub(crate) fn publish(cx: &mut Context, now: Now, accept: &AcceptUplink) {
         object: accept.decoded.as_ref().and_then(mac::Decoded::object).map(str::to_owned),
         locations: cx.state.locations_of(&accept.receptions),
     };
-    let record = EventRecord {
+    Some(EventRecord {
         sequence: 0,
         id: event_of(cx, &FrameId::of(accept)),
         time: accept.received_at,
         device: Arc::new(cx.state.device_info(device)),
         event: Event::Up(Box::new(up)),
         history: None,
-    };
-    let mut body = event_json::body(&record);
-    body["provisional"] = json!(true);
-    publish_locally(cx, now, &event_json::topic(&record), &body);
+    })
 }
 
 /// Publishes a `confirmed` or `withdrawn` event for an uplink that this node published before

@@ -13,7 +13,7 @@ use reports::{
 
 use super::Node;
 use crate::alerts::{Fleet, View};
-use crate::integrations::{self, DeliveryView};
+use crate::integrations::{self, BufferedEvents, DeliveryView};
 use crate::membership::autoclean::clean_rules;
 use crate::metrics::gauges;
 use crate::{GatewayPath, status};
@@ -120,6 +120,16 @@ impl Node {
     /// has a twin that delivers the same events.
     pub fn delivery_view(&self) -> Option<DeliveryView> {
         integrations::delivery_view(&self.cx)
+    }
+
+    /// Reads up to `limit` buffered uplinks, and returns the events of one application.
+    pub fn buffered_events(
+        &self,
+        application: store::Id,
+        after: Option<mac::BufferPosition>,
+        limit: usize,
+    ) -> BufferedEvents {
+        integrations::buffered_events(&self.cx, application, after, limit)
     }
 
     /// Returns this node's report. The caller adds state, load, memory and disk, and turns `url`,

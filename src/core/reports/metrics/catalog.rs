@@ -23,7 +23,8 @@ metrics! {
         "Uplinks of the cluster that are committed, and whose events wait for a payload codec.";
     INTEGRATION_EVENTS: Counter<1> = "tern_integration_events_total" ["result"]
         "Tries of this node to deliver an event to an integration: delivered, failed, or refused \
-         if it was set aside. Downlinks from other brokers: downlink_queued or downlink_refused.";
+         if it was set aside. Without a quorum: local_delivered, local_failed or local_skipped. \
+         Downlinks from other brokers: downlink_queued or downlink_refused.";
     INTEGRATION_LAG: Gauge<1> = "tern_integration_lag_seconds" ["integration"]
         "Age of the oldest event that waits for an integration, by the integration's id.";
     INTEGRATION_SET_ASIDE: Gauge<1> = "tern_integration_set_aside_events" ["integration"]

@@ -52,6 +52,9 @@ pub struct Integration {
     /// Which stored uplinks it decodes anew. That command ignores this, too.
     #[n(9)]
     pub redecode: Option<Box<Redecode>>,
+    /// The site whose nodes deliver to it also without a quorum. Needs [`Feature::Sites`].
+    #[n(10)]
+    pub site: Option<crate::SiteName>,
 }
 
 /// How far an integration has come.

@@ -22,6 +22,7 @@ pub(super) fn put_hook() -> Command {
             progress: Progress::default(),
             set_aside: None,
             redecode: None,
+            site: None,
         },
     }))
 }

@@ -47,6 +47,7 @@ fn a_wrong_setting_names_its_field_and_quotes_no_secret() {
         ("headers", json!({"Host": "s3cret"})),
         ("signingSecret", json!("s3cret")),
         ("events", json!(["uplink"])),
+        ("site", json!("North Pole")),
     ] {
         let wrong = ops::CreateIntegration(hook(&json!({field: value})));
         let error = world.error(&Credentials::Local, wrong).to_string();
@@ -97,5 +98,16 @@ fn the_settings_of_each_version_of_influxdb_read_back() {
         let read = world.ok(ops::GetInfluxDbIntegration("app".into()))["integration"].take();
         given.as_object().unwrap().iter().for_each(|(field, it)| assert_eq!(read[field], *it));
         world.ok(by_path("delete", "influxdb", &Value::Null));
+    }
+}
+
+#[test]
+fn an_update_without_the_site_keeps_it_and_an_empty_one_removes_it() {
+    let mut world = Fixture::new();
+    world.network();
+    world.ok(ops::CreateIntegration(hook(&json!({"site": "north"}))));
+    for (change, site) in [(json!({}), "north"), (json!({"site": ""}), "")] {
+        world.ok(ops::UpdateIntegration(hook(&change), None));
+        assert_eq!(world.ok(ops::GetIntegration("hook".into()))["integration"]["site"], site);
     }
 }

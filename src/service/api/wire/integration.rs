@@ -69,6 +69,11 @@ pub struct Integration {
     pub is_strict: bool,
     /// Whether events wait in the event log.
     pub is_paused: bool,
+    /// The site of the target; empty for none. Nodes with this `node.site` deliver uplinks also
+    /// without a quorum. If the field is left out, the integration keeps its site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub site: Option<String>,
 }
 
 impl core::fmt::Debug for Integration {

@@ -2,6 +2,7 @@
 //! that a slow target holds up neither another one nor the node's loop.
 
 mod downlinks;
+mod local;
 mod redecode;
 mod task;
 
@@ -16,7 +17,7 @@ use integration::test_event::IntegrationTest;
 use node::integrations::DeliveryView;
 use reports::alert_text::one_line;
 use store::integrations::{DeliveryStep, Integration};
-use store::{Command, EventRecord, Id, State};
+use store::{Command, EventRecord, Id, NodeId, State};
 
 pub use self::downlinks::{Downlink, DownlinkSink};
 use self::task::Task;
@@ -41,6 +42,11 @@ pub trait Connector: Send + Sync {
         target: &Target,
         downlinks: Option<DownlinkSink>,
     ) -> Box<dyn TargetClient>;
+
+    /// Returns a client that takes no downlinks, and can work beside those of other nodes.
+    fn local_client(&self, one: &Integration, target: &Target, _: NodeId) -> Box<dyn TargetClient> {
+        self.client(one, target, None)
+    }
 }
 
 /// The connections to one target. Unless they speak HTTP, the client is replaced by a new one when
@@ -134,21 +140,28 @@ pub(crate) async fn run<W: World>(
         match view.as_ref().filter(|view| view.leads) {
             Some(view) => {
                 let (now, all) = (world.now().instant, view.state.integrations());
-                for (id, claim) in owners.appoint(now, (view.node, &view.servers), all) {
+                let site_of = |node| view.state.member_site(node);
+                for (id, claim) in owners.appoint(now, (view.node, &view.servers), all, site_of) {
                     propose(&world, Arc::clone(&context), id, claim);
                 }
             }
             None => owners = Owners::default(),
         }
-        for one in view.iter().flat_map(|view| view.state.integrations().filter(|it| view.owns(it)))
-        {
+        let is_cut_off = view.as_ref().is_some_and(|view| view.cut_off_site.is_some());
+        for one in view.iter().flat_map(|view| {
+            view.state.integrations().filter(|it| view.owns(it) || view.delivers_locally(it))
+        }) {
             running.entry(one.id).or_insert_with(|| {
                 let (context, latest) = (Arc::downgrade(&context), Arc::downgrade(&latest));
                 let task = Task { world: world.clone(), context, latest, id: Arc::new(one.id) };
                 let is_running = Arc::downgrade(&task.id);
                 let connector = Arc::clone(&connector);
                 detach::<W::Runtime>(async move {
-                    task.serve(&*connector).await;
+                    if is_cut_off {
+                        task.serve_locally(&*connector).await;
+                    } else {
+                        task.serve(&*connector).await;
+                    }
                 });
                 is_running
             });

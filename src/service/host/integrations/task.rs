@@ -32,21 +32,21 @@ pub(super) struct Task<W: World> {
 }
 
 /// The client of a target, with the requests that are under way. They end with it.
-struct Connection {
-    target: Target,
-    client: Arc<dyn TargetClient>,
-    requests: FuturesUnordered<BoxFuture<'static, (u64, Vec<Outcome>)>>,
+pub(super) struct Connection {
+    pub(super) target: Target,
+    pub(super) client: Arc<dyn TargetClient>,
+    pub(super) requests: FuturesUnordered<BoxFuture<'static, (u64, Vec<Outcome>)>>,
 }
 
 /// The tries that the node's metrics do not have yet, by result.
 #[derive(Default)]
-struct Counts {
+pub(super) struct Counts {
     results: BTreeMap<&'static str, usize>,
     flush_at: Instant,
 }
 
 impl Counts {
-    fn add(&mut self, result: &'static str, count: usize) {
+    pub(super) fn add(&mut self, result: &'static str, count: usize) {
         if count > 0 {
             *self.results.entry(result).or_default() += count;
         }
@@ -54,11 +54,11 @@ impl Counts {
 }
 
 impl<W: World> Task<W> {
-    fn view(&self) -> Option<Arc<DeliveryView>> {
+    pub(super) fn view(&self) -> Option<Arc<DeliveryView>> {
         self.latest.upgrade()?.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn now(&self) -> Instant {
+    pub(super) fn now(&self) -> Instant {
         self.world.now().instant
     }
 
@@ -111,14 +111,19 @@ impl<W: World> Task<W> {
         Connection { target, client, requests: FuturesUnordered::new() }
     }
 
-    async fn read(&self, from: u64, limit: usize) -> Option<Vec<EventRecord>> {
+    pub(super) async fn read(&self, from: u64, limit: usize) -> Option<Vec<EventRecord>> {
         let disk = self.context.upgrade()?.disk.clone();
         let read = move || read_records(disk.database().events(from, limit));
         let records = W::Runtime::spawn_blocking(read).await.ok()?;
         Some(records.inspect_err(|error| tracing::debug!(%error, "no events")).unwrap_or_default())
     }
 
-    fn begin(&self, connection: &mut Connection, view: &Arc<DeliveryView>, request: Request) {
+    pub(super) fn begin(
+        &self,
+        connection: &mut Connection,
+        view: &Arc<DeliveryView>,
+        request: Request,
+    ) {
         let (client, view) = (Arc::clone(&connection.client), Arc::clone(view));
         let (now, timeout) = (self.world.now().wall, connection.target.timeout());
         let redecode = view.state.integration(*self.id).and_then(|one| one.redecode.as_deref());
@@ -150,7 +155,7 @@ impl<W: World> Task<W> {
         }
     }
 
-    async fn flush(&self, counts: &mut Counts) -> Option<()> {
+    pub(super) async fn flush(&self, counts: &mut Counts) -> Option<()> {
         if counts.results.is_empty() || self.now() < counts.flush_at {
             return Some(());
         }
@@ -162,7 +167,9 @@ impl<W: World> Task<W> {
 }
 
 /// Returns `None` when it is time to look for new events.
-async fn next_answer<W: World>(connection: &mut Connection) -> Option<(u64, Vec<Outcome>)> {
+pub(super) async fn next_answer<W: World>(
+    connection: &mut Connection,
+) -> Option<(u64, Vec<Outcome>)> {
     if connection.requests.is_empty() {
         W::Runtime::sleep(POLL_EVERY).await;
         return None;
@@ -170,6 +177,6 @@ async fn next_answer<W: World>(connection: &mut Connection) -> Option<(u64, Vec<
     W::Runtime::timeout(POLL_EVERY, connection.requests.next()).await.ok()?
 }
 
-const fn is_unavailable(outcome: &Outcome) -> bool {
+pub(super) const fn is_unavailable(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Failed(Cause::Unavailable, _))
 }

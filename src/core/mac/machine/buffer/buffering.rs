@@ -14,7 +14,7 @@ use clock::{Duration, Instant, Now};
 use lorawan::DevEui;
 use planted_bugs::Bug;
 
-use super::uplink_buffer::{BUFFER_RETRY, BufferedUplink, FrameId, ReplicaState};
+use super::uplink_buffer::{BUFFER_RETRY, BufferPosition, BufferedUplink, FrameId, ReplicaState};
 use crate::machine::Mac;
 use crate::machine::answer::f_cnt_allocator::PersistedFCnt;
 use crate::machine::answer::respond::{bare, expected_plan};
@@ -535,6 +535,15 @@ impl Mac {
     #[must_use]
     pub fn backlog(&self, now: Instant) -> usize {
         self.buffer.backlog(self.config.owner, now.saturating_sub(BACKLOG_AFTER))
+    }
+
+    /// Returns the buffered uplinks behind a position, each with the node that has handled it.
+    pub fn buffered_after(
+        &self,
+        position: Option<BufferPosition>,
+    ) -> impl Iterator<Item = (BufferPosition, NodeId, AcceptUplink)> {
+        let later = self.buffer.after(position);
+        later.filter_map(|(at, uplink)| Some((at, uplink.primary, decode(&uplink.frame)?)))
     }
 
     /// Returns statistics about the uplinks that are buffered until the cluster can commit them.

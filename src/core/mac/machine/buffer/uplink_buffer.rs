@@ -6,6 +6,7 @@
 //! and retries these uplinks is in the `buffering` module.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use bytes::Bytes;
 use clock::{Duration, Instant, WallTime};
@@ -125,6 +126,8 @@ pub(crate) struct BufferedUplink {
     /// This node's next unused downlink frame counter at the time when it last proposed this
     /// uplink. The proposal carried this counter in `AcceptUplink::next_f_cnt`.
     pub(crate) next_f_cnt: Option<u32>,
+    /// Counts the uplinks as they enter the buffer. It is 0 for those found on disk at boot.
+    pub(crate) arrival: u64,
 }
 
 impl BufferedUplink {
@@ -151,9 +154,14 @@ impl BufferedUplink {
             request: None,
             in_flight: false,
             next_f_cnt: None,
+            arrival: 0,
         }
     }
 }
+
+/// The place of an uplink in the buffer. A new uplink goes last, whatever its time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BufferPosition(u64, WallTime, FrameId);
 
 /// Statistics about a node's buffered uplinks, for display to operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -182,6 +190,8 @@ pub(crate) struct UplinkBuffer {
     droppable: BTreeSet<(WallTime, FrameId)>,
     /// When the uplinks of each device were received.
     times: BTreeSet<(DevEui, WallTime)>,
+    positions: BTreeSet<BufferPosition>,
+    last_arrival: u64,
     by_request: BTreeMap<RequestId, FrameId>,
     by_token: BTreeMap<u64, FrameId>,
     /// The devices whose buffered uplink is currently being proposed to Raft.
@@ -204,6 +214,8 @@ impl UplinkBuffer {
             waiting: BTreeSet::new(),
             droppable: BTreeSet::new(),
             times: BTreeSet::new(),
+            positions: BTreeSet::new(),
+            last_arrival: 0,
             by_request: BTreeMap::new(),
             by_token: BTreeMap::new(),
             busy: BTreeSet::new(),
@@ -226,6 +238,15 @@ impl UplinkBuffer {
 
     pub(crate) fn get_mut(&mut self, id: &FrameId) -> Option<&mut BufferedUplink> {
         self.frames.get_mut(id)
+    }
+
+    pub(super) fn after(
+        &self,
+        position: Option<BufferPosition>,
+    ) -> impl Iterator<Item = (BufferPosition, &BufferedUplink)> {
+        let from = position.map_or(Bound::Unbounded, Bound::Excluded);
+        let later = self.positions.range((from, Bound::Unbounded));
+        later.filter_map(|position| Some((*position, self.frames.get(&position.2)?)))
     }
 
     pub(crate) fn stats(&self) -> BufferStats {
@@ -289,7 +310,8 @@ impl UplinkBuffer {
             self.dropped += 1;
             dropped.push((oldest, uplink));
         }
-        self.insert_unbounded(id, uplink);
+        self.last_arrival += 1;
+        self.insert_unbounded(id, BufferedUplink { arrival: self.last_arrival, ..uplink });
         Some(dropped)
     }
 
@@ -310,6 +332,7 @@ impl UplinkBuffer {
             self.waiting.insert(at);
         }
         self.times.insert((id.dev_eui, uplink.received_at));
+        self.positions.insert(BufferPosition(uplink.arrival, uplink.received_at, id));
         self.frames.insert(id, uplink);
     }
 
@@ -326,6 +349,7 @@ impl UplinkBuffer {
         let at = (uplink.received_at, *id);
         self.waiting.remove(&at);
         self.droppable.remove(&at);
+        self.positions.remove(&BufferPosition(uplink.arrival, uplink.received_at, *id));
         self.times.remove(&(id.dev_eui, uplink.received_at));
         if let Some(request) = uplink.request.filter(|_| uplink.in_flight) {
             self.by_request.remove(&request);
@@ -454,6 +478,19 @@ mod tests {
             assert!(buffer.remove(&id(1, f_cnt)).is_some());
         }
         assert_eq!((buffer.bytes, buffer.is_empty(), buffer.has_waiting()), (0, true, false));
+    }
+
+    #[test]
+    fn a_reader_gets_restored_uplinks_by_age_and_misses_no_new_one_with_an_old_time() {
+        let mut buffer = UplinkBuffer::new(BUFFER_BYTES_DEFAULT);
+        buffer.insert_unbounded(id(1, 1), uplink(20, 10));
+        buffer.insert_unbounded(id(1, 9), uplink(10, 10));
+        let (last, _) = buffer.after(None).last().unwrap();
+        assert_eq!(last.2, id(1, 1));
+        buffer.remove(&id(1, 1));
+        buffer.insert(id(1, 0), uplink(5, 10));
+        assert_eq!(buffer.after(Some(last)).map(|(at, _)| at.2).collect::<Vec<_>>(), [id(1, 0)]);
+        assert_eq!(buffer.positions.len(), 2);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use clock::WallTime;
 use integration::target::{self, Target};
 use integration::test_event::IntegrationTest;
 use store::integrations::{DeliveryStep, Integration, Progress};
-use store::{Command, Feature, Id, Put, Update};
+use store::{Command, Feature, Id, Put, SiteName, Update};
 
 use crate::ApiError;
 use crate::context::{
@@ -245,6 +245,12 @@ impl RequestContext {
         one: wire::Integration,
     ) -> ApiResult<Integration> {
         let target = target_of_wire(&one)?;
+        let old = self.state.integration(id).and_then(|old| old.site);
+        let site = one.site.as_deref().map(str::trim).map_or(Ok(old), SiteName::optional);
+        let site = site.map_err(|why| ApiError::invalid("site", why.to_string()))?;
+        if site.is_some() {
+            self.need_feature(Feature::Sites)?;
+        }
         let nonce = self.random_bytes();
         Ok(Integration {
             id,
@@ -257,6 +263,7 @@ impl RequestContext {
             progress: Progress::default(),
             set_aside: None,
             redecode: None,
+            site,
         })
     }
 
@@ -290,6 +297,7 @@ impl RequestContext {
             client_key: target.client_key,
             timeout_seconds: target.timeout_s,
             is_strict: target.is_strict,
+            site: Some(one.site.map(|site| site.to_string()).unwrap_or_default()),
             is_paused: one.is_paused,
         };
         let Progress { owner, next, waiting_since, delivered, skipped, lost, .. } = one.progress;

@@ -1,0 +1,59 @@
+//! A node without a quorum delivers to the web hook of its site.
+
+use std::net::UdpSocket;
+
+use serde_json::Value;
+use tests::webhook::Webhook;
+use tests::{eventually, traffic};
+
+use super::integrations::{GATEWAY, add, provision, send};
+use super::{SOON, cluster_with};
+
+/// Waits for the uplink with the frame counter 2, and removes what the hook has taken.
+fn take_events(hook: &Webhook) -> Vec<Value> {
+    eventually("the second uplink arrives", SOON, || {
+        let taken = &mut hook.endpoint().taken;
+        let has_it = taken.iter().any(|post| post.body["fCnt"] == 2);
+        has_it.then(|| taken.drain(..).map(|post| post.body).collect())
+    })
+}
+
+#[test]
+#[ignore = "second tier: waits for the loss of a quorum, a retry and a start without a leader"]
+fn a_site_gets_its_uplinks_without_a_quorum_and_again_with_the_same_id_and_time() {
+    let [mut node, mut peer] = cluster_with::<2>(|node| node.set("node.site", "north"));
+    provision(&node, 1);
+    let script = "function decodeUplink(i) { return {data: {level: i.bytes[3]}} }";
+    let mut profile = node.call("GET", "/api/device-profiles/load", "").1;
+    profile["deviceProfile"]["payloadCodecRuntime"] = "JS".into();
+    profile["deviceProfile"]["payloadCodecScript"] = script.into();
+    assert_eq!(node.call("PUT", "/api/device-profiles/load", &profile.to_string()).0, 200);
+    let (near, far) = (Webhook::start(|_| 503), Webhook::start(|_| 200));
+    add(&node, "near", &near.url(), &["--site", "north"]);
+    add(&node, "far", &far.url(), &["--site", "south"]);
+    send(&node, 1, 1);
+
+    peer.kill();
+    let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, 2, false));
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&push, node.udp()).unwrap();
+    eventually("a local try fails", SOON, || {
+        node.get("/metrics")?.1.contains("result=\"local_failed\"").then_some(())
+    });
+    near.endpoint().rule = |_| 200;
+    let early = take_events(&near);
+    let levels: Vec<_> = early.iter().map(|event| event["object"]["level"].as_f64()).collect();
+    assert_eq!(levels, [Some(1.0), Some(2.0)], "the committed event goes first");
+
+    node.kill();
+    node.spawn();
+    assert_eq!(take_events(&near).last(), early.last());
+    assert!(far.endpoint().taken.iter().all(|post| post.body["fCnt"] == 1));
+
+    peer.start_again();
+    for hook in [&near, &far] {
+        let repeat = take_events(hook).pop().unwrap();
+        for field in ["deduplicationId", "time", "object"] {
+            assert_eq!(repeat[field], early[1][field], "{field}");
+        }
+    }
+}
