@@ -156,11 +156,11 @@ impl DeviceRecord {
             (app, nwk) if !used(&app) && !used(&nwk) => return None,
             (Some(only), None) | (None, Some(only)) => (only, String::new()),
             (Some(app), Some(nwk)) if version == Some(true) => (nwk, app),
-            (Some(app), Some(_)) if version == Some(false) => (app, String::new()),
             (app, nwk) if used(&app) != used(&nwk) => {
                 let one = if used(&app) { app } else { nwk };
                 (one.unwrap_or_default(), String::new())
             }
+            (Some(app), Some(_)) if version == Some(false) => (app, String::new()),
             // Only the server knows which profile the device will have.
             (Some(app), Some(nwk)) => {
                 self.device.keys_by_profile = true;

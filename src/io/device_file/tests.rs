@@ -191,6 +191,7 @@ fn two_keys_are_told_apart_or_left_to_the_profile() {
     assert_eq!(keys("MAC_V1_1", KEY, &other), made(&other, KEY));
     assert_eq!(keys("", KEY, KEY), made(KEY, KEY));
     assert_eq!(keys("", &"00".repeat(16), KEY), made(KEY, ""));
+    assert_eq!(keys("1.0.3", &"00".repeat(16), KEY), made(KEY, ""));
     assert_eq!(keys("", "", ""), Ok(None));
     assert_eq!(keys("", KEY, &other), made(&other, KEY));
 }
