@@ -86,11 +86,11 @@ impl LocalSessions {
         let lowest = last.map_or(0, |last| last.0.saturating_add(1)).max(committed.0);
         let next = lane.first_from(JoinNonce(lowest));
         let join_nonce = (next.0 - committed.0 < LOCAL_NONCE_WINDOW).then_some(next);
-        Some(LocalJoinView {
-            join_nonce,
-            has_joined: latest.is_some(),
-            is_full: self.len() >= JOINS_MAX,
-        })
+        Some(LocalJoinView { join_nonce, has_joined: latest.is_some(), is_full: self.is_full() })
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.len() >= JOINS_MAX
     }
 
     /// Records a JoinNonce of this node. Returns whether it is the highest so far.

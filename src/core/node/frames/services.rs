@@ -59,6 +59,8 @@ fn why_no_devices(cx: &Context) -> Option<&'static str> {
 fn why_no_joins(cx: &Context) -> Option<&'static str> {
     if !cx.rules.local_joins {
         Some("minority.joins is off")
+    } else if cx.local_sessions.is_full() {
+        Some("too many of them wait already")
     } else if cx.state.join_lane(cx.node).is_some() {
         None
     } else if cx.state.is_in_memory(cx.node) {
