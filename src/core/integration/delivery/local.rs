@@ -51,6 +51,8 @@ pub struct LocalDelivery {
     /// The scheduler needs numbers also for the events that the log does not have.
     last_sequence: u64,
     read_at: Instant,
+    /// Whether the events that are being decoded were the last of the buffer.
+    decodes_last: bool,
 }
 
 impl LocalDelivery {
@@ -68,6 +70,7 @@ impl LocalDelivery {
             to_decode: Vec::new(),
             last_sequence: next_event,
             read_at: now + BEGIN_AFTER,
+            decodes_last: false,
         }
     }
 
@@ -75,6 +78,10 @@ impl LocalDelivery {
     pub fn poll(&mut self, now: Instant, state: &State) -> LocalStep {
         if !self.to_decode.is_empty() {
             return LocalStep::Decode(core::mem::take(&mut self.to_decode));
+        }
+        // Requests run between reads, so a slow codec must not use up that time.
+        if core::mem::take(&mut self.decodes_last) {
+            self.read_at = now + READ_AGAIN;
         }
         if now < self.read_at || !self.scheduler.wants_events() {
             return self.scheduler.next_request(now).map_or(LocalStep::Wait, LocalStep::Send);
@@ -120,6 +127,7 @@ impl LocalDelivery {
         }
         self.buffer = visited.last().copied().or(self.buffer);
         events.retain(|held| self.takes(&held.record));
+        self.decodes_last = visited.len() < READ_MAX && !events.is_empty();
         self.to_decode = events;
     }
 

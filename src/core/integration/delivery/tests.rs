@@ -312,3 +312,14 @@ fn local_delivery_keeps_to_the_filter_and_writes_no_row_whose_values_may_yet_com
     assert!(!local.handle_uplink(held(true), None));
     assert!(local.handle_uplink(held(true), Some("{}".to_owned())));
 }
+
+#[test]
+fn local_delivery_sends_before_it_reads_again_however_slow_the_codec_is() {
+    let (mut local, state, at) =
+        (local(Target::default(), 5), State::default(), Instant::from_secs);
+    local.handle_buffer(at(3), &[], vec![held(true)]);
+    assert!(matches!(local.poll(at(3), &state), LocalStep::Decode(_)));
+    assert!(local.handle_uplink(held(true), None));
+    assert!(matches!(local.poll(at(5), &state), LocalStep::Send(_)));
+    assert_eq!(local.poll(at(5), &state), LocalStep::Wait);
+}
