@@ -31,6 +31,10 @@ fn a_site_gets_its_uplinks_without_a_quorum_and_again_with_the_same_id_and_time(
     let (near, far) = (Webhook::start(|_| 503), Webhook::start(|_| 200));
     add(&node, "near", &near.url(), &["--site", "north"]);
     add(&node, "far", &far.url(), &["--site", "south"]);
+    for command in [&["integration", "get", "far"][..], &["cluster", "status"]] {
+        let notes = String::from_utf8_lossy(&node.run(command).stderr).into_owned();
+        assert!(notes.contains("is at the site south"), "{notes}");
+    }
     send(&node, 1, 1);
 
     peer.kill();

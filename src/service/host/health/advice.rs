@@ -35,16 +35,20 @@ pub(crate) fn about_members(members: &[MemberInfo], quorum: bool) -> Vec<String>
     advice
 }
 
-/// Names the first gateway whose site has no member, which is usually a misspelling.
-pub(crate) fn about_sites(state: &State) -> Option<String> {
+/// Names the first gateway and the first integration whose site has no member, which is usually a
+/// misspelling.
+pub(crate) fn about_sites(state: &State) -> Vec<String> {
     let known: Vec<_> = state.live_members().filter_map(|(_, member)| member.site).collect();
-    state.gateways().find_map(|gateway| {
-        let (id, site) = (gateway.gateway_id, gateway.site.filter(|site| !known.contains(site))?);
+    let about = |kind: &str, id: &dyn core::fmt::Display, site: Option<store::SiteName>| {
+        let site = site.filter(|site| !known.contains(site))?;
         Some(format!(
-            "gateway {id} is at the site {site}, but no member is: set node.site on a node there, \
-             or correct it with `tern gateway update {id} --site NAME`"
+            "{kind} {id} is at the site {site}, but no member is: set node.site on a node there, \
+             or correct it with `tern {kind} update {id} --site NAME`"
         ))
-    })
+    };
+    let gateway = state.gateways().find_map(|one| about("gateway", &one.gateway_id, one.site));
+    let integration = state.integrations().find_map(|one| about("integration", &one.id, one.site));
+    gateway.into_iter().chain(integration).collect()
 }
 
 #[cfg(test)]

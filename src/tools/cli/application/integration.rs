@@ -191,7 +191,11 @@ pub(crate) fn run(
     use IntegrationCommand as C;
     match command {
         C::List { list, application } => list_integrations(client, out, &list, application),
-        C::Get { name } => out.object(&client.call(ops::GetIntegration(name))?.json),
+        C::Get { name } => {
+            let status = client.call(ops::GetIntegration(name))?;
+            tell_unknown_site(client, status.integration.site.as_deref());
+            out.object(&status.json)
+        }
         C::Add { name, application, endpoint, influxdb, thingsboard, target } => {
             let kind = if influxdb {
                 IntegrationKind::InfluxDb
@@ -207,14 +211,20 @@ pub(crate) fn run(
                 kind,
                 ..Integration::default()
             };
+            let site = target.site.clone();
             target.put_into(&mut integration);
             let created = client.call(ops::CreateIntegration(Box::new(integration)))?;
+            tell_unknown_site(client, site.as_deref());
             out.done(&format!("integration {name}: {}", created.id), &created.json)
         }
-        C::Update { name, endpoint, target } => update(client, out, &name, "changed", |stored| {
-            set(&mut stored.url, endpoint);
-            target.put_into(stored);
-        }),
+        C::Update { name, endpoint, target } => {
+            let site = target.site.clone();
+            update(client, out, &name, "changed", |stored| {
+                set(&mut stored.url, endpoint);
+                target.put_into(stored);
+            })
+            .inspect(|()| tell_unknown_site(client, site.as_deref()))
+        }
         C::Test { name } => test(client, out, name),
         C::Pause { name } => update(client, out, &name, "paused", |stored| stored.is_paused = true),
         C::Resume { name } => {
@@ -244,6 +254,18 @@ pub(crate) fn run(
             out.done(&text, &client.call(call)?.json)
         }
         C::Delete { name, sure } => delete(client, out, &name, sure),
+    }
+}
+
+/// Says so if no member is at the site, unless the caller may not see the members.
+fn tell_unknown_site(client: &Client, site: Option<&str>) {
+    let Some(site) = site.map(str::trim).filter(|site| !site.is_empty()) else { return };
+    let Ok(cluster) = client.call(ops::GetCluster) else { return };
+    if cluster.members.iter().all(|member| member.site != site) {
+        eprintln!(
+            "note: no member is at the site {}: set node.site on a node there, or correct --site",
+            clean(site)
+        );
     }
 }
 
