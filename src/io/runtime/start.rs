@@ -28,8 +28,10 @@ use crate::partition::LinkFilter;
 use crate::peer_certificates::CertificatePolicy;
 use crate::world::{RealWorld, WaitReason, random_bytes};
 
-/// Interval at which a starting node is polled for readiness.
-const READY_POLL: Duration = Duration::from_millis(2);
+/// Shortest interval at which a starting node is polled for readiness.
+const READY_POLL_MIN: Duration = Duration::from_millis(2);
+/// The interval grows to this, because a node without a quorum serves for hours and is not ready.
+const READY_POLL_MAX: Duration = Duration::from_millis(200);
 /// How long a starting node waits before it first logs why it is not ready. The delay doubles after
 /// each message.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
@@ -271,6 +273,7 @@ impl Started {
     /// or if it has left its cluster. Such nodes never serve traffic.
     pub(crate) async fn ready(self) -> Running {
         let Self { node, folder, password, founder } = self;
+        let began = std::time::Instant::now();
         let (mut reported_at, mut pause) = (std::time::Instant::now(), REPORT_EVERY);
         loop {
             let health = node.call(Credentials::Anonymous, ops::GetHealth.into()).await;
@@ -289,7 +292,7 @@ impl Started {
                 // flooding the log.
                 (reported_at, pause) = (std::time::Instant::now(), pause * 2);
             }
-            tokio::time::sleep(READY_POLL).await;
+            tokio::time::sleep((began.elapsed() / 100).clamp(READY_POLL_MIN, READY_POLL_MAX)).await;
         }
         // Each node generates admin credentials on its first boot, but only one node's credentials
         // become the cluster's admin account. If the admin account came from another node, the
