@@ -40,6 +40,7 @@ impl FeatureLevel {
             Command::Multicast(_) => Feature::Multicast,
             Command::Fuota(_) => Feature::Fuota,
             Command::AcceptLocalJoin(_) => Feature::LocalJoins,
+            Command::AcceptLocalQueue(_) | Command::ReserveRanges(..) => Feature::LocalDownlinks,
             Command::ForceRejoin(..) => Feature::LoRaWan1_1,
             _ => return None,
         };

@@ -324,6 +324,7 @@ fn identity(device: &Device) -> impl PartialEq {
         pending_session: None,
         replaced_sessions: None,
         local_joins: None,
+        local_queues: None,
         last_epoch: SessionEpoch(0),
         queue: Vec::new(),
         status: None,

@@ -236,6 +236,7 @@ fn changes_nothing(reply: &Reply) -> bool {
         Reply::Plan(P::Planned { .. })
         | Reply::Done
         | Reply::FCnt(_)
+        | Reply::Local(_)
         | Reply::Admitted(_)
         | Reply::ClientSession { .. } => false,
     }

@@ -29,6 +29,7 @@ mod fixtures;
 mod keys;
 mod link;
 mod local_join;
+mod local_queue;
 mod machine;
 pub mod multicast;
 mod plans;
@@ -51,13 +52,15 @@ pub use link::{
     ForceRejoin, LinkSettings, LinkState, RejoinState,
 };
 pub use local_join::{JoinLane, LOCAL_NONCE_WINDOW};
+pub use local_queue::{LocalAttempt, LocalItem, LocalQueue, LocalState, QueueKey};
 pub use machine::{
     AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferPosition,
     BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix,
     Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
-    GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView, LogCode,
-    LogEvent, LogLevel, Mac, MacConfig, Milestone, MulticastRequest, MulticastTurn, NotSent, Owner,
-    PersistedFCnt, ReceptionTrace, SessionView, TurnGateway, UplinkContent, UplinkError, WrongPlan,
+    GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView,
+    LocalQueues, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone, MulticastRequest,
+    MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView, TurnGateway,
+    UplinkContent, UplinkError, WrongPlan,
 };
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;

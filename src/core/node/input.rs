@@ -20,6 +20,10 @@ pub enum Token {
     Buffer(u64),
     /// Identifies the write of a join that is answered without a quorum.
     Join(lorawan::DevEui, mac::SessionEpoch),
+    /// The write of a local queue that this request has changed.
+    QueueEdit(RequestId),
+    /// The write that freezes the local queue with this id.
+    QueueFrozen(RequestId),
     /// Marks a write for which nothing waits.
     Unawaited,
     /// Identifies the uplink that a script decodes.

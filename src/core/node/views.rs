@@ -171,6 +171,18 @@ impl Devices for StateView<'_> {
         self.local.get((dev_eui, epoch)).is_some()
     }
 
+    fn has_local_downlinks(&self, dev_eui: DevEui) -> bool {
+        self.state.has_local_downlinks(dev_eui)
+    }
+
+    fn latest_join(&self, dev_eui: DevEui) -> Option<(SessionEpoch, clock::WallTime)> {
+        if let Some(local) = self.local.of_device(dev_eui).next_back() {
+            return Some((local.epoch(), local.join.received_at));
+        }
+        let device = self.state.device(dev_eui).filter(|device| device.session.is_none())?;
+        Some((device.pending_session.as_ref()?.epoch, device.last_seen_at?))
+    }
+
     fn is_lane_of_peer(&self, lane: JoinLane) -> bool {
         self.state.lane_holder(lane).is_some_and(|holder| holder != self.peers.own())
     }

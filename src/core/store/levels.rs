@@ -152,6 +152,9 @@ features! {
         ReplacedSessions: "keeping the session of a device whose old join-request arrives late",
         /// [`mac::JoinLane`], the command `AcceptLocalJoin`, and more than four ended sessions.
         LocalJoins: "joins that a node answers without a quorum",
+        /// [`crate::model::DeviceProfile::local_downlinks`], and the commands `AcceptLocalQueue`
+        /// and `ReserveRanges`.
+        LocalDownlinks: "downlinks that a node sends without a quorum",
         /// [`mac::Dialogue`].
         MacDialogue: "following a device that backs off, and MAC requests that pause and resume",
         /// [`crate::alerts::AlertKind::GatewayAirtime`].

@@ -167,6 +167,7 @@ fn blank(value: &Device) -> Device {
         ended_sessions: None,
         replaced_sessions: None,
         local_joins: None,
+        local_queues: None,
         earlier_replies: None,
         ..value.clone()
     }

@@ -113,6 +113,7 @@ impl Script<'_> {
                 unused: None,
                 codec: None,
                 app_layer: None,
+                local_downlinks: None,
             },
         ))
     }
@@ -246,6 +247,7 @@ impl Script<'_> {
             ended_sessions: None,
             replaced_sessions: None,
             local_joins: None,
+            local_queues: None,
             earlier_replies: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,

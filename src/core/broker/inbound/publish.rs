@@ -332,6 +332,7 @@ pub(crate) const fn reason_of(reply: &Reply) -> ReasonCode {
         | Reply::Done
         | Reply::ClientSession { .. }
         | Reply::FCnt(_)
+        | Reply::Local(_)
         | Reply::Admitted(_) => ReasonCode::Success,
     }
 }

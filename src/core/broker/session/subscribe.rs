@@ -150,6 +150,7 @@ impl Broker {
             | Reply::Join(_)
             | Reply::Plan(_)
             | Reply::FCnt(_)
+            | Reply::Local(_)
             | Reply::Admitted(_)
             | Reply::ClientSession { .. } => {}
         }

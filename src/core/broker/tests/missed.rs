@@ -58,6 +58,7 @@ fn registry() -> Vec<Command> {
         unused: None,
         codec: None,
         app_layer: None,
+        local_downlinks: None,
     };
     let sensor = Device {
         dev_eui: device(),
@@ -85,6 +86,7 @@ fn registry() -> Vec<Command> {
         ended_sessions: None,
         replaced_sessions: None,
         local_joins: None,
+        local_queues: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         codec_failures: None,

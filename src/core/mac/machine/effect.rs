@@ -56,6 +56,13 @@ pub enum Effect {
     /// Write this local join to disk, and propose it when there is a quorum. After the fsync, call
     /// `handle_join_buffered`.
     BufferJoin(Box<AcceptJoin>),
+    /// Write a local queue to disk.
+    PersistQueue {
+        /// Names the queue in [`crate::Mac::local_queues`].
+        key: crate::QueueKey,
+        /// If a frame waits for the write, pass this to `handle_f_cnt_persisted` after the fsync.
+        token: Option<u64>,
+    },
     /// Delete this buffered frame from disk, either because the cluster has accepted or rejected it
     /// or because the buffer is full.
     Unbuffer {

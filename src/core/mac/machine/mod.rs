@@ -22,6 +22,7 @@ mod effect;
 mod error;
 mod flow;
 mod late;
+mod local;
 mod receive;
 mod schedule;
 mod send;
@@ -46,6 +47,7 @@ pub use effect::{
     Milestone, NotSent,
 };
 pub use error::{LogCode, UplinkError, WrongPlan};
+pub use local::queues::LocalQueues;
 pub use receive::forward::Owner;
 pub use schedule::airtime::{AirtimeReport, AirtimeUse};
 pub use send::multicast::{MulticastRequest, MulticastTurn, TurnGateway};
@@ -67,6 +69,7 @@ use flow::{Body, Flow, Flows, Pending, Stage};
 use late::event_times::EventTimes;
 use late::gateway_clocks::GatewayClocks;
 use late::late_copies::RecentFrames;
+use local::last_uplinks::LastUplinks;
 use receive::dedup::{PATH_POLL, awaits_path};
 use receive::mic_budget::MicBudget;
 use receive::repeats::Repeats;
@@ -157,6 +160,10 @@ pub struct Mac {
     masks: ChannelMasks,
     transmissions: Transmissions,
     f_cnts: FCntAllocator,
+    /// AFCntDown, of the sessions for which it is reserved ahead.
+    a_f_cnts: FCntAllocator,
+    local: LocalQueues,
+    last_uplinks: LastUplinks,
     downlinks: DownlinkCache,
     refusals: RefusalCache,
     recent: RecentFrames,
@@ -201,6 +208,9 @@ impl Mac {
             flows: Flows::default(),
             transmissions: Transmissions::default(),
             f_cnts: FCntAllocator::default(),
+            a_f_cnts: FCntAllocator::default(),
+            local: LocalQueues::default(),
+            last_uplinks: LastUplinks::default(),
             downlinks: DownlinkCache::default(),
             refusals: RefusalCache::default(),
             recent: RecentFrames::default(),

@@ -176,6 +176,18 @@ pub trait Devices {
         false
     }
 
+    /// Returns whether the device's profile allows downlinks without a quorum.
+    fn has_local_downlinks(&self, dev_eui: DevEui) -> bool {
+        let _ = dev_eui;
+        false
+    }
+
+    /// Returns the session and the time of a join that [`Self::current_session`] does not show.
+    fn latest_join(&self, dev_eui: DevEui) -> Option<(SessionEpoch, clock::WallTime)> {
+        let _ = dev_eui;
+        None
+    }
+
     /// Returns whether the cluster would reject this DevNonce as already used.
     fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool;
 

@@ -14,11 +14,11 @@ use crate::{AcceptUplink, AssignedItem, ClassBCState, DeviceClass, DeviceSession
 /// Number of frame counters under which a confirmed item is sent before it counts as lost.
 pub const CLASS_B_C_TRIES_MAX: u8 = 3;
 /// Number of gateways that a session remembers.
-const GATEWAYS_MAX: usize = 3;
+pub(crate) const GATEWAYS_MAX: usize = 3;
 /// Time from RX1 until a frame in RX2 is over.
 const WINDOWS_LAST: Duration = Duration::from_secs(3);
 /// Longest usual time from the commit of a downlink until it begins, with another gateway tried.
-const BEGINS_WITHIN: Duration = Duration::from_secs(2);
+pub(crate) const BEGINS_WITHIN: Duration = Duration::from_secs(2);
 /// MHDR, FHDR, FPort and MIC.
 pub(crate) const OVERHEAD_LEN: usize = 13;
 
@@ -109,7 +109,7 @@ pub fn note_gateways(session: &mut DeviceSession, profile: &MacProfile, uplink: 
 }
 
 /// A LoRaWAN 1.1 device joins in class A, and announces class C (LoRaWAN 1.1 §18.1).
-fn is_class_c(session: &DeviceSession, profile: &MacProfile) -> bool {
+pub(crate) fn is_class_c(session: &DeviceSession, profile: &MacProfile) -> bool {
     let mode = session.link.as_ref().and_then(|link| link.device_mode);
     let by_default = session.abp || !session.mac_version.is_1_1();
     profile.class_c_timeout().is_some() && mode.map_or(by_default, |mode| mode == DeviceClass::C)

@@ -43,12 +43,15 @@ pub(crate) use adr::required_snr_ddb;
 pub use adr::{ADR_HISTORY_MAX, ADR_NOT_APPLIED_MAX, note_for_adr, steer};
 pub use back_off::{PreviousUplink, note_back_off};
 pub use class_b::note_class_b;
+pub(crate) use class_b_c::{
+    BEGINS_WITHIN, GATEWAYS_MAX, OVERHEAD_LEN, class_b_c_airtime, is_class_c, windows_last,
+};
 pub use class_b_c::{
     CLASS_B_C_TRIES_MAX, ClassBCStep, class_b_c_step, forget_gateways, is_channel_in_doubt,
     note_assigned, note_device_mode, note_gateways, note_gps_lost,
 };
-pub(crate) use class_b_c::{OVERHEAD_LEN, class_b_c_airtime, windows_last};
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
+pub use f_cnt_range::ahead::with_ranges_ahead;
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{GAP_DEPTH, GapHorizon, fill_gap, gap_of, note_gap};
 pub use lost_answer::{holds_items_back, with_requested_windows};

@@ -205,6 +205,9 @@ pub fn accept_uplink(
                 // A node counts for such a session apart, and would begin the range again.
                 let counter = &mut session.n_f_cnt_down;
                 raise_next(counter, counter.next);
+                if let Some(range) = session.a_range_ahead() {
+                    raise_next(&mut session.a_f_cnt_down, range.hi);
+                }
             }
             session.epoch = SessionEpoch(session.epoch.0.saturating_add(1));
             session.item_for = None;

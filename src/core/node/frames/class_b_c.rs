@@ -35,7 +35,7 @@ fn wake_all(cx: &mut Context, now: Now) {
     }
 }
 
-fn changes_profile(command: &Command) -> bool {
+pub(super) fn changes_profile(command: &Command) -> bool {
     if let Command::UpdateIfUnchanged { update, .. } | Command::PutWithEqualName(update) = command {
         return matches!(**update, Update::DeviceProfile(_));
     }

@@ -12,6 +12,7 @@ use secrets::aad_root;
 use store::model::LocalJoin;
 use store::{Change, Command, Reply};
 
+use super::local_downlinks::edit::flush_at_join;
 use super::local_records::LocalRecords;
 use super::local_sessions::{JoinId, id_of};
 use crate::context::{Advance, Context};
@@ -37,6 +38,7 @@ impl LocalJoins {
     pub(crate) fn buffer(&mut self, cx: &mut Context, records: &LocalRecords, join: AcceptJoin) {
         let Some(device) = cx.state.device(join.dev_eui) else { return };
         let (Some(keys), Some(member)) = (&device.keys, cx.state.member(cx.node)) else { return };
+        let has_a_range = join.mac_version.is_1_1() && cx.state.has_local_downlinks(join.dev_eui);
         let local = LocalJoin {
             join,
             after: device.last_epoch,
@@ -44,6 +46,7 @@ impl LocalJoins {
             boot: member.boot,
             nwk_key: keys.nwk_key.clone(),
             other_key: None,
+            a_range: has_a_range.then_some(mac::FCntRange::of_local_join(cx.node)),
         };
         // Two requests of one device that were due at the same moment have got the same JoinNonce.
         if cx.local_sessions.get(id_of(&local)).is_none() {
@@ -66,6 +69,7 @@ impl LocalJoins {
         let (mac, devices) = cx.mac_with_view(now);
         if mac.handle_join_buffered(now, &devices, &local.join) {
             cx.metrics.uplinks.count("joined_without_quorum");
+            flush_at_join(cx, records, now, local.join.dev_eui);
             cx.peers.broadcast(&PeerMessage::LocalJoin(Box::new(local)));
         } else {
             cx.local_sessions.return_nonce(local.join.dev_eui, local.join.expected_join_nonce);

@@ -1,12 +1,12 @@
 //! The records that a node keeps on its own disk: used downlink frame counters, air time, and the
-//! uplinks and joins that the cluster has not committed yet.
+//! uplinks, joins and downlinks that the cluster has not committed yet.
 
 use bytes::Bytes;
 use clock::{Now, WallTime};
 use lorawan::{DevEui, JoinNonce};
 use mac::{
-    AcceptUplink, AirtimeReport, BufferWrite, CounterKind, FCntWrite, FrameId, NodeId,
-    PersistedFCnt, SessionEpoch,
+    AcceptUplink, AirtimeReport, BufferWrite, CounterKind, FCntWrite, FrameId, LocalQueue, NodeId,
+    PersistedFCnt, QueueKey, SessionEpoch,
 };
 use planted_bugs::Bug;
 use store::Id;
@@ -31,6 +31,8 @@ pub const BUFFERED: &[u8] = b"held:";
 /// Follows the cluster ID in the key of a local join. Such a key is shorter than an uplink's. It
 /// has the same prefix, so that the join goes wherever the uplinks of its session go.
 const JOIN: &[u8] = b"join";
+/// Like [`JOIN`], for a local queue.
+const QUEUE: &[u8] = b"down";
 /// Key prefix of the highest JoinNonce that the node has used for a device in its own lane.
 const JOIN_NONCE: &[u8] = b"join-nonce:";
 /// Format version of the storage records that a node writes for itself.
@@ -44,7 +46,7 @@ pub(crate) struct LocalRecords {
     /// node therefore keeps its own copy of the cluster ID.
     cluster: Id,
     /// The sessions of local joins for which the disk had used frame counters at boot.
-    counted: Vec<JoinId>,
+    counted: Vec<(JoinId, CounterKind)>,
 }
 
 impl LocalRecords {
@@ -56,12 +58,14 @@ impl LocalRecords {
         records: impl IntoIterator<Item = (Bytes, Bytes)>,
     ) -> usize {
         self.cluster = cluster;
-        let mut used = Vec::new();
+        let (mut used, mut used_a) = (Vec::new(), Vec::new());
         let mut airtime = Vec::new();
         let mut unknown = 0;
         for (key, value) in records {
             match read(&key, &value) {
                 LocalRecord::Used(dev_eui, f_cnts) => used.push((dev_eui, f_cnts)),
+                LocalRecord::UsedA(dev_eui, f_cnts) => used_a.push((dev_eui, f_cnts)),
+                LocalRecord::Queue(queue) => cx.mac.put_local_queue(now.instant, *queue),
                 LocalRecord::Join(_) if planted_bugs::planted(Bug::LocalJoinNotRestored) => {}
                 LocalRecord::Join(local) => cx.local_sessions.insert(&cx.state, *local),
                 LocalRecord::JoinNonce(dev_eui, last) => {
@@ -75,8 +79,11 @@ impl LocalRecords {
                 LocalRecord::Unknown => unknown += 1,
             }
         }
-        let sessions = used.iter().map(|(dev_eui, one)| (*dev_eui, one.session_epoch));
-        self.counted = sessions.filter(|(_, epoch)| epoch.is_local()).collect();
+        for (all, kind) in [(&used, CounterKind::Network), (&used_a, CounterKind::Application)] {
+            let local = all.iter().filter(|(_, one)| one.session_epoch.is_local());
+            self.counted.extend(local.map(|(dev_eui, one)| ((*dev_eui, one.session_epoch), kind)));
+        }
+        cx.mac.restore_a_f_cnt(used_a);
         cx.mac.restore_f_cnt(used);
         airtime::restore(cx, now, airtime);
         unknown
@@ -117,6 +124,21 @@ impl LocalRecords {
         cx.effects.push_back(Effect::PersistRecord { token, key, value: encode(local) });
     }
 
+    fn queue_key(&self, (dev_eui, number): QueueKey) -> Vec<u8> {
+        [BUFFERED, &self.cluster.0, QUEUE, &dev_eui.to_be_bytes(), &number.to_be_bytes()].concat()
+    }
+
+    /// Writes a local queue as it is now.
+    pub(crate) fn persist_queue(&self, cx: &mut Context, key: QueueKey, token: Token) {
+        if let Some(value) = cx.mac.local_queues().get(key).map(encode) {
+            cx.effects.push_back(Effect::PersistRecord { token, key: self.queue_key(key), value });
+        }
+    }
+
+    pub(crate) fn forget_queue(&self, cx: &mut Context, key: QueueKey) {
+        cx.effects.push_back(Effect::DeleteRecord { key: self.queue_key(key) });
+    }
+
     pub(crate) fn forget_join(&self, cx: &mut Context, id: JoinId) {
         cx.effects.push_back(Effect::DeleteRecord { key: self.join_key(id) });
     }
@@ -124,12 +146,12 @@ impl LocalRecords {
     /// Deletes the used frame counters of the local joins whose sessions are over. Call this when
     /// the node has caught up with the log after its boot.
     pub(crate) fn forget_ended_sessions(&mut self, cx: &mut Context) {
-        for (dev_eui, epoch) in core::mem::take(&mut self.counted) {
+        for ((dev_eui, epoch), kind) in core::mem::take(&mut self.counted) {
             let is_over = cx.state.device(dev_eui).is_none_or(|device| {
                 device.has_local_join(epoch) && device.sessions().all(|one| one.epoch != epoch)
             });
             if is_over {
-                let key = used_key(dev_eui, epoch, CounterKind::Network);
+                let key = used_key(dev_eui, epoch, kind);
                 cx.effects.push_back(Effect::DeleteRecord { key });
             }
         }
@@ -220,6 +242,10 @@ pub(crate) fn is_last_committed(cx: &Context, accept: &AcceptUplink) -> bool {
 enum LocalRecord {
     /// Records which of a device's downlink frame counters have been used.
     Used(DevEui, PersistedFCnt),
+    /// The same for AFCntDown.
+    UsedA(DevEui, PersistedFCnt),
+    /// Downlinks that were taken without a quorum.
+    Queue(Box<LocalQueue>),
     /// An uplink that was buffered on disk. Two nodes can each hold a copy of the same uplink. The
     /// `NodeId` identifies the node that is primarily responsible for proposing the uplink.
     Frame(NodeId, Bytes),
@@ -240,8 +266,11 @@ fn read(key: &[u8], value: &Bytes) -> LocalRecord {
         return LocalRecord::Unknown;
     }
     if let Some(device) = key.strip_prefix(USED) {
-        return used_of(device, value)
-            .map_or(LocalRecord::Nothing, |(id, used)| LocalRecord::Used(id, used));
+        return match (used_of(device, value), device.last()) {
+            (Some((id, used)), Some(b'n')) => LocalRecord::Used(id, used),
+            (Some((id, used)), Some(b'a')) => LocalRecord::UsedA(id, used),
+            _ => LocalRecord::Nothing,
+        };
     }
     if key.starts_with(AIRTIME) {
         let record = minicbor::decode(&value[1..]);
@@ -254,6 +283,9 @@ fn read(key: &[u8], value: &Bytes) -> LocalRecord {
     }
     if after_cluster(key).is_some_and(|rest| rest.starts_with(JOIN) && rest.len() < FrameId::LEN) {
         return minicbor::decode(&value[1..]).map_or(LocalRecord::Nothing, LocalRecord::Join);
+    }
+    if after_cluster(key).is_some_and(|rest| rest.starts_with(QUEUE) && rest.len() < FrameId::LEN) {
+        return minicbor::decode(&value[1..]).map_or(LocalRecord::Nothing, LocalRecord::Queue);
     }
     match value.get(1..9) {
         Some(keeper) if key.starts_with(BUFFERED) && value.len() > 9 => {
@@ -283,6 +315,13 @@ pub fn buffered_join(key: &[u8], value: &Bytes) -> Option<Box<LocalJoin>> {
     Some(local)
 }
 
+/// Decodes a record of the node's storage, if it has downlinks that were taken without a quorum.
+#[must_use]
+pub fn buffered_queue(key: &[u8], value: &Bytes) -> Option<Box<LocalQueue>> {
+    let LocalRecord::Queue(queue) = read(key, value) else { return None };
+    Some(queue)
+}
+
 /// Extracts the identifier of a buffered uplink from its storage key. Returns `None` if the key
 /// belongs to another kind of record.
 #[must_use]
@@ -294,13 +333,11 @@ fn after_cluster(key: &[u8]) -> Option<&[u8]> {
     key.strip_prefix(BUFFERED)?.get(size_of::<Id>()..)
 }
 
-/// Decodes a storage record that holds a device's next unused downlink frame counter. This function
-/// restores only the network downlink counter. The function returns `None` if the storage record is
-/// for AFCntDown, the LoRaWAN 1.1 application downlink counter.
+/// Decodes a storage record that holds a device's next unused downlink frame counter.
 ///
 /// * `device`: the storage key without its prefix. See [`used_key`].
 fn used_of(device: &[u8], value: &[u8]) -> Option<(DevEui, PersistedFCnt)> {
-    let dev_eui = DevEui::from_be_bytes(*device.strip_suffix(b"n")?.first_chunk()?);
+    let dev_eui = DevEui::from_be_bytes(*device.first_chunk()?);
     let number = |at: usize| {
         let bytes = value.get(at..at + 4)?.try_into().ok()?;
         Some(u32::from_le_bytes(bytes))

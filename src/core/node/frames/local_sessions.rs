@@ -136,5 +136,6 @@ fn session_of(state: &State, local: &LocalJoin) -> Option<DeviceSession> {
     let owner = local.join.owner;
     let has_range = state.member(owner).is_some_and(|member| member.boot <= local.boot);
     session.n_f_cnt_down.range = has_range.then_some(FCntRange::of_local_join(owner));
+    session.a_f_cnt_down.range = local.a_range.filter(|_| has_range);
     Some(session)
 }

@@ -44,3 +44,15 @@ fn publish(
     let (topic, json) = event_json::log_event(now.wall, &info, level, code, description, context);
     cx.publish_notice(now, &topic, json);
 }
+
+/// Publishes a warning about a queue item that the log does not have.
+pub(crate) fn warn_of_item(
+    cx: &mut Context,
+    now: Now,
+    (dev_eui, item): (DevEui, store::Id),
+    code: LogCode,
+    text: &str,
+) {
+    let context = Tags::from([("queue_item_id".to_owned(), item.to_string())]);
+    publish(cx, now, dev_eui, LogLevel::Warning, code, text, &context);
+}

@@ -11,6 +11,7 @@ use lorawan::DevEui;
 use reports::question::Question;
 use reports::{MemberEventPage, WatchLine, WatchPage};
 use store::alerts::{AlertChannel, AlertStep};
+use store::model::QueueItem;
 use store::{Command, Id, LogCode};
 
 use super::Node;
@@ -128,6 +129,15 @@ impl Node {
     /// Returns which events can be read from this node's disk.
     pub fn event_log(&self) -> EventLogRange {
         self.event_feed.range(&self.cx.state)
+    }
+
+    /// Returns a device's open downlinks that only this node knows, and whether it can send them.
+    pub fn local_items(&mut self, now: Now, dev_eui: DevEui) -> (Vec<QueueItem>, bool) {
+        let (mac, devices) = self.cx.mac_with_view(now);
+        let all = mac.local_queues().of(dev_eui).flat_map(|queue| &queue.items);
+        let open: Vec<_> = all.filter(|item| item.is_open()).map(QueueItem::from).collect();
+        let can_send = open.is_empty() || mac.can_send_local(&devices, dev_eui);
+        (open, can_send)
     }
 
     /// Waits for an event of `selection` whose sequence number is at least `from`.

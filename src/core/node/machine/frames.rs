@@ -15,6 +15,7 @@ use super::Node;
 use crate::context::Phase;
 use crate::effect::Effect;
 use crate::frames::{airtime, codecs, connections, local_records, notices, provisional};
+use crate::input::Token;
 use crate::live_view;
 use crate::metrics::drops;
 use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
@@ -171,6 +172,10 @@ impl Node {
             }
             mac::Effect::BufferJoin(join) => {
                 return self.local_joins.buffer(&mut self.cx, &self.local_records, *join);
+            }
+            mac::Effect::PersistQueue { key, token } => {
+                let token = token.map_or(Token::Unawaited, Token::Mac);
+                return self.local_records.persist_queue(&mut self.cx, key, token);
             }
             mac::Effect::Unbuffer { id: name, outcome } => {
                 self.local_records.forget(&mut self.cx, &name);

@@ -4,7 +4,9 @@ use broker::BrokerView;
 use clock::Now;
 use integration::event_json;
 use mac::{JoinReply, UplinkReply};
-use store::{Applied, ApplyError, Command, Entry, Feature, ProposalError, Reply, RequestId, State};
+use store::{
+    Applied, ApplyError, Command, Entry, Feature, ProposalError, Refusal, Reply, RequestId, State,
+};
 
 use super::Node;
 use crate::context::Advance;
@@ -60,6 +62,8 @@ impl Node {
         drops::follow(&mut self.cx, now, advance);
         self.alerts.follow(&mut self.cx, now, advance);
         self.local_joins.follow(&mut self.cx, &self.local_records, now, advance);
+        self.hand_over.follow(&mut self.cx, &self.local_records, now.instant, advance);
+        self.range_claims.follow(&mut self.cx, now.instant, advance);
         if self.housekeeper.has_reported() {
             self.local_records.forget_ended_sessions(&mut self.cx);
         }
@@ -115,6 +119,7 @@ impl Node {
             Reply::Done
             | Reply::ClientSession { .. }
             | Reply::FCnt(_)
+            | Reply::Local(_)
             | Reply::Admitted(_)
             | Reply::Refused(_) => {
                 self.multicast.handle_reply(&mut self.cx, now, request, reply == Reply::Done);
@@ -142,6 +147,23 @@ impl Node {
             || self.writes.handle_failure(request, why);
         if !taken {
             self.housekeeper.handle_failure(now.instant, request);
+        }
+    }
+
+    /// Answers the commands that went to a local queue instead of the log.
+    pub(super) fn handle_intake_due(&mut self, now: Now) {
+        for (request, answer) in self.intake.handle_timeout(&mut self.cx, &self.local_records, now)
+        {
+            match answer {
+                Ok(reply) => self.handle_reply(now, request, reply),
+                Err(why) if self.writes.handle_failure(request, why) => {}
+                // After a failure the broker would repeat the command, and could double the item.
+                Err(ProposalError::Unknown) => {
+                    let text = "it is not known whether the downlink was stored".to_owned();
+                    self.handle_reply(now, request, Reply::Refused(Refusal::LimitReached(text)));
+                }
+                Err(why) => self.proposal_failed(now, request, why),
+            }
         }
     }
 

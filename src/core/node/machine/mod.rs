@@ -43,6 +43,9 @@ use crate::frames::codecs;
 use crate::frames::connections::{self, Stations};
 use crate::frames::gateway_reports::ProposedReports;
 use crate::frames::held_events::HeldDecoder;
+use crate::frames::local_downlinks::hand_over::HandOver;
+use crate::frames::local_downlinks::intake::Intake;
+use crate::frames::local_downlinks::ranges::RangeClaims;
 use crate::frames::local_joins::LocalJoins;
 use crate::frames::local_records::{self, LocalRecords};
 use crate::frames::local_sessions::LocalSessions;
@@ -75,6 +78,9 @@ pub struct Node {
     housekeeper: Housekeeper,
     local_records: LocalRecords,
     local_joins: LocalJoins,
+    intake: Intake,
+    hand_over: HandOver,
+    range_claims: RangeClaims,
     quorum_loss: QuorumLoss,
     partition: Partition,
     leader_checks: LeaderChecks,
@@ -158,6 +164,9 @@ impl Node {
             housekeeper: Housekeeper::new(config.bootstrap),
             local_records: LocalRecords::default(),
             local_joins: LocalJoins::default(),
+            intake: Intake::default(),
+            hand_over: HandOver::default(),
+            range_claims: RangeClaims::default(),
             quorum_loss: QuorumLoss::default(),
             partition: Partition::default(),
             leader_checks: LeaderChecks::default(),
@@ -204,6 +213,9 @@ impl Node {
             self.liveness.poll_timeout(),
             self.quorum_loss.poll_timeout(),
             self.local_joins.poll_timeout(),
+            self.intake.poll_timeout(),
+            self.hand_over.poll_timeout(),
+            self.range_claims.poll_timeout(),
             self.leader_checks.poll_timeout(),
             self.questions.poll_timeout(),
             self.history.poll_timeout(),
@@ -232,6 +244,8 @@ impl Node {
         self.multicast.handle_timeout(&mut self.cx, now);
         self.fuota.handle_timeout(&mut self.cx, now);
         self.held.handle_timeout(&mut self.cx, now);
+        self.range_claims.handle_timeout(&mut self.cx, now);
+        self.handle_intake_due(now);
         self.settle(now);
     }
 
@@ -312,6 +326,8 @@ impl Node {
                 let id = (dev_eui, epoch);
                 self.local_joins.handle_written(&mut self.cx, &self.local_records, now, id);
             }
+            Token::QueueEdit(id) => self.intake.handle_stored(&mut self.cx, now.instant, id, None),
+            Token::QueueFrozen(id) => self.hand_over.handle_frozen(&mut self.cx, id),
             Token::Broker(_) | Token::Unawaited | Token::Decode(_) | Token::HeldEvent(_) => {}
         }
     }
@@ -333,7 +349,7 @@ impl Node {
             self.show(now, line);
         }
         while let Some(effect) = self.cx.broker.poll_effect() {
-            self.pass_broker_effect(effect);
+            self.pass_broker_effect(now.instant, effect);
         }
         self.liveness.poll_detector(&mut self.cx, &mut self.housekeeper, now);
         self.housekeeper.report_site(&mut self.cx);
@@ -341,9 +357,10 @@ impl Node {
         self.history.report_records(&mut self.cx, &mut self.records, now);
         self.history.report_links(&mut self.cx, &self.liveness);
         self.local_joins.propose(&mut self.cx, &self.local_records, now.instant);
+        self.hand_over.freeze(&mut self.cx, &self.local_records, now);
         self.send_path_updates(now);
         while let Some(proposal) = self.writes.poll_proposal() {
-            self.cx.effects.push_back(Effect::Propose(proposal));
+            self.intake.submit(&mut self.cx, now.instant, proposal);
         }
     }
 
@@ -363,7 +380,7 @@ impl Node {
         self.housekeeper.report_boot(&mut self.cx);
     }
 
-    fn pass_broker_effect(&mut self, effect: broker::Effect) {
+    fn pass_broker_effect(&mut self, now: Instant, effect: broker::Effect) {
         let effect = match effect {
             broker::Effect::Write { stream, bytes } => Effect::Write { stream, bytes },
             broker::Effect::PauseReading { stream, pause } => {
@@ -374,8 +391,13 @@ impl Node {
             }
             broker::Effect::Close { stream } => Effect::Close { stream },
             broker::Effect::Shutdown { stream } => Effect::Shutdown { stream },
-            broker::Effect::Propose(proposal) => Effect::Propose(proposal),
-            broker::Effect::Withdraw(request) => Effect::Withdraw(request),
+            broker::Effect::Propose(proposal) => {
+                return self.intake.submit(&mut self.cx, now, proposal);
+            }
+            broker::Effect::Withdraw(request) => {
+                self.intake.withdraw(request);
+                Effect::Withdraw(request)
+            }
             broker::Effect::ReadEvents { token, from, limit } => {
                 Effect::ReadEvents { token, from, limit }
             }
@@ -403,7 +425,12 @@ impl Node {
                     report,
                 );
             }
-            Token::Mac(_) | Token::Buffer(_) | Token::Join(..) | Token::Unawaited => {}
+            Token::Mac(_)
+            | Token::Buffer(_)
+            | Token::Join(..)
+            | Token::QueueEdit(_)
+            | Token::QueueFrozen(_)
+            | Token::Unawaited => {}
         }
     }
 

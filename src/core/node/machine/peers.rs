@@ -113,6 +113,13 @@ impl Node {
             PeerMessage::LocalJoin(local) => {
                 local_joins::handle_shared(&mut self.cx, &self.local_records, now, *local)
             }
+            PeerMessage::EditQueue(request, dev_eui, edit) => {
+                let (cx, records) = (&mut self.cx, &self.local_records);
+                self.intake.handle_edit(cx, records, now, (from, request), (dev_eui, edit));
+            }
+            PeerMessage::QueueEdited(request, reply) => {
+                self.intake.handle_stored(&mut self.cx, now.instant, request, Some(*reply));
+            }
             PeerMessage::UplinkBuffered { name } => {
                 if let Some(name) = FrameId::from_bytes(&name) {
                     self.cx.mac.handle_replica_stored(now, &name);

@@ -48,6 +48,8 @@ pub(crate) fn export(cx: &Context, now: Now) -> Vec<Metric> {
         catalog::FRAMES_KEPT.single(number(buffer.frames)),
         catalog::FRAMES_KEPT_BYTES.single(number(buffer.bytes)),
         catalog::JOINS_KEPT.single(number(cx.local_sessions.len())),
+        catalog::DOWNLINKS_KEPT
+            .single(number(cx.mac.local_queues().all().map(|one| one.items.len()).sum::<usize>())),
     ]
 }
 

@@ -135,6 +135,16 @@ pub(crate) enum PeerMessage {
     /// A join that was answered without a quorum, and that the sender has not seen in the log.
     #[n(19)]
     LocalJoin(#[n(0)] Box<store::model::LocalJoin>),
+    /// Without a quorum, asks the node that has a device's counters to change its local queue.
+    #[n(25)]
+    EditQueue(
+        #[n(0)] mac::RequestId,
+        #[n(1)] lorawan::DevEui,
+        #[n(2)] crate::frames::local_downlinks::edit::QueueEdit,
+    ),
+    /// The answer to `EditQueue`, when the change is on disk.
+    #[n(26)]
+    QueueEdited(#[n(0)] mac::RequestId, #[n(1)] Box<store::Reply>),
     /// Asks for the receiving node's part of the response to an API call.
     #[n(16)]
     Question {

@@ -81,6 +81,8 @@ metrics! {
         "Memory and disk space of the frames that wait, in bytes.";
     JOINS_KEPT: Gauge<0> = "tern_joins_kept" []
         "Joins that were answered without a quorum, and wait on this node for their commit.";
+    DOWNLINKS_KEPT: Gauge<0> = "tern_downlinks_kept" []
+        "Downlinks that this node has taken without a quorum, sent or not, until their commit.";
     CLUSTER_MEMBERS: Gauge<1> = "tern_cluster_members" ["status"]
         "Members of the cluster, by status.";
     GATEWAY_CONNECTIONS: Gauge<1> = "tern_gateway_connections" ["protocol"]

@@ -277,6 +277,8 @@ impl State {
             C::ReportGateway(id, report) => self.report_gateway(*id, report),
             C::AcceptJoin(join) => Ok(self.accept_join(request, join, applied)),
             C::AcceptLocalJoin(local) => self.accept_local_join(local, applied),
+            C::AcceptLocalQueue(local) => self.accept_local_queue(local, applied),
+            C::ReserveRanges(node, devices) => Ok(self.reserve_ranges(*node, devices)),
             C::PlanDownlink(proposal) => Ok(self.plan_downlink(request, proposal, applied)),
             C::RecordTxAck(record) => Ok(self.record_tx_ack(request, record, applied)),
             C::PutTenant(put) => self.put_tenant(put, Names::Unique),

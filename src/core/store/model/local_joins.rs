@@ -40,6 +40,9 @@ pub struct LocalJoin {
     /// The device's present root key, if the proposer has found that it is another one.
     #[n(5)]
     pub other_key: Option<Sealed>,
+    /// The values of AFCntDown that the node keeps for local downlinks.
+    #[n(6)]
+    pub a_range: Option<FCntRange>,
 }
 
 impl LocalJoin {
@@ -55,6 +58,10 @@ impl LocalJoin {
         session.n_f_cnt_down.owner_epoch = range.owner_epoch;
         if !planted_bugs::planted(Bug::LocalFCntsReserved) {
             raise_next(&mut session.n_f_cnt_down, range.hi);
+        }
+        if let Some(range) = self.a_range {
+            session.a_f_cnt_down.owner_epoch = range.owner_epoch;
+            raise_next(&mut session.a_f_cnt_down, range.hi);
         }
         Some(session)
     }

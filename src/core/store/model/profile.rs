@@ -58,6 +58,9 @@ pub struct DeviceProfile {
     /// The devices' packages. Needs [`crate::Feature::Fuota`].
     #[n(13)]
     pub app_layer: Option<AppLayerParams>,
+    /// `Some(true)` if a node without a quorum takes and sends downlinks.
+    #[n(14)]
+    pub local_downlinks: Option<bool>,
 }
 
 /// Turns the payloads of a profile's devices into values, and commands into payloads.

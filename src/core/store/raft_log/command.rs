@@ -78,6 +78,12 @@ pub enum Command {
     /// Record a join that a node has answered without a quorum.
     #[n(115)]
     AcceptLocalJoin(#[n(0)] Box<crate::model::LocalJoin>),
+    /// Take over the downlinks that a node has taken for a device without a quorum.
+    #[n(125)]
+    AcceptLocalQueue(#[n(0)] Box<mac::LocalQueue>),
+    /// Fill up the ranges of devices with local downlinks. The node gets those that nobody has.
+    #[n(126)]
+    ReserveRanges(#[n(0)] NodeId, #[n(1)] Vec<DevEui>),
     /// Choose which queue item and which MAC commands to send in a downlink.
     #[n(4)]
     PlanDownlink(#[n(0)] PlanDownlink),

@@ -42,6 +42,8 @@ impl Command {
             | Self::PlanDownlink(_)
             | Self::RecordTxAck(_) => (Frame, None, Single),
             Self::AcceptLocalJoin(_) => (Frame, Some(F::LocalJoins), Single),
+            Self::AcceptLocalQueue(one) => (Frame, Some(F::LocalDownlinks), Items(one.items.len())),
+            Self::ReserveRanges(_, all) => (Frame, Some(F::LocalDownlinks), Items(all.len())),
 
             Self::Bootstrap { .. } | Self::RaiseFeatureLevel(_) => (Write, None, Single),
             Self::Boot { .. } => (Boot, None, Single),

@@ -36,6 +36,10 @@ pub enum Reply {
     /// The frame counter of a queued multicast item.
     #[n(7)]
     FCnt(#[n(0)] u32),
+    /// A node without a quorum has taken the downlink, and says whether it can send it by itself.
+    /// The log never gives this reply.
+    #[n(8)]
+    Local(#[n(0)] bool),
     /// The state machine rejected the command, and the state is unchanged.
     #[n(5)]
     Refused(#[n(0)] Refusal),

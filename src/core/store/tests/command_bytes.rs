@@ -174,6 +174,8 @@ pub(super) fn samples() -> Vec<Command> {
             decoded: mac::Decoded::Object("{}".into()),
         }]),
         Command::AcceptLocalJoin(local_joins::answered(&device(DEVICE), 1)),
+        local_queues::hand_over(WallTime::UNIX_EPOCH, Vec::new()),
+        Command::ReserveRanges(NODE, vec![DEVICE]),
         Command::ReportGateway(
             lorawan::GatewayEui::from_be_bytes([1; 8]),
             Box::new(crate::model::GatewayReport { location: None, metadata: Some([].into()) }),
@@ -408,6 +410,10 @@ const BYTES: &[&str] = &[
      09090909090909090909090909090909090909095850090909090909090909090909090909090909090909090909\
      09090909090909090909090909090909090909090909090909090909090909090909090909090909090909090909\
      09090909090909090909",
+    // AcceptLocalQueue
+    "82187d81875001010101010101010101010101010101480202030405060708000080f6f5",
+    // ReserveRanges
+    "82187e820181480202030405060708",
     // ReportGateway
     "82186f8248010101010101010182f6a0",
 ];

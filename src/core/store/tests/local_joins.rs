@@ -34,6 +34,7 @@ pub(super) fn answered(device: &Device, dev_nonce: u16) -> Box<LocalJoin> {
         boot: 1,
         nwk_key: sealed(9),
         other_key: None,
+        a_range: None,
     })
 }
 

@@ -22,6 +22,7 @@ mod integrations;
 mod item_outcomes;
 mod late_uplinks;
 mod local_joins;
+mod local_queues;
 mod logouts;
 mod merge;
 mod model;
@@ -285,6 +286,7 @@ fn profile(id: Id, tenant_id: Option<Id>, name: &str) -> DeviceProfile {
         unused: None,
         codec: None,
         app_layer: None,
+        local_downlinks: None,
     }
 }
 
@@ -315,6 +317,7 @@ fn device(dev_eui: DevEui) -> Device {
         ended_sessions: None,
         replaced_sessions: None,
         local_joins: None,
+        local_queues: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         codec_failures: None,

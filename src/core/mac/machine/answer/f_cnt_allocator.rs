@@ -129,18 +129,57 @@ impl FCntAllocator {
     /// * `session`: the device's session according to this node's copy of the replicated state.
     pub(crate) fn track(&mut self, dev_eui: DevEui, session: &DeviceSession, own: NodeId) {
         let reserved = session.n_f_cnt_down.range.filter(|range| range.owner == own);
+        self.track_range(dev_eui, session.epoch, reserved);
+    }
+
+    fn track_range(&mut self, dev_eui: DevEui, epoch: SessionEpoch, reserved: Option<FCntRange>) {
         let (Some(range), Some(before)) = (reserved, &self.persisted) else { return };
-        let key = key(dev_eui, session.epoch);
+        let key = key(dev_eui, epoch);
         let local = self.by_device.get(&key);
         let known = local.map(|local| (local.epoch, local.range.owner_epoch));
-        if known == Some((session.epoch, range.owner_epoch)) {
+        if known == Some((epoch, range.owner_epoch)) {
             return;
         }
         let used = local.map(LocalRange::used).or_else(|| before.get(&key).copied());
-        let Some(next) = first_unused(used, session.epoch, range) else { return };
-        let local =
-            LocalRange { epoch: session.epoch, range, next, last_sent: next.checked_sub(1) };
+        let Some(next) = first_unused(used, epoch, range) else { return };
+        let local = LocalRange { epoch, range, next, last_sent: next.checked_sub(1) };
         self.insert(dev_eui, local);
+    }
+
+    /// Like [`Self::track`], for a range that the log extends without being asked. Returns how many
+    /// of its counters this node can still use.
+    pub(crate) fn track_ahead(
+        &mut self,
+        dev_eui: DevEui,
+        epoch: SessionEpoch,
+        range: Option<FCntRange>,
+        own: NodeId,
+    ) -> u32 {
+        let Some(range) = range.filter(|range| range.owner == own) else { return 0 };
+        self.track_range(dev_eui, epoch, Some(range));
+        let Some(local) = self.by_device.get_mut(&key(dev_eui, epoch)) else { return 0 };
+        if (local.epoch, local.range.owner_epoch) != (epoch, range.owner_epoch) {
+            return 0;
+        }
+        local.range.hi = local.range.hi.max(range.hi);
+        local.next = local.next.max(range.lo);
+        local.range.hi.saturating_sub(local.next)
+    }
+
+    /// Takes the AFCntDown that the log has assigned to an item: the first of `range`. Returns
+    /// `None` if the node may have used it for another item meanwhile.
+    pub(crate) fn take_assigned(
+        &mut self,
+        dev_eui: DevEui,
+        epoch: SessionEpoch,
+        range: FCntRange,
+    ) -> Option<(u32, FCntRange)> {
+        if self.next(dev_eui, epoch).is_none() && range.hi - range.lo == 1 {
+            return Some((range.lo, range));
+        }
+        self.adopt(dev_eui, epoch, None, epoch, range);
+        self.next(dev_eui, epoch).filter(|next| *next == range.lo)?;
+        self.allocate(dev_eui, epoch)
     }
 
     fn insert(&mut self, dev_eui: DevEui, local: LocalRange) {
@@ -278,6 +317,17 @@ mod tests {
 
     fn range(owner_epoch: u32, lo: u32, hi: u32) -> FCntRange {
         FCntRange { owner: NodeId(1), owner_epoch, lo, hi }
+    }
+
+    #[test]
+    fn an_item_of_the_log_and_a_local_one_never_share_a_counter() {
+        let (mut allocator, ahead) = (FCntAllocator::default(), range(1, 0, 9));
+        allocator.void();
+        assert_eq!(allocator.track_ahead(DEVICE, EPOCH, Some(ahead), NodeId(1)), 9);
+        assert_eq!(allocator.allocate(DEVICE, EPOCH), Some((0, ahead)));
+        assert_eq!(allocator.take_assigned(DEVICE, EPOCH, ahead), None);
+        assert!(allocator.take_assigned(DEVICE, EPOCH, range(1, 1, 9)).is_some());
+        assert_eq!(allocator.track_ahead(DEVICE, EPOCH, Some(range(1, 1, 20)), NodeId(1)), 18);
     }
 
     #[test]

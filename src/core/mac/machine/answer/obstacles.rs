@@ -105,7 +105,7 @@ impl Mac {
     }
 
     /// Returns why no gateway has room for a frame of `len` bytes in any window.
-    pub(super) fn no_room(
+    pub(crate) fn no_room(
         &self,
         now: Now,
         devices: &impl Devices,

@@ -100,6 +100,9 @@ impl Mac {
                 self.report_frame(now, record.dev_eui, None, FrameOutcome::ItemUnsent);
             }
         }
+        if self.note_local_report(&record) {
+            return;
+        }
         let request = self.draw_request();
         self.records.insert(now.instant, request, record.clone());
         self.effects.push_back(Effect::Record { request, record });

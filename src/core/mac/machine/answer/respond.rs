@@ -549,11 +549,11 @@ impl Mac {
             session_epoch: accept.session_epoch,
             owner: self.config.owner,
             next_f_cnt: self.f_cnts.next(accept.dev_eui, accept.session_epoch),
-            next_a_f_cnt: None,
+            next_a_f_cnt: self.a_f_cnts.next(accept.dev_eui, accept.session_epoch),
             max_payload: context.windows.iter().map(|w| w.payload_max).max().unwrap_or(0),
             answers_len: u8::try_from(answers_len).unwrap_or(u8::MAX),
             uplink_f_cnt: accept.f_cnt,
-            f_cnt_only,
+            f_cnt_only: f_cnt_only || self.local.has(accept.dev_eui),
             class_b_c: false,
         }
     }

@@ -21,6 +21,7 @@ use crate::machine::answer::respond::{bare, expected_plan};
 use crate::machine::effect::{BufferWrite, Effect, FrameOutcome, NotSent};
 use crate::machine::error::UplinkError;
 use crate::machine::flow::{Body, Flow, FlowKey, Stage};
+use crate::machine::local::class_a::may_answer_sticky;
 use crate::machine::trace::AnswerTrace;
 use crate::machine::views::Devices;
 use crate::{AcceptUplink, NodeId, RequestId, UplinkReply};
@@ -79,6 +80,7 @@ impl Mac {
     ) -> bool {
         let Body::Data(body) = &flow.body else { return false };
         let id = FrameId::of(&body.accept);
+        self.last_uplinks.note(&body.accept);
         if self.buffer.get(&id).is_none() {
             let replica = devices.replica(id.dev_eui).filter(|_| self.config.needs_replica);
             let frame = encode(&body.accept);
@@ -174,6 +176,7 @@ impl Mac {
     /// * Returns the uplink's identifier if the uplink is already on this node's disk.
     pub fn handle_replica(&mut self, now: Now, from: NodeId, frame: Bytes) -> Option<FrameId> {
         let accept = decode(&frame)?;
+        self.last_uplinks.note(&accept);
         let id = FrameId::of(&accept);
         if let Some(entry) = self.buffer.get(&id) {
             return entry.on_disk.then_some(id);
@@ -198,16 +201,23 @@ impl Mac {
         self.f_cnts.restore(used);
     }
 
+    /// Like [`Self::restore_f_cnt`], for AFCntDown.
+    pub fn restore_a_f_cnt(&mut self, used: impl IntoIterator<Item = (DevEui, PersistedFCnt)>) {
+        self.a_f_cnts.restore(used);
+    }
+
     /// Each node announces its restart with a Raft log entry. Call this when the cluster has
     /// committed this node's restart announcement. When the cluster records that a node has
     /// restarted, all downlink frame counters previously reserved for that node become invalid.
     pub fn void_ranges(&mut self) {
         self.f_cnts.void();
+        self.a_f_cnts.void();
     }
 
     /// Restores a buffered uplink that was found on disk when the node booted.
     pub fn restore_buffered(&mut self, now: Instant, primary: NodeId, frame: Bytes) {
         let Some(accept) = decode(&frame) else { return };
+        self.last_uplinks.note(&accept);
         let id = FrameId::of(&accept);
         let due = if primary == self.config.owner { now } else { now + PRIMARY_TIMEOUT };
         let entry = BufferedUplink {
@@ -273,33 +283,35 @@ impl Mac {
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
         let id = FrameId::of(&body.accept);
         let Some(entry) = self.buffer.get(&id) else { return self.done(now, flow) };
+        let (dev_eui, on_disk) = (id.dev_eui, entry.on_disk);
         let is_safe = entry.on_disk && entry.replica != ReplicaState::Requested;
         let awaits_join = devices.is_uncommitted(id.dev_eui, id.session_epoch);
         let mask = match awaits_join {
             true => self.masks.request(now.wall, &context, &body.accept),
             false => Vec::new(),
         };
-        let is_due = context.due || !mask.is_empty();
+        let item = self.local_answer(now, devices, flow, &context, mask.len());
+        let is_due = context.due || !mask.is_empty() || item.is_some();
         // A device repeats certain "sticky" MAC answers in every uplink until it receives a
         // downlink. Any downlink makes the device assume that its sticky answer was delivered. The
         // device then stops repeating the answer, so losing the buffered uplink would lose the
         // answer for good. If an uplink contains a sticky MAC answer, the node therefore sends no
         // downlink until the uplink is committed.
-        let can = is_due && !context.answers.sticky && !body.resets && self.buffer.is_newest(&id);
+        let is_sticky = context.answers.sticky && !may_answer_sticky(devices, &body.accept);
+        let can = is_due && !is_sticky && !body.resets && self.buffer.is_newest(&id);
         self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
         let proposal = self.plan_of(&context, body, false);
         let planned = expected_plan(now, devices, &context, &proposal);
         // An acknowledgement says that the frame is kept, which memory alone cannot promise.
         let has_f_cnt = devices.has_disk()
             && self.owns_newest_range(&proposal, &context)
-            && self.f_cnts.has_f_cnt(id.dev_eui, id.session_epoch);
+            && (item.is_some() || self.f_cnts.has_f_cnt(id.dev_eui, id.session_epoch));
         let waits = !can || !is_safe || !has_f_cnt || !planned.is_empty() && !awaits_join;
         if waits && !is_last_call {
             flow.stage = Stage::Buffered { request, is_last_call: true };
             flow.deadline = context.latest.saturating_sub(RESPONSE_MARGIN).max(now.instant);
             return;
         }
-        let (dev_eui, on_disk) = (id.dev_eui, entry.on_disk);
         if !body.repeat {
             let AcceptUplink { f_cnt, f_port, data, .. } = body.accept.clone();
             let best = flow.copies.first().map(|copy| copy.reception.gateway);
@@ -318,6 +330,8 @@ impl Mac {
             return self.leave_unanswered(now, flow, why);
         }
         let mut content = bare(devices, &context, body);
+        content.f_pending |= item.is_some() && self.local.queued(dev_eui) > 1;
+        content.item = item;
         if !mask.is_empty() {
             self.masks.note_sent(&body.accept);
             content.mac_commands.extend(mask);

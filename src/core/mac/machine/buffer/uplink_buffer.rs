@@ -280,6 +280,11 @@ impl UplinkBuffer {
         })
     }
 
+    pub(crate) fn has_device(&self, dev_eui: DevEui) -> bool {
+        let first = self.times.range((dev_eui, WallTime::UNIX_EPOCH)..).next();
+        first.is_some_and(|(other, _)| *other == dev_eui)
+    }
+
     /// Returns whether an uplink of the device was received after `from` and before `to`.
     pub(crate) fn has_between(&self, dev_eui: DevEui, from: WallTime, to: WallTime) -> bool {
         self.times.range(..(dev_eui, to)).next_back().is_some_and(|last| *last > (dev_eui, from))

@@ -13,6 +13,8 @@ use crate::{DYNAMIC_CHANNELS_MAX, DeviceSession};
 /// How many counters can have been used since the downlink that a device acknowledges. Class C
 /// items go on while the device repeats an uplink, and hears none of them.
 const MISSED_MAX: u32 = 32;
+/// The counters of a local join, and of the range that the log reserves after it.
+const LOCAL_MAX: u32 = 1_280;
 
 /// Returns the frame's counter among `f_cnts`, and whether it acknowledges the item in flight.
 pub(crate) fn verify(
@@ -84,6 +86,15 @@ fn conf_f_cnts(devices: &impl Devices, view: &SessionView<'_>) -> Vec<(u16, bool
         if all.iter().all(|(known, _)| *known != low_half(f_cnt)) {
             all.push((low_half(f_cnt), ack));
         }
+    }
+    if devices.has_local_downlinks(view.dev_eui) {
+        // The log does not know which counters a node has used for local items. Only that node can
+        // tell their acknowledgements from that of an item of the log.
+        let ack = awaited.is_none() || devices.owner(view.dev_eui) == crate::Owner::Local;
+        let first = a.reported.saturating_sub(MISSED_MAX).max(a.next.saturating_sub(LOCAL_MAX));
+        let is_new = |f_cnt: u32| f_cnt >= a.reported && Some(f_cnt) > awaited;
+        all.retain(|(_, ack)| *ack);
+        all.extend((first..a.next).map(|f_cnt| (low_half(f_cnt), ack && is_new(f_cnt))));
     }
     all
 }

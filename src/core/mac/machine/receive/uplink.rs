@@ -328,6 +328,9 @@ impl Mac {
     /// response.
     pub(crate) fn close_window(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         self.rank_copies(now, devices, flow);
+        if let Body::Data(body) = &mut flow.body {
+            self.note_local_uplink(now, devices, &mut body.accept);
+        }
         match &mut flow.body {
             Body::Join(_) => self.propose_join(now, devices, flow, None),
             Body::Data(body) if body.repeat => self.respond_to_repeat(now, devices, flow),

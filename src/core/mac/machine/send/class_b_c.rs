@@ -34,7 +34,7 @@ pub(super) const BUSY_AGAIN: Duration = Duration::from_millis(100);
 /// Allows for the commits before two turns, which do not take equally long.
 const TURN_GAP: Duration = Duration::from_millis(100);
 /// Pause after a proposal that `apply` found too early, and while an uplink is in progress.
-const SOON: Duration = Duration::from_millis(200);
+pub(crate) const SOON: Duration = Duration::from_millis(200);
 /// An item goes back into the queue if its downlink has reached no gateway by then.
 pub(crate) const SEND_WITHIN: Duration = Duration::from_millis(1_500);
 /// A crystal that is off by 20 ppm has drifted by 12 ms after this time.
@@ -71,13 +71,13 @@ pub(crate) struct ClassBCScheduler {
 
 /// Where a device listens, and in class B when.
 #[derive(Clone, Copy, Debug)]
-struct NextWindow {
-    window: Window,
+pub(crate) struct NextWindow {
+    pub(crate) window: Window,
     ping_slot: Option<TimedSlot>,
 }
 
 impl NextWindow {
-    fn next(now: Now, view: &SessionView<'_>, len: usize) -> Option<Self> {
+    pub(crate) fn next(now: Now, view: &SessionView<'_>, len: usize) -> Option<Self> {
         if view.session.class() == DeviceClass::B {
             return device_slot(now, view, len)
                 .map(|(window, slot)| Self { window, ping_slot: Some(slot) });
@@ -86,7 +86,12 @@ impl NextWindow {
         Some(Self { window, ping_slot: None })
     }
 
-    fn candidate(self, devices: &impl Devices, gateway: GatewayEui, latest: Instant) -> Candidate {
+    pub(crate) fn candidate(
+        self,
+        devices: &impl Devices,
+        gateway: GatewayEui,
+        latest: Instant,
+    ) -> Candidate {
         Candidate::class_b_c(
             devices,
             gateway,
@@ -103,7 +108,7 @@ struct Entry {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+pub(crate) enum Stage {
     Waiting,
     /// Its turn has begun at that time, and it waits until a gateway is free.
     HasTurn {
@@ -145,7 +150,7 @@ impl ClassBCScheduler {
         self.hold(now, dev_eui, CLASS_C_TRIES + airtime);
     }
 
-    fn hold(&mut self, from: Instant, dev_eui: DevEui, time: Duration) {
+    pub(crate) fn hold(&mut self, from: Instant, dev_eui: DevEui, time: Duration) {
         if self.held_until.len().is_power_of_two() {
             self.held_until.retain(|_, end| *end > from);
         }
@@ -181,6 +186,21 @@ impl ClassBCScheduler {
         }
     }
 
+    /// Has a device looked at whose local queue has changed, unless it has its turn already.
+    pub(crate) fn wake_local(&mut self, now: Instant, dev_eui: DevEui) {
+        let stage = self.devices.get(&dev_eui).map(|entry| entry.stage);
+        if !matches!(stage, Some(Stage::HasTurn { .. })) {
+            self.set(dev_eui, now, Stage::Waiting);
+        }
+    }
+
+    /// Returns to the items of the log, and to a proposal that a local queue has interrupted.
+    pub(crate) fn resume(&mut self, now: Instant, dev_eui: DevEui) {
+        let open = self.proposals.iter().find(|(_, (_, plan, _))| plan.dev_eui == dev_eui);
+        let stage = open.map_or(Stage::Waiting, |(request, _)| Stage::Proposed(*request));
+        self.set(dev_eui, now, stage);
+    }
+
     fn set(&mut self, dev_eui: DevEui, at: Instant, stage: Stage) {
         if let Some(before) = self.devices.insert(dev_eui, Entry { at, stage }) {
             self.deadlines.remove(&(before.at, dev_eui));
@@ -194,7 +214,7 @@ impl ClassBCScheduler {
         Some((dev_eui, self.devices.remove(&dev_eui)?.stage))
     }
 
-    fn look_again_at(&self, now: Instant) -> Instant {
+    pub(crate) fn look_again_at(&self, now: Instant) -> Instant {
         self.after(now, LOOK_AGAIN)
     }
 
@@ -245,7 +265,7 @@ impl Mac {
 
     /// Returns whether a device may listen for the answer to an uplink that the log does not know:
     /// one that is not committed yet, or a repeated one.
-    pub(super) fn is_in_windows(&self, now: Instant, dev_eui: DevEui) -> bool {
+    pub(crate) fn is_in_windows(&self, now: Instant, dev_eui: DevEui) -> bool {
         self.flows.has_device(dev_eui)
             || self.class_b_c.held_until.get(&dev_eui).is_some_and(|end| now < *end)
     }
@@ -254,6 +274,7 @@ impl Mac {
         for _ in 0..BATCH_MAX {
             let Some((dev_eui, stage)) = self.class_b_c.take_due(now.instant) else { return };
             let next = match stage {
+                _ if self.local.has(dev_eui) => self.serve_local(now, devices, dev_eui, stage),
                 // The same request again: the reply tells whether an item was assigned.
                 Stage::Proposed(request) => self.propose_class_b_c(now.instant, request),
                 Stage::Waiting | Stage::HasTurn { .. } | Stage::Deferred { .. } => {
@@ -314,12 +335,15 @@ impl Mac {
             }
         }
         self.f_cnts.track(dev_eui, session, self.config.owner);
+        if devices.has_local_downlinks(dev_eui) {
+            self.track_ahead(dev_eui, session);
+        }
         let plan = PlanDownlink {
             dev_eui,
             session_epoch: session.epoch,
             owner: self.config.owner,
             next_f_cnt: self.f_cnts.next(dev_eui, session.epoch),
-            next_a_f_cnt: None,
+            next_a_f_cnt: self.a_f_cnts.next(dev_eui, session.epoch),
             max_payload,
             answers_len: 0,
             uplink_f_cnt: session.uplink.last?,
@@ -332,7 +356,7 @@ impl Mac {
     }
 
     /// Returns what to wait for, unless a gateway has time for a payload of `len` bytes now.
-    fn await_turn(
+    pub(crate) fn await_turn(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -426,7 +450,8 @@ impl Mac {
         let latest = next.ping_slot.map_or(since + SEND_WITHIN, slot_closes);
         let gateways = gateways(devices, &view);
         let is_overtaken = view.session.uplink.last != Some(plan.uplink_f_cnt)
-            || self.is_in_windows(now.instant, dev_eui);
+            || self.is_in_windows(now.instant, dev_eui)
+            || self.local.has(dev_eui);
         if now.instant > latest || is_overtaken || gateways.is_empty() {
             let gateway = view.session.class_b_c().and_then(|state| state.gateways.first());
             let report =
@@ -451,7 +476,7 @@ impl Mac {
         }
     }
 
-    fn compose_class_b_c(
+    pub(crate) fn compose_class_b_c(
         &mut self,
         devices: &impl Devices,
         view: &SessionView<'_>,
@@ -469,7 +494,7 @@ impl Mac {
 }
 
 /// The gateways that heard the last uplink and can send to the device now, the best first.
-fn gateways(devices: &impl Devices, view: &SessionView<'_>) -> Vec<GatewayEui> {
+pub(crate) fn gateways(devices: &impl Devices, view: &SessionView<'_>) -> Vec<GatewayEui> {
     let can_send = |gateway: &GatewayEui| {
         devices.gateway(*gateway).is_some_and(|one| one.has_path)
             && devices.access(*gateway, view.dev_eui) == GatewayAccess::Both

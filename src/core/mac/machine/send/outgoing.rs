@@ -68,7 +68,13 @@ impl Mac {
         let (epoch, item_id) = (session.epoch, content.item.as_ref().map(|item| item.item_id));
         let counts_apart = item_id.is_some() && session.has_a_f_cnt_down();
         let (kind, (f_cnt_down, range)) = match counts_apart {
-            true => (CounterKind::Application, content.a_range.map(|range| (range.lo, range))?),
+            true => {
+                let taken = match content.a_range {
+                    Some(range) => self.a_f_cnts.take_assigned(dev_eui, epoch, range),
+                    None => self.a_f_cnts.allocate(dev_eui, epoch),
+                };
+                (CounterKind::Application, taken?)
+            }
             false => (CounterKind::Network, self.f_cnts.allocate(dev_eui, epoch)?),
         };
         Some(FCntDown {

@@ -41,6 +41,8 @@ pub(crate) enum Progress {
 #[derive(Debug)]
 struct Transmission {
     frame: Outgoing,
+    /// The number of disk writes for which the frame still waits.
+    writes: u8,
     /// The transmit requests sent to gateways so far, oldest first, each with its request ID.
     attempts: Vec<(u32, Candidate)>,
     /// RX2 with its request ID, if the last request offered both windows and RX1 is still pending.
@@ -198,13 +200,16 @@ impl Mac {
         self.transmissions.last_id += 1;
         let id = self.transmissions.last_id;
         let deadline = frame.latest().max(now.instant);
-        // An AFCntDown is in the log already.
-        let is_new = |one: &FCntDown| !one.is_repeat && one.kind == CounterKind::Network;
+        let queue = self.note_local_frame(now.wall, &frame);
+        // An AFCntDown is in the log already, unless it was reserved ahead.
+        let is_ahead = |one: &FCntDown| self.a_f_cnts.next(frame.dev_eui, one.epoch).is_some();
+        let is_new =
+            |one: &FCntDown| !one.is_repeat && (one.kind == CounterKind::Network || is_ahead(one));
         let write = frame.counter.filter(is_new).map(|counter| {
             Effect::PersistFCnt(FCntWrite {
                 dev_eui: frame.dev_eui,
                 session_epoch: counter.epoch,
-                counter: CounterKind::Network,
+                counter: counter.kind,
                 owner_epoch: counter.owner_epoch,
                 next_unused: counter.f_cnt_down + 1,
                 token: id,
@@ -217,6 +222,7 @@ impl Mac {
         };
         let sending = Transmission {
             frame,
+            writes: 1 + u8::from(queue.is_some()),
             attempts: Vec::new(),
             second: None,
             awaits_window: false,
@@ -228,6 +234,7 @@ impl Mac {
             return self.try_next(now, id, sending).map_or(Progress::Underway(id), Progress::Ended);
         };
         self.effects.push_back(write);
+        self.effects.extend(queue.map(|key| Effect::PersistQueue { key, token: Some(id) }));
         self.transmissions.put(id, sending);
         Progress::Underway(id)
     }
@@ -236,8 +243,9 @@ impl Mac {
     /// argument identifies the disk write. The node then sends the downlink that was waiting for
     /// this write.
     pub fn handle_f_cnt_persisted(&mut self, now: Now, token: u64) {
-        if let Some(sending) = self.transmissions.take(token) {
-            if sending.attempts.is_empty() {
+        if let Some(mut sending) = self.transmissions.take(token) {
+            sending.writes = sending.writes.saturating_sub(1);
+            if sending.writes == 0 && sending.attempts.is_empty() {
                 self.try_next(now, token, sending);
             } else {
                 self.transmissions.put(token, sending);
@@ -488,7 +496,8 @@ impl Mac {
                 let f_cnt_down = counter.map(|counter| counter.f_cnt_down);
                 let outcome = FrameOutcome::Sent { window: candidate.window.number, f_cnt_down };
                 self.report_frame(now, dev_eui, Some(candidate.gateway), outcome);
-                if candidate.timing.is_class_c() && sending.attempts.len() > 1 {
+                let is_unexpected = sending.attempts.len() > 1 || self.local.has(dev_eui);
+                if candidate.timing.is_class_c() && is_unexpected {
                     let airtime = candidate.slot(sending.frame.bytes.len()).airtime();
                     self.class_b_c.note_late_frame(now.instant, dev_eui, airtime);
                 }

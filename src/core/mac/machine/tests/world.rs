@@ -429,6 +429,7 @@ impl World {
                 }
             }
             Effect::BufferJoin(_) => unreachable!("this node has no lane"),
+            Effect::PersistQueue { .. } => unreachable!("this node has no local queue"),
             Effect::Unbuffer { id: name, outcome } => self.seen.forgotten.push((name, outcome)),
             Effect::AnnounceBuffered(accept) => self.seen.announced.push(FrameId::of(&accept)),
             Effect::Decode { id, .. } => self.seen.decodes.push(id),

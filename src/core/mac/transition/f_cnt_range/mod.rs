@@ -13,9 +13,10 @@
 //! node that proposed the device's uplink. However, the proposing node's own gateways might be too
 //! far away to hear the device. From feature level 9 on, a session without a range is therefore
 //! assigned to a node that hears the device. If a node's gateways miss [`REMOTE_UPLINKS_MAX`]
-//! uplinks in a row, the cluster reassigns the device to a node that hears it. The cluster always
-//! reserves AFCntDown values (LoRaWAN 1.1) one at a time.
+//! uplinks in a row, the cluster reassigns the device to a node that hears it. The cluster
+//! reserves AFCntDown values (LoRaWAN 1.1) one at a time, except in [`ahead`].
 
+pub(super) mod ahead;
 #[cfg(test)]
 mod model;
 #[cfg(test)]

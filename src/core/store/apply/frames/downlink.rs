@@ -108,6 +108,7 @@ impl State {
         for (item, _) in plan.discarded.iter().filter(|(_, why)| *why == DiscardReason::TooLarge) {
             self.note_too_long_for_fuota(proposal.dev_eui, Id(*item), proposal.max_payload);
         }
+        self.fill_ranges(proposal.dev_eui, None);
         self.write_discarded(proposal, (&plan, &queue), applied);
         if became_single_f_cnt && let Some(device) = self.devices.get(&proposal.dev_eui).cloned() {
             EventWriter::of(self, applied, &device).warn_single_f_cnt_ranges();
@@ -187,7 +188,7 @@ impl State {
     }
 }
 
-fn write_sent(events: &mut EventWriter<'_>, record: &RecordTxAck, item_id: Id) {
+pub(super) fn write_sent(events: &mut EventWriter<'_>, record: &RecordTxAck, item_id: Id) {
     let source = EventSource::Downlink {
         session_epoch: record.session_epoch,
         f_cnt_down: record.f_cnt_down,
@@ -208,7 +209,7 @@ fn write_sent(events: &mut EventWriter<'_>, record: &RecordTxAck, item_id: Id) {
     events.write(&source, time, Event::TxAck(event));
 }
 
-fn write_failed(events: &mut EventWriter<'_>, record: &RecordTxAck, item: &QueueItem) {
+pub(super) fn write_failed(events: &mut EventWriter<'_>, record: &RecordTxAck, item: &QueueItem) {
     let text = record.status.map_or("the gateway did not answer", status_name);
     let context = Tags::from([
         ("downlink_id".to_owned(), record.downlink_id.to_string()),

@@ -9,8 +9,9 @@ use crate::apply::event_writer::EventWriter;
 use crate::model::{ItemState, QueueItem, Tags};
 use crate::{Feature, LogCode, LogLevel, State};
 
-const FLUSHED: &str = "Device queue-item discarded because the device's session has changed";
-const UNCONFIRMED: &str =
+pub(super) const FLUSHED: &str =
+    "Device queue-item discarded because the device's session has changed";
+pub(super) const UNCONFIRMED: &str =
     "Device queue-item removed without a gateway's confirmation: it may not have been sent";
 
 impl State {

@@ -6,6 +6,8 @@ mod dropped_items;
 mod join;
 mod late_uplink;
 mod local_join;
+mod local_queue;
 mod queue;
+mod ranges_ahead;
 mod unchecked_f_cnt;
 mod uplink;

@@ -40,7 +40,7 @@ impl State {
 
     /// Checks that a queue item has a valid application FPort, and that its payload fits in a
     /// LoRaWAN frame.
-    pub(crate) fn check_item(item: &QueueItem) -> Result<(), Refusal> {
+    pub fn check_item(item: &QueueItem) -> Result<(), Refusal> {
         if !(1..=223).contains(&item.f_port) {
             let text = format!("FPort {} is not within 1..=223", item.f_port);
             return Err(Refusal::Invalid(text));

@@ -146,6 +146,7 @@ impl State {
                 let AcceptUplink { dev_eui, session_epoch, .. } = *uplink;
                 self.announce_local_join(dev_eui, session_epoch, accepted.dev_addr, applied);
                 self.write_uplink(uplink, &accepted, applied);
+                self.fill_ranges(dev_eui, None);
                 self.note_gateway_clocks(&uplink.receptions);
                 self.app_layer_uplink(uplink, applied);
             }
@@ -300,6 +301,11 @@ pub(crate) fn accept(
     let activates = !is_current && device.pending_session.as_ref().is_some_and(spoke);
     let slot = if activates { &mut device.pending_session } else { &mut device.session };
     let Some(session) = slot else { return (UplinkReply::Gone, None) };
+    // A range that was claimed before the first uplink gives way to a node that hears the device.
+    let is_misplaced = session.traffic.is_none() && uplink.received_by.is_some();
+    if is_misplaced && profile.local_downlinks == Some(true) {
+        transition::void_ranges(session, uplink.owner);
+    }
     let epoch_before = session.epoch;
     // An operator can activate a device again with the keys that it had before.
     let may_repeat = !activates && session.uplink.at.is_none() && device.last_seen_at.is_some();

@@ -420,6 +420,7 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
         recent_uplinks: None,
         replaced_sessions: None,
         local_joins: None,
+        local_queues: None,
         ..value.clone()
     }
 }

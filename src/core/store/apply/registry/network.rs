@@ -8,7 +8,7 @@ use crate::apply::{Applied, ApplyResult, Names, check_put};
 use crate::events::history_registry::Registered;
 use crate::fuota::Deployment;
 use crate::model::{Application, DeviceProfile, Gateway, MqttScope};
-use crate::{Id, Put, Refusal, Reply, State, Update};
+use crate::{Feature, Id, Put, Refusal, Reply, State, Update};
 
 impl State {
     pub(crate) fn put_application(&mut self, put: &Put<Application>, names: Names) -> ApplyResult {
@@ -98,6 +98,7 @@ impl State {
             self.index.profile_names.remove(&(old.tenant_id, old.name.clone(), id));
         }
         let mut profile = DeviceProfile { created_at, updated_at, ..value.clone() };
+        profile.local_downlinks.take_if(|_| !self.supports(Feature::LocalDownlinks));
         if let Some(plan) = plan {
             plan.copy_into(&mut profile.mac);
         }

@@ -139,6 +139,7 @@ impl RequestContext {
             ended_sessions: None,
             replaced_sessions: None,
             local_joins: None,
+            local_queues: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
             codec_failures: None,

@@ -130,8 +130,11 @@ fn accept_buffered(state: &mut State, frames: &[(bytes::Bytes, bytes::Bytes)]) -
         uplink.late = true;
         (uplink.received_at, Command::AcceptUplink(Box::new(uplink)))
     });
+    let queues = frames.iter().filter_map(|(key, value)| node::buffered_queue(key, value));
+    let queues = queues
+        .filter_map(|one| Some((one.items.last()?.created_at, Command::AcceptLocalQueue(one))));
     let mut records = Vec::new();
-    for (number, (wall, command)) in (0_u128..).zip(joins.chain(uplinks)) {
+    for (number, (wall, command)) in (0_u128..).zip(joins.chain(uplinks).chain(queues)) {
         let proposals = vec![Proposal { request: RequestId(number.to_be_bytes()), command }];
         let entry = Entry { wall, elapsed_micros: 0, proposals };
         let applied = state.apply(state.applied_index() + 1, &entry);

@@ -1,0 +1,84 @@
+//! What buffered uplinks say of a device before the log has them: its session, class and gateways.
+
+use std::collections::BTreeMap;
+
+use clock::WallTime;
+use lorawan::{DevEui, GatewayEui, MacCommand as _, UplinkMacCommand};
+
+use crate::machine::views::{Devices, SessionView};
+use crate::transition::{GATEWAYS_MAX, is_class_c, note_device_mode};
+use crate::{AcceptUplink, ClassBCState, DeviceSession, SessionEpoch};
+
+/// Beyond this number one device is forgotten until its next uplink.
+const DEVICES_MAX: usize = 131_072;
+
+#[derive(Debug)]
+struct LastUplink {
+    epoch: SessionEpoch,
+    f_cnt: u32,
+    at: WallTime,
+    gateways: Vec<GatewayEui>,
+    /// The latest DeviceModeInd of the session, with the counter of its uplink.
+    mode: Option<(u32, UplinkMacCommand)>,
+}
+
+/// The last buffered uplink of each device. A restart rebuilds it from the buffer.
+#[derive(Debug, Default)]
+pub(crate) struct LastUplinks(BTreeMap<DevEui, LastUplink>);
+
+impl LastUplinks {
+    pub(crate) fn note(&mut self, uplink: &AcceptUplink) {
+        let AcceptUplink { dev_eui, session_epoch: epoch, f_cnt, received_at: at, .. } = *uplink;
+        let known = self.0.get(&dev_eui);
+        if known.is_some_and(|one| if one.epoch == epoch { one.f_cnt > f_cnt } else { one.at > at })
+        {
+            return;
+        }
+        let mode = UplinkMacCommand::walk(&uplink.mac_commands)
+            .map_while(Result::ok)
+            .find(|one| matches!(one, UplinkMacCommand::DeviceModeInd { .. }))
+            .map(|command| (f_cnt, command))
+            .or_else(|| known.filter(|one| one.epoch == epoch)?.mode);
+        if known.is_none() && self.0.len() >= DEVICES_MAX {
+            self.0.pop_first();
+        }
+        let mut gateways = Vec::new();
+        for reception in &uplink.receptions {
+            if gateways.len() < GATEWAYS_MAX && !gateways.contains(&reception.gateway) {
+                gateways.push(reception.gateway);
+            }
+        }
+        self.0.insert(dev_eui, LastUplink { epoch, f_cnt, at, gateways, mode });
+    }
+
+    /// Returns the session that a device has, and a copy that follows its buffered uplinks.
+    pub(super) fn session<'a>(
+        &self,
+        devices: &'a impl Devices,
+        dev_eui: DevEui,
+    ) -> Option<(SessionView<'a>, DeviceSession)> {
+        let joined = devices.latest_join(dev_eui);
+        let heard = self.0.get(&dev_eui).and_then(|last| {
+            let view = devices.session(dev_eui, last.epoch)?;
+            let is_latest = joined.is_none_or(|(epoch, at)| epoch == last.epoch || at < last.at);
+            (is_latest && view.session.uplink.last < Some(last.f_cnt)).then_some((view, last))
+        });
+        let Some((view, last)) = heard else {
+            let view = joined.and_then(|(epoch, _)| devices.session(dev_eui, epoch));
+            let view = view.or_else(|| devices.current_session(dev_eui))?;
+            return Some((view, view.session.clone()));
+        };
+        let mut session = view.session.clone();
+        if let Some((f_cnt, command)) = last.mode
+            && session.mac_version.is_1_1()
+            && session.uplink.last < Some(f_cnt)
+        {
+            note_device_mode(&mut session, &[command]);
+        }
+        session.uplink.last = Some(last.f_cnt);
+        let state = is_class_c(&session, view.profile)
+            .then(|| ClassBCState { gateways: last.gateways.clone(), ..ClassBCState::default() });
+        session.link.get_or_insert_default().class_b_c = state;
+        Some((view, session))
+    }
+}

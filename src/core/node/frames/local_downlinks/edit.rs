@@ -1,0 +1,141 @@
+//! Applies the commands about a device's queue to its local queue, in place of the log.
+
+use clock::Now;
+use lorawan::DevEui;
+use mac::{AssignedItem, LocalItem, LocalQueue, LocalState, QueueKey, RequestId};
+use minicbor::{Decode, Encode};
+use store::limits::DEVICE_QUEUE_MAX;
+use store::model::QueueItem;
+use store::{Command, Id, LogCode, Refusal, Reply, State};
+
+use crate::context::Context;
+use crate::frames::local_records::LocalRecords;
+use crate::frames::notices;
+use crate::input::Token;
+
+/// The number of local queues on one node. Each has at most [`DEVICE_QUEUE_MAX`] items.
+const QUEUES_MAX: usize = 4_096;
+
+const TAKEN: &str = "the downlink is known only to a node without a quorum, which will send it";
+const WAITS: &str = "the downlink is known only to a node without a quorum, and waits for the \
+    quorum: the node has no frame counter that it can use for it";
+
+/// A change of a device's queue.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum QueueEdit {
+    #[n(0)]
+    Enqueue(#[n(0)] Box<QueueItem>),
+    #[n(1)]
+    Flush,
+    #[n(2)]
+    Cancel(#[n(0)] Id),
+}
+
+impl QueueEdit {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands need the log")]
+    pub(super) fn of(command: &Command) -> Option<(DevEui, Self)> {
+        match command {
+            Command::Enqueue { dev_eui, item } => {
+                Some((*dev_eui, Self::Enqueue(Box::new(item.clone()))))
+            }
+            Command::FlushQueue(dev_eui) => Some((*dev_eui, Self::Flush)),
+            Command::CancelItem { dev_eui, item_id } => Some((*dev_eui, Self::Cancel(*item_id))),
+            _ => None,
+        }
+    }
+
+    /// Returns the queue that has changed, and the reply to give when it is on disk.
+    pub(super) fn apply(
+        &self,
+        cx: &mut Context,
+        now: Now,
+        dev_eui: DevEui,
+    ) -> Result<(QueueKey, Reply), Refusal> {
+        let mut queue = unfrozen_queue(cx, dev_eui)?;
+        match self {
+            Self::Enqueue(item) => enqueue(cx, now, &mut queue, item)?,
+            Self::Flush => {
+                queue.cancel(|_| true);
+                queue.flushed_at = Some(now.wall);
+            }
+            Self::Cancel(id) if queue.queued().any(|one| one.content.item_id == id.0) => {
+                queue.cancel(|one| one.content.item_id == id.0);
+            }
+            Self::Cancel(_) => {
+                let text = "without a quorum, only a local downlink that waits can be removed";
+                return Err(Refusal::InUse(text.into()));
+            }
+        }
+        let key = queue.key();
+        let (mac, devices) = cx.mac_with_view(now);
+        mac.put_local_queue(now.instant, queue);
+        let Self::Enqueue(item) = self else { return Ok((key, Reply::Done)) };
+        let can_send = mac.can_send_local(&devices, dev_eui);
+        let (code, text) =
+            if can_send { (LogCode::Unknown, TAKEN) } else { (LogCode::FCntDown, WAITS) };
+        // A PUBACK cannot say this.
+        notices::warn_of_item(cx, now, (dev_eui, item.id), code, text);
+        cx.metrics.downlinks.count("queued_without_quorum");
+        Ok((key, Reply::Local(can_send)))
+    }
+}
+
+/// Returns a copy of the device's queue that can still change, or a new queue.
+fn unfrozen_queue(cx: &mut Context, dev_eui: DevEui) -> Result<LocalQueue, Refusal> {
+    let last = cx.mac.local_queues().of(dev_eui).next_back();
+    let number = match last {
+        Some(last) if !last.is_frozen => return Ok(last.clone()),
+        Some(last) => last.number + 1,
+        None => 0,
+    };
+    if cx.mac.local_queues().all().len() >= QUEUES_MAX {
+        let text = format!("without a quorum, a node takes downlinks for {QUEUES_MAX} devices");
+        return Err(Refusal::LimitReached(text));
+    }
+    let missing = || Refusal::NotFound(format!("device {dev_eui}"));
+    let registered_at = cx.state.device(dev_eui).ok_or_else(missing)?.created_at;
+    let (id, items) = (RequestId(cx.random_bytes()), Vec::new());
+    Ok(LocalQueue { id, dev_eui, number, registered_at, items, flushed_at: None, is_frozen: false })
+}
+
+fn enqueue(
+    cx: &Context,
+    now: Now,
+    queue: &mut LocalQueue,
+    item: &QueueItem,
+) -> Result<(), Refusal> {
+    State::check_item(item)?;
+    let mut logged = cx.state.device(queue.dev_eui).into_iter().flat_map(|one| &one.queue);
+    let mut local = cx.mac.local_queues().of(queue.dev_eui).flat_map(|one| &one.items);
+    if logged.any(|one| one.id == item.id) || local.any(|one| one.content.item_id == item.id.0) {
+        return Err(Refusal::AlreadyExists(format!("queue item {}", item.id)));
+    }
+    if queue.items.len() >= DEVICE_QUEUE_MAX {
+        let text = format!("without a quorum, a node takes {DEVICE_QUEUE_MAX} downlinks a device");
+        return Err(Refusal::LimitReached(text));
+    }
+    let QueueItem { id, f_port, confirmed, data, encrypted_f_cnt, expires_at, .. } = item.clone();
+    queue.items.push(LocalItem {
+        content: AssignedItem { item_id: id.0, f_port, confirmed, data, encrypted_f_cnt },
+        created_at: now.wall,
+        expires_at,
+        state: LocalState::Queued,
+        attempts: Vec::new(),
+    });
+    Ok(())
+}
+
+/// Ends the waiting items of a device that has joined, if its profile asks for that.
+pub(crate) fn flush_at_join(cx: &mut Context, records: &LocalRecords, now: Now, dev_eui: DevEui) {
+    let profile =
+        cx.state.device(dev_eui).and_then(|one| cx.state.device_profile(one.device_profile_id));
+    let flushes = profile.is_some_and(|one| one.flush_queue_on_activate);
+    let queue = cx.mac.local_queues().of(dev_eui).find(|one| flushes && !one.is_frozen).cloned();
+    let Some(mut queue) = queue else { return };
+    for item in queue.items.iter_mut().filter(|item| item.state == LocalState::Queued) {
+        item.end(LocalState::Rejoined);
+    }
+    let key = queue.key();
+    cx.mac.put_local_queue(now.instant, queue);
+    records.persist_queue(cx, key, Token::Unawaited);
+}

@@ -1,0 +1,96 @@
+//! Gives the local queues to the log when the quorum is back.
+//!
+//! A queue is frozen on disk before it is proposed. So not even a restart lets the node send an
+//! item that the log may have.
+
+use std::collections::BTreeMap;
+
+use clock::{Duration, Instant, Now};
+use mac::{LocalQueue, QueueKey, RequestId};
+use store::{Command, Refusal, Reply};
+
+use crate::context::{Advance, Context};
+use crate::frames::local_records::LocalRecords;
+use crate::input::Token;
+use crate::views::state_view;
+
+/// So many queues are handed over at a time, which leaves the log room for new frames.
+const BEGUN_MAX: usize = 32;
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// A hand-over begins anew after this time, whether its write or its proposal has failed.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct HandOver {
+    /// By the id of the queue.
+    begun: BTreeMap<RequestId, (QueueKey, Instant)>,
+    due: Option<Instant>,
+}
+
+impl HandOver {
+    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        self.due.map(|at| (at, "local queues"))
+    }
+
+    /// Freezes the queues that are next, while there is a quorum.
+    pub(crate) fn freeze(&mut self, cx: &mut Context, records: &LocalRecords, now: Now) {
+        self.due.take_if(|at| *at <= now.instant);
+        let queues = cx.mac.local_queues();
+        if !cx.quorum || self.due.is_some() || queues.all().next().is_none() {
+            return;
+        }
+        self.due = Some(now.instant + LOOK_AGAIN);
+        self.begun.retain(|_, (_, since)| now.instant.since(*since) < RETRY_AFTER);
+        let devices =
+            state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
+        let is_next = |queue: &&LocalQueue| {
+            !self.begun.contains_key(&queue.id)
+                && queues.of(queue.dev_eui).next().is_some_and(|first| first.id == queue.id)
+                && cx.local_sessions.of_device(queue.dev_eui).next().is_none()
+                && (queue.is_frozen || cx.mac.may_freeze(now.wall, &devices, queue))
+        };
+        let room = BEGUN_MAX - self.begun.len();
+        let next: Vec<_> = queues.all().filter(is_next).take(room).cloned().collect();
+        for queue in next {
+            let (id, key) = (queue.id, queue.key());
+            self.begun.insert(id, (key, now.instant));
+            cx.mac.put_local_queue(now.instant, LocalQueue { is_frozen: true, ..queue });
+            records.persist_queue(cx, key, Token::QueueFrozen(id));
+        }
+    }
+
+    /// Proposes a queue that is frozen on disk now.
+    pub(crate) fn handle_frozen(&self, cx: &mut Context, id: RequestId) {
+        let queue = self.begun.get(&id).and_then(|(key, _)| cx.mac.local_queues().get(*key));
+        if let Some(queue) = queue.cloned() {
+            cx.propose(Command::AcceptLocalQueue(Box::new(queue)));
+        }
+    }
+
+    /// Forgets the queues that the log has taken. One that a snapshot skips is proposed again.
+    pub(crate) fn follow(
+        &mut self,
+        cx: &mut Context,
+        records: &LocalRecords,
+        now: Instant,
+        advance: Advance<'_>,
+    ) {
+        let Advance::Entry { entry, applied } = advance else { return };
+        for (proposal, (_, reply)) in entry.proposals.iter().zip(&applied.replies) {
+            let Command::AcceptLocalQueue(queue) = &proposal.command else { continue };
+            if cx.mac.local_queues().get(queue.key()).is_none_or(|own| own.id != queue.id) {
+                continue;
+            }
+            if matches!(reply, Reply::Refused(Refusal::NotFound(_))) {
+                let (dev_eui, items) = (queue.dev_eui, queue.queued().count() as u64);
+                tracing::warn!(%dev_eui, items, "local downlinks dropped: the device is deleted");
+                cx.metrics.downlinks.add("device_deleted", items);
+            } else if *reply != Reply::Done {
+                continue;
+            }
+            self.begun.remove(&queue.id);
+            cx.mac.remove_local_queue(now, queue.key());
+            records.forget_queue(cx, queue.key());
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Claims frame counters for the quiet devices that have local downlinks.
+//!
+//! The node to which a device's gateway is connected claims them, because that node still reaches
+//! the device in a partition. It does so at a join, and in a slow round over all devices, which
+//! finds revoked ranges and changed profiles.
+
+use clock::{Duration, Instant, Now};
+use gateway::PATH_AGE_MAX;
+use lorawan::{DevEui, GatewayEui};
+use mac::transition::with_ranges_ahead;
+use mac::{Devices as _, JoinReply, Owner};
+use store::model::Device;
+use store::{Command, Reply};
+
+use crate::context::{Advance, Context};
+use crate::frames::class_b_c::changes_profile;
+use crate::views::state_view;
+
+/// One step of the round looks at so many devices.
+const STEP_DEVICES: usize = 512;
+const STEP_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Default)]
+pub(crate) struct RangeClaims {
+    next: DevEui,
+    /// `None` while no profile has local downlinks.
+    due: Option<Instant>,
+}
+
+impl RangeClaims {
+    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        self.due.map(|at| (at, "ranges ahead"))
+    }
+
+    pub(crate) fn follow(&mut self, cx: &mut Context, now: Instant, advance: Advance<'_>) {
+        let Advance::Entry { entry, applied } = advance else { return self.schedule(cx, now) };
+        for (proposal, (_, reply)) in entry.proposals.iter().zip(&applied.replies) {
+            let command = &proposal.command;
+            if matches!(command, Command::PutDeviceProfile(_) | Command::Boot { .. })
+                || changes_profile(command)
+            {
+                self.schedule(cx, now);
+            }
+            if let (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) =
+                (command, reply)
+                && cx.state.has_local_downlinks(join.dev_eui)
+                && may_claim(cx)
+                && join.receptions.first().is_some_and(|best| has_path(cx, now, best.gateway))
+            {
+                cx.propose(Command::ReserveRanges(cx.node, vec![join.dev_eui]));
+            }
+        }
+    }
+
+    fn schedule(&mut self, cx: &Context, now: Instant) {
+        self.due = cx.state.uses_local_downlinks().then_some(self.due.unwrap_or(now + STEP_EVERY));
+    }
+
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
+        if self.due.take_if(|at| *at <= now.instant).is_none() {
+            return;
+        }
+        self.schedule(cx, now.instant);
+        if !may_claim(cx) {
+            return;
+        }
+        let step: Vec<_> = cx.state.devices_from(self.next).take(STEP_DEVICES + 1).collect();
+        self.next = step.get(STEP_DEVICES).map(|device| device.dev_eui).unwrap_or_default();
+        let claimed = step.into_iter().filter(|device| is_to_claim(cx, now, device));
+        let claimed: Vec<_> = claimed.map(|device| device.dev_eui).collect();
+        if !claimed.is_empty() {
+            cx.propose(Command::ReserveRanges(cx.node, claimed));
+        }
+    }
+}
+
+fn may_claim(cx: &Context) -> bool {
+    let has_booted = cx.state.member(cx.node).is_some_and(|member| member.boot == cx.boot);
+    cx.quorum && has_booted && cx.peers.is_serving() && !cx.state.is_in_memory(cx.node)
+}
+
+fn has_path(cx: &Context, now: Instant, gateway: GatewayEui) -> bool {
+    let own = cx.gateways.known(gateway).and_then(|known| known.path_age(now));
+    let other = cx.peers.path(now, gateway).map_or(PATH_AGE_MAX, |(_, age)| age);
+    own.is_some_and(|own| own <= other)
+}
+
+fn is_to_claim(cx: &Context, now: Now, device: &Device) -> bool {
+    let view = state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
+    let is_nearest = || match device.heard_by.iter().flatten().next() {
+        Some(best) => has_path(cx, now.instant, best.gateway),
+        None => view.owner(device.dev_eui) == Owner::Local,
+    };
+    cx.state.has_local_downlinks(device.dev_eui)
+        && device.session.iter().chain(&device.pending_session).any(|one| {
+            with_ranges_ahead(one, cx.node) != [one.n_f_cnt_down, one.a_f_cnt_down]
+                && one.n_f_cnt_down.range.map_or_else(is_nearest, |range| range.owner == cx.node)
+        })
+}

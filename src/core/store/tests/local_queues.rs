@@ -1,0 +1,59 @@
+//! Tests what the log makes of downlinks that a node has taken without a quorum.
+
+use mac::{AssignedItem, LocalAttempt, LocalItem, LocalQueue, LocalState};
+
+use super::*;
+
+pub(super) fn hand_over(registered_at: WallTime, items: Vec<LocalItem>) -> Command {
+    Command::AcceptLocalQueue(Box::new(LocalQueue {
+        id: RequestId([1; 16]),
+        dev_eui: DEVICE,
+        number: 0,
+        registered_at,
+        items,
+        flushed_at: None,
+        is_frozen: true,
+    }))
+}
+
+fn local(log: &Log, number: u8, state: LocalState) -> LocalItem {
+    let (item_id, data) = (id(number).0, Bytes::new());
+    let at = log.state.time().saturating_add(clock::Duration::from_secs(1));
+    let (epoch, f_cnt_down) = (log.session().epoch, number.into());
+    let attempt = LocalAttempt { epoch, f_cnt_down, after_f_cnt: None, at, report: None };
+    LocalItem {
+        content: AssignedItem { item_id, f_port: 10, confirmed: true, data, encrypted_f_cnt: None },
+        created_at: at,
+        expires_at: None,
+        state,
+        attempts: Vec::from_iter((state != LocalState::Queued).then_some(attempt)),
+    }
+}
+
+#[test]
+fn a_local_queue_is_taken_once_and_ends_older_items_of_the_same_port() {
+    let mut log = Log::with_session();
+    log.done(enqueue(item(1, false, 1)));
+    log.done(enqueue(QueueItem { f_port: 11, ..item(2, false, 1) }));
+    let states =
+        [(3, LocalState::Acknowledged), (4, LocalState::InFlight), (5, LocalState::Queued)];
+    let items = states.map(|(number, state)| local(&log, number, state));
+    let command = hand_over(log.device().created_at, items.into());
+    assert_eq!(log.done(command.clone()).events.len(), 2, "1 is discarded, 3 acknowledged");
+    assert!(log.done(command.clone()).events.is_empty());
+    let left: Vec<_> = log.device().queue.iter().map(|one| one.id).collect();
+    assert_eq!(left, [id(4), id(2), id(5)]);
+    log.done(Command::DeleteDevice(DEVICE));
+    log.refused(command);
+}
+
+#[test]
+fn only_a_profile_with_local_downlinks_gets_a_full_range_for_a_quiet_device() {
+    for (local_downlinks, length) in [(None, 1), (Some(true), 256)] {
+        let mut log = Log::with_session();
+        let value = DeviceProfile { local_downlinks, ..profile(PROFILE, Some(TENANT), "profile") };
+        log.done(Command::PutDeviceProfile(change(value)));
+        log.propose(accept(uplink(300)));
+        assert_eq!(log.session().n_f_cnt_down.range.map(|one| one.hi - one.lo), Some(length));
+    }
+}
