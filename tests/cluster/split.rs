@@ -313,3 +313,48 @@ fn a_join_without_a_majority_outlasts_the_recovery_of_its_node() {
     eventually("an acknowledgement", SOON, || sensor.send().then_some(()));
     sensor.all_logged(&alone);
 }
+
+/// A node that is alone takes downlinks, keeps them across a crash, and sends the first. The log
+/// then writes its events once, and sends the second.
+#[test]
+#[ignore = "second tier: waits for a join and two restarts"]
+fn downlinks_without_a_majority_outlast_a_crash_and_keep_their_order() {
+    let [mut alone, mut away] = joined([1, 2].map(prepared));
+    let mut sensor = Sensor::start(&alone);
+    alone.ok(&["profile", "update", "room", "--local-downlinks", "true"]);
+    sensor.settle();
+    away.kill();
+    let is_cut_off =
+        |node: &Tern| node.get("/health/ready").filter(|(_, health)| health.contains("noquorum"));
+    eventually("the loss of the quorum", SOON, || is_cut_off(&alone));
+    let path = format!("/api/devices/{DEVICE}/queue");
+    let enqueue = |node: &Tern| {
+        let (_, answer) =
+            node.call("POST", &path, r#"{"queueItem": {"fPort": 9, "data": "AQ=="}}"#);
+        assert_eq!(answer["local"], "SENDABLE", "{answer}");
+        answer["id"].clone()
+    };
+    let mut drain = |node: &Tern| {
+        eventually("an empty queue", SOON, || {
+            sensor.send();
+            (node.call("GET", &path, "").1["totalCount"] == 0).then_some(())
+        })
+    };
+    let first = enqueue(&alone);
+    alone.kill();
+    alone.spawn();
+    eventually("a start without a quorum", SOON, || is_cut_off(&alone));
+    drain(&alone);
+    let second = enqueue(&alone);
+
+    away.spawn();
+    alone.wait_ready();
+    drain(&alone);
+    eventually("one txack for each", SOON, || {
+        let log = alone.ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
+        let events = log.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let sent = events.filter(|event| event["event"] == "txack");
+        let ids = sent.map(|event| event["body"]["queueItemId"].clone());
+        ids.eq([first.clone(), second.clone()]).then_some(())
+    });
+}

@@ -27,6 +27,9 @@ pub(super) async fn call(
     operation: Operation,
 ) -> (CallResult, bool) {
     let node = &app.node;
+    if operation.changed_queue().is_some() {
+        return (change_queue(app, credentials, operation).await, false);
+    }
     if !operation.kind().allows_stale() {
         return (node.call(credentials, operation).await, false);
     }
@@ -67,4 +70,27 @@ async fn is_long_cut_off(node: &NodeHandle) -> bool {
 
 const fn lacks_majority(error: &ApiError) -> bool {
     matches!(error, ApiError::Unavailable(Unavailable::NoQuorum | Unavailable::Starting))
+}
+
+/// Changes a device's queue, and without a quorum its local queue, if its profile allows that.
+async fn change_queue(app: &App, credentials: Credentials, operation: Operation) -> CallResult {
+    use Unavailable::{NoQuorum, NoQuorumOfTwo};
+    let is_refused = |result: &CallResult| {
+        matches!(result, Err(ApiError::Unavailable(NoQuorum | NoQuorumOfTwo)))
+    };
+    let (node, local) = (&app.node, Operation::Locally(Box::new(operation.clone())));
+    // In a long partition, the downlink need not wait for the read barrier to fail.
+    if app.reads_locally.load(Ordering::Relaxed) && is_long_cut_off(node).await {
+        let result = node.call(credentials.clone(), local).await;
+        return if is_refused(&result) { node.call(credentials, operation).await } else { result };
+    }
+    let usual = node.call(credentials.clone(), operation).await;
+    if !is_refused(&usual) {
+        return usual;
+    }
+    app.reads_locally.store(true, Ordering::Relaxed);
+    match node.call(credentials, local).await {
+        Err(ApiError::Unavailable(_)) => usual,
+        result => result,
+    }
 }

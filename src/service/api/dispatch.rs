@@ -67,6 +67,7 @@ impl Api {
             (operation, false)
         };
         let kind = operation.kind();
+        let is_cut_off = snapshot.node_state == NodeState::NoQuorum;
         let is_starting = snapshot.node_state == NodeState::Starting;
         if is_starting && kind != Kind::AlwaysLocal && !accepts_stale {
             return Err(ApiError::Unavailable(Unavailable::Starting));
@@ -89,6 +90,12 @@ impl Api {
             cx.caller = Principal { is_admin, user, ..Principal::default() };
         }
         cx.require(operation.access())?;
+        if accepts_stale && let Some(name) = operation.changed_queue() {
+            let device = cx.device(name).ok().filter(|_| is_cut_off);
+            if !device.is_some_and(|(one, _)| cx.state.has_local_downlinks(one.dev_eui)) {
+                return Err(ApiError::Unavailable(Unavailable::NoQuorum));
+            }
+        }
         if kind == Kind::ListWithPaths {
             cx.gateway_paths = self.backend.with_node(|node, now| node.gateway_paths(now)).await?;
         }

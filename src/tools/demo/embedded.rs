@@ -90,7 +90,7 @@ impl DemoNode {
     /// * Errors: the same as for [`Self::call`].
     pub async fn create(&self, what: &str, operation: Operation) -> Result<String, DemoError> {
         let outcome = self.call(what, operation).await?;
-        let Outcome::Created(Created { id }) = &outcome else {
+        let Outcome::Created(Created { id, .. }) = &outcome else {
             return Err(DemoError::unexpected(what, outcome));
         };
         Ok(id.clone())

@@ -106,7 +106,7 @@ function QueueForm({ devEui }: { devEui: string }) {
 const isClassA = ({ session }: Details) => !session || session.classEnabled === 'CLASS_A';
 
 function Row({ delivery, details }: { delivery: Delivery; details: Details }) {
-  const { id, stage, time, problem } = delivery;
+  const { id, stage, time, problem, local } = delivery;
   const [label, tone, usual] = STAGES[stage];
   const waitsInBOrC = stage === 'waiting' && !isClassA(details);
   const meaning = waitsInBOrC
@@ -122,6 +122,8 @@ function Row({ delivery, details }: { delivery: Delivery; details: Details }) {
       <div class="row spread">
         <div class="row">
           <Badge tone={tone}>{label}</Badge>
+          {local && <Badge tone={tone}>only on this node</Badge>}
+          {local === 'WAITS_FOR_QUORUM' && <Badge tone={tone}>waits for the quorum</Badge>}
           {content?.data && <Hex value={hexOfBase64(content.data)} />}
           <span class="muted">
             {content

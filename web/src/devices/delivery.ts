@@ -13,6 +13,8 @@ export interface Delivery {
   gatewayId?: string | undefined;
   /** What the server has last logged about it. */
   problem?: string | undefined;
+  /** Set while only this node knows it. */
+  local?: string;
 }
 
 function after(last: Delivery, { event, body }: DeviceEvent): Delivery {
@@ -27,7 +29,7 @@ function after(last: Delivery, { event, body }: DeviceEvent): Delivery {
 
 /** The queue from its end to its head, then those that have left it, newest first. */
 export function deliveries(
-  queue: readonly Pick<Schema<'QueueItem'>, 'id' | 'isPending' | 'confirmed'>[],
+  queue: readonly Pick<Schema<'QueueItem'>, 'id' | 'isPending' | 'confirmed' | 'local'>[],
   newestFirst: readonly DeviceEvent[],
 ): Delivery[] {
   const told = new Map<string, Delivery>();
@@ -35,9 +37,10 @@ export function deliveries(
     const id = item.body.queueItemId ?? item.body.context?.queue_item_id;
     if (id) told.set(id, after(told.get(id) ?? { id, stage: 'dropped' }, item));
   }
-  const queued = queue.map(({ id, isPending, confirmed }): Delivery => {
+  const queued = queue.map(({ id, isPending, confirmed, local }): Delivery => {
     const last = told.get(id) ?? { id, stage: 'dropped' };
     told.delete(id);
+    if (local) return { id, local, stage: isPending ? 'sending' : 'waiting' };
     if (last.stage === 'dropped') return { ...last, stage: isPending ? 'sending' : 'waiting' };
     return last.stage === 'sent' && confirmed ? { ...last, stage: 'awaitsAck' } : last;
   });

@@ -219,6 +219,7 @@ function ProfileFields({ form, base }: Props) {
           <NumberField min={0} hint="0: until the next uplink" {...field('confirmedTimeout')} />
         </div>
         <CheckField {...field('flushQueueOnActivate')} />
+        <CheckField hint="A node that is cut off still sends them." {...field('localDownlinks')} />
         <TextField rows={2} {...field('description')} />
         <TagsField hint="Every event of its devices carries them." {...field('tags')} />
       </Fold>

@@ -212,6 +212,7 @@ function Settings({ profile }: { profile: Profile }) {
           [LABELS.deviceStatusReqInterval, or(profile.deviceStatusReqInterval, 'none')],
           [LABELS.confirmedTimeout, or(profile.confirmedTimeout, 'until the next uplink')],
           [LABELS.flushQueueOnActivate, profile.flushQueueOnActivate ? 'yes' : 'no'],
+          [LABELS.localDownlinks, profile.localDownlinks && 'yes'],
           ['Payload codec', runtimeName(profile.payloadCodecRuntime)],
         ]}
       />

@@ -72,6 +72,7 @@ export const LABELS = {
   deviceStatusReqInterval: 'Status requests a day',
   confirmedTimeout: 'ACK timeout (s)',
   flushQueueOnActivate: 'Activation empties the queue',
+  localDownlinks: 'Downlinks without a quorum',
   abpRx1Delay: 'Initial RX1 delay (s)',
   abpRx1DrOffset: 'RX1 data rate offset',
   abpRx2Dr: 'RX2 data rate',
@@ -137,6 +138,7 @@ export const BLANK: Omit<Draft, 'region'> = {
   supportsClassC: false,
   classCTimeout: 0,
   flushQueueOnActivate: false,
+  localDownlinks: false,
   abpRx1Delay: 0,
   abpRx1DrOffset: 0,
   appLayerParams: NO_PACKAGES,
@@ -171,6 +173,7 @@ export function spellingsOf(draft: Draft) {
       'no-rejoin': maxTimeN === null,
     }),
     supportsClassC: (isOn) => ({ 'class-c': String(isOn) }),
+    localDownlinks: (isOn) => ({ 'local-downlinks': String(isOn) }),
     classCTimeout: option('class-c-timeout'),
     adr: (adr = ADR_DEFAULTS, old = ADR_DEFAULTS) =>
       adr.maxDr === null && old.maxDr !== null

@@ -16,7 +16,7 @@ macro_rules! operations {
             )+)+
             /// Serve a read-only operation from this node's local state, even if that state is
             /// stale. The HTTP server falls back to this operation when there is no quorum, and
-            /// flags the response as possibly stale.
+            /// flags the response as possibly stale. See also [`Self::changed_queue`].
             Locally(Box<Self>),
             /// Let a tenant, an application or a device profile take a name that another one has,
             /// as ChirpStack does.

@@ -246,6 +246,10 @@ pub struct QueueItem {
     /// set meanwhile. It wins over `expiresAt`. ChirpStack's API does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_in_seconds: Option<u32>,
+    /// Only for a downlink that a node without a quorum has taken, and that the cluster does not
+    /// know yet: `SENDABLE` if the node can send it, and otherwise `WAITS_FOR_QUORUM`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local: Option<String>,
 }
 
 /// The downlink queue of a device. The first downlink in the queue is sent first.

@@ -140,6 +140,10 @@ pub struct Empty {}
 pub struct Created {
     /// UUID of the new object.
     pub id: String,
+    /// Only for a downlink that a node without a quorum has taken, and that the cluster does not
+    /// know yet: `SENDABLE` if the node can send it, and otherwise `WAITS_FOR_QUORUM`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local: Option<String>,
 }
 
 /// One page of a list.

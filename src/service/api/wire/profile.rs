@@ -141,6 +141,11 @@ pub struct DeviceProfile {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "AppLayerParams", !skip_serializing_if)]
     pub app_layer_params: Option<AppLayerParams>,
+    /// Whether a node without a quorum takes and sends downlinks. If it is left out, a stored
+    /// profile keeps its choice. ChirpStack does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "bool", !skip_serializing_if)]
+    pub local_downlinks: Option<bool>,
     /// Periodic rejoin-requests of LoRaWAN 1.1. If it is left out, a stored profile keeps them.
     /// ChirpStack does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]

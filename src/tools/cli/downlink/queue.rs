@@ -95,7 +95,12 @@ pub(crate) fn run(command: QueueCommand, client: &Client, out: &Printer) -> Resu
                 ..QueueItem::default()
             };
             let queued = client.call(ops::Enqueue { item, flush: args.flush })?;
-            out.done(&format!("queued for {}: {}", args.device, queued.id), &queued.json)
+            let note = match queued.local.as_deref() {
+                None => "",
+                Some("SENDABLE") => " (no quorum: only one node knows it, and will send it)",
+                Some(_) => " (no quorum: only one node knows it, and it waits for the quorum)",
+            };
+            out.done(&format!("queued for {}: {}{note}", args.device, queued.id), &queued.json)
         }
         C::Delete { device, item } => {
             let text = format!("downlink {item} is removed from the queue");

@@ -7,7 +7,7 @@ use integration::payload_codec::{self, NO_CODEC};
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 use store::model::{ItemState, QueueItem};
-use store::{Command, Feature, Id, Lifetime};
+use store::{Command, Feature, Id, Lifetime, Reply};
 
 use crate::ApiError;
 use crate::context::{RequestContext, created, missing};
@@ -50,8 +50,14 @@ async fn enqueue(cx: RequestContext, call: Enqueue) -> ApiResult<Created> {
     let (dev_eui, id) = (device.dev_eui, item.id);
     let mut commands = Vec::from_iter(flush.then_some(Command::FlushQueue(dev_eui)));
     commands.push(Command::Enqueue { dev_eui, item });
-    cx.commit(commands).await?;
-    Ok(created(id))
+    let Reply::Local(can_send) = cx.commit_with_reply(commands).await? else {
+        return Ok(created(id));
+    };
+    Ok(Created { local: Some(local_text(can_send)), ..created(id) })
+}
+
+fn local_text(can_send: bool) -> String {
+    String::from(if can_send { "SENDABLE" } else { "WAITS_FOR_QUORUM" })
 }
 
 /// Show the downlink queue of a device.
@@ -74,7 +80,12 @@ pub struct GetQueue {
 async fn get_queue(cx: RequestContext, call: GetQueue) -> ApiResult<QueueItems> {
     let GetQueue { device, count_only } = call;
     let (device, _) = cx.device(&device)?;
-    let total_count = u32::try_from(device.queue.len()).unwrap_or(u32::MAX);
+    let dev_eui = device.dev_eui;
+    let (local, can_send) = match cx.state.has_local_downlinks(dev_eui) {
+        true => cx.backend.with_node(move |node, now| node.local_items(now, dev_eui)).await?,
+        false => (Vec::new(), false),
+    };
+    let total_count = u32::try_from(device.queue.len() + local.len()).unwrap_or(u32::MAX);
     let item = |item: &QueueItem| wire::QueueItem {
         id: item.id.to_string(),
         dev_eui: device.dev_eui.to_string(),
@@ -90,8 +101,10 @@ async fn get_queue(cx: RequestContext, call: GetQueue) -> ApiResult<QueueItems> 
         is_encrypted: item.encrypted_f_cnt.is_some(),
         expires_at: item.expires_at,
         expires_in_seconds: None,
+        local: local.iter().any(|one| one.id == item.id).then(|| local_text(can_send)),
     };
-    let result = if count_only { Vec::new() } else { device.queue.iter().map(item).collect() };
+    let all = device.queue.iter().chain(&local);
+    let result = if count_only { Vec::new() } else { all.map(item).collect() };
     Ok(QueueItems { total_count, result })
 }
 
@@ -123,6 +136,20 @@ async fn cancel_item(cx: RequestContext, call: CancelItem) -> ApiResult<Empty> {
     let dev_eui = cx.device_to_change(&device)?.dev_eui;
     let item_id: Id = item.parse().map_err(|_| missing("queue item", &item))?;
     cx.commit([Command::CancelItem { dev_eui, item_id }]).await
+}
+
+impl crate::Operation {
+    /// Returns the device whose queue the operation changes. These are the only writes that a node
+    /// without a quorum may take as [`Self::Locally`].
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no queue")]
+    pub fn changed_queue(&self) -> Option<&str> {
+        match self {
+            Self::Enqueue(call) => Some(&call.item.dev_eui),
+            Self::FlushQueue(call) => Some(&call.0),
+            Self::CancelItem(call) => Some(&call.device),
+            _ => None,
+        }
+    }
 }
 
 impl RequestContext {

@@ -210,6 +210,10 @@ impl RequestContext {
         };
         // Released versions ignore the field, and their clients must work during an upgrade.
         let app_layer = app_layer.filter(|_| self.state.supports(Feature::Fuota));
+        let local_downlinks = one.local_downlinks.or_else(|| old?.local_downlinks).filter(|on| *on);
+        if local_downlinks.is_some() && !self.state.supports(Feature::LocalDownlinks) {
+            return Err(crate::context::unfinished_upgrade());
+        }
         let revision = revision_text(&one, &mac).to_owned();
         if !REVISIONS.contains(&revision.as_str()) {
             let why = format!("one of {}", REVISIONS.join(", "));
@@ -230,6 +234,7 @@ impl RequestContext {
             unused,
             codec,
             app_layer,
+            local_downlinks,
         })
     }
 
@@ -466,6 +471,7 @@ pub(crate) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         uplink_interval: one.uplink_interval_s,
         device_status_req_interval: mac.status_requests_per_day,
         supports_otaa: mac.supports_otaa,
+        local_downlinks: Some(one.local_downlinks == Some(true)),
         abp_rx1_delay: if abp { mac.abp_rx1_delay_s.unwrap_or(mac.rx1_delay_s).into() } else { 0 },
         abp_rx1_dr_offset: if abp { mac.rx1_dr_offset.into() } else { 0 },
         abp_rx2_dr: if abp { mac.rx2_dr.unwrap_or(0).into() } else { 0 },

@@ -59,6 +59,9 @@ pub(crate) struct ProfileArgs {
     /// How many times per day the server asks a device for its battery level and link margin.
     #[arg(long, value_name = "A_DAY")]
     status_requests: Option<u32>,
+    /// Whether a node without a quorum takes and sends downlinks.
+    #[arg(long, value_name = "BOOL")]
+    local_downlinks: Option<bool>,
     #[arg(long)]
     description: Option<String>,
     #[command(flatten)]
@@ -93,6 +96,7 @@ impl ProfileArgs {
         set(&mut profile.uplink_interval, self.uplink_interval);
         set(&mut profile.device_status_req_interval, self.status_requests);
         set(&mut profile.description, self.description);
+        profile.local_downlinks = self.local_downlinks.or(profile.local_downlinks);
         profile.tags.extend(self.tags.to_map());
         self.adr.add_to(profile);
         self.packages.add_to(profile);
