@@ -13,8 +13,8 @@ use crate::identity::{NodeKey, NodeName};
 pub const JOINED: &str = "Join the cluster successfully.";
 /// What the operator is told when a cluster has, or is about to have, two voters.
 pub const TWO_VOTERS: &str = "two members: while either is away, the other serves devices but \
-    commits nothing, so changes and downlinks of applications wait; add a third, which can be a \
-    small machine that only votes (node.witness)";
+    commits nothing, so changes wait, and downlinks need a profile with local downlinks; add a \
+    third, which can be a small machine that only votes (node.witness)";
 /// Message shown to the operator after a node has left the cluster.
 pub const LEFT: &str = "Leave the cluster successfully.";
 /// Message shown to the operator after a member has been removed.

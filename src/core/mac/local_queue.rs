@@ -36,7 +36,7 @@ pub struct LocalQueue {
     /// The time of the last flush, which also holds for the older items of the log.
     #[n(5)]
     pub flushed_at: Option<WallTime>,
-    /// Whether the log may have the queue. The node then neither changes it nor sends from it.
+    /// Whether the log may have the queue. The node then neither edits it nor sends from it.
     #[n(6)]
     pub is_frozen: bool,
 }
@@ -122,7 +122,9 @@ impl LocalItem {
     }
 
     pub(crate) fn awaits_report(&self, now: WallTime) -> bool {
-        let is_due = |one: &LocalAttempt| one.report.is_none() && now.since(one.at) < REPORT_WITHIN;
+        let is_due = |one: &LocalAttempt| {
+            one.report.is_none() && one.at <= now && now.since(one.at) < REPORT_WITHIN
+        };
         self.state == LocalState::InFlight && self.attempts.last().is_some_and(is_due)
     }
 

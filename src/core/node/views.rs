@@ -175,6 +175,20 @@ impl Devices for StateView<'_> {
         self.state.has_local_downlinks(dev_eui)
     }
 
+    fn local_f_cnts(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Vec<(u32, bool)> {
+        self.local.queues.f_cnts(dev_eui, epoch)
+    }
+
+    fn logged_f_cnts(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Vec<u32> {
+        let known = self.state.device(dev_eui).and_then(|device| device.local_queues.as_ref());
+        let all = known.into_iter().flat_map(|one| one.f_cnts.iter().rev());
+        all.filter(|(session, _)| *session == epoch).map(|(_, f_cnt)| *f_cnt).collect()
+    }
+
+    fn awaits_local_queue(&self, dev_eui: DevEui) -> bool {
+        self.local.queues.is_awaited(self.now.instant, dev_eui)
+    }
+
     fn latest_join(&self, dev_eui: DevEui) -> Option<(SessionEpoch, clock::WallTime)> {
         if let Some(local) = self.local.of_device(dev_eui).next_back() {
             return Some((local.epoch(), local.join.received_at));

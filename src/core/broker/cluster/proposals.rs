@@ -117,6 +117,16 @@ impl Broker {
         true
     }
 
+    /// Gives up a downlink that may have been stored outside the log, where a repetition could
+    /// double it. Neither answer would be true, so its client is disconnected.
+    pub fn abandon_downlink(&mut self, view: BrokerView<'_>, request: RequestId) {
+        let Some((waiting, _)) = self.proposals.finish(request) else { return };
+        if let Waiter::Publish { stream, .. } = waiting {
+            self.end(view, stream, ReasonCode::ServerUnavailable);
+        }
+        self.resume_after(view, request);
+    }
+
     fn handle_rejected(
         &mut self,
         view: BrokerView<'_>,

@@ -182,6 +182,25 @@ pub trait Devices {
         false
     }
 
+    /// Returns the latest counters of local items that the log does not know yet. Each comes with
+    /// whether this node waits for its acknowledgement.
+    fn local_f_cnts(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Vec<(u32, bool)> {
+        let _ = (dev_eui, epoch);
+        Vec::new()
+    }
+
+    /// Returns the counters that items have taken from ranges ahead, the latest first.
+    fn logged_f_cnts(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Vec<u32> {
+        let _ = (dev_eui, epoch);
+        Vec::new()
+    }
+
+    /// Returns whether a peer is about to give the log a local queue, which may end older items.
+    fn awaits_local_queue(&self, dev_eui: DevEui) -> bool {
+        let _ = dev_eui;
+        false
+    }
+
     /// Returns the session and the time of a join that [`Self::current_session`] does not show.
     fn latest_join(&self, dev_eui: DevEui) -> Option<(SessionEpoch, clock::WallTime)> {
         let _ = dev_eui;

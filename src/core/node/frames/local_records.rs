@@ -65,7 +65,10 @@ impl LocalRecords {
             match read(&key, &value) {
                 LocalRecord::Used(dev_eui, f_cnts) => used.push((dev_eui, f_cnts)),
                 LocalRecord::UsedA(dev_eui, f_cnts) => used_a.push((dev_eui, f_cnts)),
-                LocalRecord::Queue(queue) => cx.mac.put_local_queue(now.instant, *queue),
+                LocalRecord::Queue(queue) => {
+                    cx.local_sessions.queues.note_own(&queue);
+                    cx.mac.put_local_queue(now.instant, *queue);
+                }
                 LocalRecord::Join(_) if planted_bugs::planted(Bug::LocalJoinNotRestored) => {}
                 LocalRecord::Join(local) => cx.local_sessions.insert(&cx.state, *local),
                 LocalRecord::JoinNonce(dev_eui, last) => {
@@ -128,9 +131,11 @@ impl LocalRecords {
         [BUFFERED, &self.cluster.0, QUEUE, &dev_eui.to_be_bytes(), &number.to_be_bytes()].concat()
     }
 
-    /// Writes a local queue as it is now.
+    /// Writes a local queue as it is now, and tells the peers.
     pub(crate) fn persist_queue(&self, cx: &mut Context, key: QueueKey, token: Token) {
-        if let Some(value) = cx.mac.local_queues().get(key).map(encode) {
+        if let Some(queue) = cx.mac.local_queues().get(key) {
+            let (value, summary) = (encode(queue), cx.local_sessions.queues.note_own(queue));
+            cx.peers.broadcast(&PeerMessage::LocalQueues(vec![summary]));
             cx.effects.push_back(Effect::PersistRecord { token, key: self.queue_key(key), value });
         }
     }

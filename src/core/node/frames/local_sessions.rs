@@ -8,6 +8,8 @@ use mac::{DeviceSession, FCntRange, LOCAL_NONCE_WINDOW, LocalJoinView, NodeId, S
 use store::State;
 use store::model::LocalJoin;
 
+use super::local_downlinks::summaries::QueueSummaries;
+
 /// With so many joins, about 100 MB, the node answers no more until the log has taken some.
 const JOINS_MAX: usize = 65_536;
 
@@ -30,6 +32,8 @@ pub(crate) struct LocalSessions {
     /// The highest JoinNonce that this node has used for each device. It outlives the join, because
     /// after a restart the node may have applied fewer entries than before.
     last_nonces: BTreeMap<DevEui, JoinNonce>,
+    /// The downlinks of any session that the log does not know either.
+    pub(crate) queues: QueueSummaries,
 }
 
 pub(crate) const fn id_of(local: &LocalJoin) -> JoinId {

@@ -29,7 +29,12 @@ fn describe_devices(cx: &Context, info: &mut ClusterInfo) {
         Some(why) => waits.push(format!("joins, because {why}")),
         None => works.push(format!("joins ({} to be committed)", waiting(kept.joins, "join"))),
     }
-    waits.push("queued downlinks of applications; new ones are refused".to_owned());
+    if cx.state.uses_local_downlinks() && !is_in_memory {
+        works.push("new downlinks in class A and C, if the profile has local downlinks".to_owned());
+    }
+    waits.push(
+        "queued downlinks of applications; new ones need a profile with local downlinks".to_owned(),
+    );
     waits.push("ADR, other MAC requests of the server, and rejoins".to_owned());
     if cx.rules.provisional {
         works.push("provisional MQTT events of uplinks, for this node's clients".to_owned());

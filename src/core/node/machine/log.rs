@@ -4,9 +4,7 @@ use broker::BrokerView;
 use clock::Now;
 use integration::event_json;
 use mac::{JoinReply, UplinkReply};
-use store::{
-    Applied, ApplyError, Command, Entry, Feature, ProposalError, Refusal, Reply, RequestId, State,
-};
+use store::{Applied, ApplyError, Command, Entry, Feature, ProposalError, Reply, RequestId, State};
 
 use super::Node;
 use crate::context::Advance;
@@ -62,7 +60,7 @@ impl Node {
         drops::follow(&mut self.cx, now, advance);
         self.alerts.follow(&mut self.cx, now, advance);
         self.local_joins.follow(&mut self.cx, &self.local_records, now, advance);
-        self.hand_over.follow(&mut self.cx, &self.local_records, now.instant, advance);
+        self.hand_over.follow(&mut self.cx, &self.local_records, now, advance);
         self.range_claims.follow(&mut self.cx, now.instant, advance);
         if self.housekeeper.has_reported() {
             self.local_records.forget_ended_sessions(&mut self.cx);
@@ -157,10 +155,9 @@ impl Node {
             match answer {
                 Ok(reply) => self.handle_reply(now, request, reply),
                 Err(why) if self.writes.handle_failure(request, why) => {}
-                // After a failure the broker would repeat the command, and could double the item.
                 Err(ProposalError::Unknown) => {
-                    let text = "it is not known whether the downlink was stored".to_owned();
-                    self.handle_reply(now, request, Reply::Refused(Refusal::LimitReached(text)));
+                    let view = BrokerView { now, state: &self.cx.state };
+                    self.cx.broker.abandon_downlink(view, request);
                 }
                 Err(why) => self.proposal_failed(now, request, why),
             }

@@ -11,6 +11,7 @@ use mac::{FrameId, NodeId};
 use super::Node;
 use crate::context::Phase;
 use crate::effect::Effect;
+use crate::frames::local_downlinks::summaries;
 use crate::frames::{airtime, local_joins, local_records};
 use crate::membership::liveness::{self, PeerReport};
 use crate::peers::link::LinkEntry;
@@ -38,6 +39,7 @@ impl Node {
         self.partition.report_reachable(&mut self.cx, now);
         if up {
             self.partition.report_reachable_to(&mut self.cx, node);
+            summaries::share_all(&mut self.cx, node);
             self.send_paths(now.instant, node, None);
         } else {
             self.node_lost(now, node);
@@ -117,6 +119,9 @@ impl Node {
                 let (cx, records) = (&mut self.cx, &self.local_records);
                 self.intake.handle_edit(cx, records, now, (from, request), (dev_eui, edit));
             }
+            PeerMessage::LocalQueues(all) => {
+                summaries::handle_shared(&mut self.cx, now.instant, from, all)
+            }
             PeerMessage::QueueEdited(request, reply) => {
                 self.intake.handle_stored(&mut self.cx, now.instant, request, Some(*reply));
             }
@@ -149,6 +154,7 @@ impl Node {
         if wants_reply {
             self.cx.peers.send_status(from);
             self.local_joins.share_all(&mut self.cx, from);
+            summaries::share_all(&mut self.cx, from);
             self.partition.report_reachable_to(&mut self.cx, from);
             self.send_paths(now.instant, from, None);
         }

@@ -145,6 +145,9 @@ pub(crate) enum PeerMessage {
     /// The answer to `EditQueue`, when the change is on disk.
     #[n(26)]
     QueueEdited(#[n(0)] mac::RequestId, #[n(1)] Box<store::Reply>),
+    /// Local queues that the sender has.
+    #[n(27)]
+    LocalQueues(#[n(0)] Vec<crate::frames::local_downlinks::summaries::QueueSummary>),
     /// Asks for the receiving node's part of the response to an API call.
     #[n(16)]
     Question {

@@ -107,9 +107,9 @@ pub struct Device {
     /// `None` until a node has answered a join without a quorum.
     #[n(28)]
     pub local_joins: Option<Box<super::LocalJoins>>,
-    /// The ids of the latest [`mac::LocalQueue`]s that the log has taken.
+    /// `None` unless the device has had local downlinks.
     #[n(29)]
-    pub local_queues: Option<Vec<RequestId>>,
+    pub local_queues: Option<Box<super::LocalQueues>>,
 }
 
 /// A device's root keys, and the nonces that have been used with these keys.

@@ -10,6 +10,7 @@ mod ended_sessions;
 mod gateway;
 mod gateway_credentials;
 mod local_joins;
+mod local_queues;
 mod profile;
 mod recent_uplinks;
 mod replaced_sessions;
@@ -28,6 +29,7 @@ pub use gateway_credentials::{
     Credential, CredentialChange, CredentialCheck, CredentialKind, GatewayCredentials,
 };
 pub use local_joins::{LocalJoin, LocalJoins};
+pub use local_queues::LocalQueues;
 pub use lorawan::Location;
 pub(crate) use mac::transition::GapHorizon;
 pub use profile::{

@@ -59,6 +59,8 @@ pub(crate) struct DownlinkContext<'a> {
     /// send.
     pub(crate) due: bool,
     pub(crate) latest: Instant,
+    /// Whether the log's items wait for the local queue of a peer.
+    awaits_queue: bool,
 }
 
 impl DownlinkContext<'_> {
@@ -514,7 +516,8 @@ impl Mac {
         let due =
             accept.confirmed || accept.adr_ack_req || answers.sticky || !answers.bytes.is_empty();
         let latest = latest(&flow.copies, &windows, self.config.gateway_delay);
-        Some(DownlinkContext { view, windows, answers, due, latest })
+        let awaits_queue = devices.awaits_local_queue(view.dev_eui);
+        Some(DownlinkContext { view, windows, answers, due, latest, awaits_queue })
     }
 
     /// Gathers the data needed to respond to a retransmitted uplink. Returns `None` if the device
@@ -553,7 +556,7 @@ impl Mac {
             max_payload: context.windows.iter().map(|w| w.payload_max).max().unwrap_or(0),
             answers_len: u8::try_from(answers_len).unwrap_or(u8::MAX),
             uplink_f_cnt: accept.f_cnt,
-            f_cnt_only: f_cnt_only || self.local.has(accept.dev_eui),
+            f_cnt_only: f_cnt_only || context.awaits_queue || self.local.has(accept.dev_eui),
             class_b_c: false,
         }
     }

@@ -10,7 +10,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use clock::{Duration, Instant, Now, WallTime};
-use lorawan::{DataFrame, DevAddr, Direction, Frame, Uplink};
+use lorawan::{DataFrame, DevAddr, DevEui, Direction, Frame, Uplink};
 
 use crate::machine::Mac;
 use crate::machine::error::UplinkError;
@@ -34,6 +34,8 @@ pub(crate) struct UnverifiedUplinks {
     frames: VecDeque<(WallTime, Uplink)>,
     /// Those that came while the node had a quorum, oldest first. No timer retries them.
     recent: VecDeque<(Now, Uplink)>,
+    /// LoRaWAN 1.1 frames that may acknowledge a local item of a node out of reach.
+    unknown_acks: VecDeque<(DevEui, WallTime, Uplink)>,
     /// The state of the retry schedule. The tuple contains the time at which the node regained
     /// contact with a quorum, and the number of completed retries.
     returned: Option<(Instant, usize)>,
@@ -78,6 +80,19 @@ impl UnverifiedUplinks {
 }
 
 impl Mac {
+    /// Reads the frames whose ConfFCnt the log has learned from a device's local queue.
+    pub fn retry_unknown_acks(&mut self, now: Now, devices: &impl Devices, dev_eui: DevEui) {
+        let mut kept = core::mem::take(&mut self.unverified.unknown_acks);
+        kept.retain(|(whose, at, rx)| {
+            if *whose != dev_eui {
+                return true;
+            }
+            let Ok(Frame::Data(frame)) = Frame::parse(&rx.phy_payload) else { return false };
+            !self.verify_late(now, devices, &frame, rx, *at)
+        });
+        self.unverified.unknown_acks = kept;
+    }
+
     /// Saves an uplink that failed verification, if the uplink might belong to a session that this
     /// node does not know yet.
     pub(crate) fn save_unverified(
@@ -98,6 +113,13 @@ impl Mac {
         }
         // After a network partition heals, the node can take a few seconds to learn about device
         // sessions that were created in the meantime.
+        if let UplinkError::MicContext { dev_eui } = *error
+            && devices.has_local_downlinks(dev_eui)
+        {
+            let kept = &mut self.unverified.unknown_acks;
+            kept.push_back((dev_eui, now.wall, rx.clone()));
+            kept.drain(..kept.len().saturating_sub(FRAMES_MAX));
+        }
         let [.., last] = RETRY_DELAYS;
         let is_behind = self.buffer.quorum_since.is_none_or(|at| now.instant.since(at) < last);
         if may_be_new && is_behind {

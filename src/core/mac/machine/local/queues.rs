@@ -7,6 +7,7 @@ use lorawan::DevEui;
 
 use crate::machine::Mac;
 use crate::machine::effect::Effect;
+use crate::machine::flow::{Body, Flow, Stage};
 use crate::machine::send::outgoing::Outgoing;
 use crate::machine::views::{Devices, SessionView};
 use crate::transition::{ItemState, windows_last};
@@ -14,6 +15,10 @@ use crate::{
     AcceptUplink, AssignedItem, DeviceClass, DeviceSession, LocalAttempt, LocalItem, LocalQueue,
     LocalState, NodeId, QueueKey, RecordTxAck,
 };
+
+/// How long an uplink with an acknowledgement waits for the hand-over of its item.
+const HAND_OVER_WITHIN: Duration = Duration::from_millis(500);
+const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// All local queues of a node. Of a device's queues, all but the last are frozen.
 #[derive(Debug, Default)]
@@ -175,6 +180,20 @@ impl Mac {
         self.local.of(report.dev_eui).flat_map(|queue| &queue.items).any(is_meant)
     }
 
+    /// Keeps a flow collecting if it acknowledges an item that is on its way to the log. The log
+    /// must see the item first.
+    pub(crate) fn await_hand_over(&self, now: Instant, flow: &mut Flow) -> bool {
+        let frozen = self.local.of(flow.key.dev_eui()).filter(|queue| queue.is_frozen);
+        let waits = matches!(&flow.body, Body::Data(body) if body.accept.ack)
+            && self.buffer.quorum_since.is_some()
+            && now < flow.opened_at + self.config.dedup + HAND_OVER_WITHIN
+            && frozen.flat_map(|queue| &queue.items).any(|one| one.state == LocalState::InFlight);
+        if waits {
+            (flow.stage, flow.deadline) = (Stage::Collecting, now + LOOK_AGAIN);
+        }
+        waits
+    }
+
     /// Lets an uplink settle the last confirmed local item. It then loses its ACK bit, which the
     /// log would apply to an item of its own.
     pub(crate) fn note_local_uplink(
@@ -190,9 +209,13 @@ impl Mac {
         let Some(view) = devices.session(dev_eui, epoch) else { return };
         self.track_ahead(dev_eui, view.session);
         self.class_b_c.hold(now.instant, dev_eui, windows_last(view.session));
-        let Some(queue) = self.local.unfrozen(dev_eui) else { return };
-        let is_sent = |item: &&mut LocalItem| item.content.confirmed && !item.attempts.is_empty();
-        let Some(item) = queue.items.iter_mut().rfind(is_sent) else { return };
+        // A frozen queue counts, too. The log takes whichever version reaches it first.
+        let is_sent = |item: &LocalItem| item.content.confirmed && !item.attempts.is_empty();
+        let mut queues = self.local.0.range_mut((dev_eui, 0)..=(dev_eui, u64::MAX));
+        let Some((_, queue)) = queues.rfind(|(_, one)| one.items.iter().any(is_sent)) else {
+            return;
+        };
+        let Some(item) = queue.items.iter_mut().rfind(|item| is_sent(item)) else { return };
         let is_before = |one: &LocalAttempt| one.epoch == epoch && one.after_f_cnt < Some(f_cnt);
         let is_acked = item.attempts.iter().any(is_before) && core::mem::take(&mut uplink.ack);
         let known = self.last_uplinks.session(devices, dev_eui);

@@ -13,8 +13,6 @@ use crate::{DYNAMIC_CHANNELS_MAX, DeviceSession};
 /// How many counters can have been used since the downlink that a device acknowledges. Class C
 /// items go on while the device repeats an uplink, and hears none of them.
 const MISSED_MAX: u32 = 32;
-/// The counters of a local join, and of the range that the log reserves after it.
-const LOCAL_MAX: u32 = 1_280;
 
 /// Returns the frame's counter among `f_cnts`, and whether it acknowledges the item in flight.
 pub(crate) fn verify(
@@ -82,19 +80,20 @@ fn conf_f_cnts(devices: &impl Devices, view: &SessionView<'_>) -> Vec<(u16, bool
     let mut all: Vec<(u16, bool)> = Vec::new();
     let network = [(n.reported.saturating_sub(1), true), (n.reported, true)];
     let missed = (a.next.saturating_sub(MISSED_MAX)..a.next).rev().map(|f_cnt| (f_cnt, false));
-    for (f_cnt, ack) in items.chain(network).chain(missed) {
+    // Ranges ahead leave wide gaps, so the counters that were used take the place of guesses.
+    let (dev_eui, epoch) = (view.dev_eui, view.session.epoch);
+    let mut local = devices.local_f_cnts(dev_eui, epoch);
+    local.truncate(MISSED_MAX as usize);
+    let ahead = view.session.a_range_ahead().filter(|_| devices.has_local_downlinks(dev_eui));
+    let ahead = ahead.into_iter().flat_map(|range| near(range.lo));
+    let ahead = ahead.map(|f_cnt| (f_cnt, f_cnt >= first_try));
+    let logged = devices.logged_f_cnts(dev_eui, epoch).into_iter();
+    let logged = logged.map(|f_cnt| (f_cnt, awaited.is_some() && f_cnt >= first_try));
+    let others = ahead.chain(logged).chain(missed).take(MISSED_MAX as usize - local.len());
+    for (f_cnt, ack) in local.into_iter().chain(items).chain(network).chain(others) {
         if all.iter().all(|(known, _)| *known != low_half(f_cnt)) {
             all.push((low_half(f_cnt), ack));
         }
-    }
-    if devices.has_local_downlinks(view.dev_eui) {
-        // The log does not know which counters a node has used for local items. Only that node can
-        // tell their acknowledgements from that of an item of the log.
-        let ack = awaited.is_none() || devices.owner(view.dev_eui) == crate::Owner::Local;
-        let first = a.reported.saturating_sub(MISSED_MAX).max(a.next.saturating_sub(LOCAL_MAX));
-        let is_new = |f_cnt: u32| f_cnt >= a.reported && Some(f_cnt) > awaited;
-        all.retain(|(_, ack)| *ack);
-        all.extend((first..a.next).map(|f_cnt| (low_half(f_cnt), ack && is_new(f_cnt))));
     }
     all
 }

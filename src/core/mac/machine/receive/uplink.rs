@@ -327,6 +327,9 @@ impl Mac {
     /// cluster. If the frame is a retransmission of an accepted uplink, the node resends its
     /// response.
     pub(crate) fn close_window(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        if self.await_hand_over(now.instant, flow) {
+            return;
+        }
         self.rank_copies(now, devices, flow);
         if let Body::Data(body) = &mut flow.body {
             self.note_local_uplink(now, devices, &mut body.accept);

@@ -305,7 +305,7 @@ impl Mac {
             ClassBCStep::Wait(left) => return Some((now + left, Stage::Waiting)),
             ClassBCStep::Send | ClassBCStep::TimeOut(_) => {}
         }
-        if devices.owner(dev_eui) != Owner::Local {
+        if devices.owner(dev_eui) != Owner::Local || devices.awaits_local_queue(dev_eui) {
             return later;
         }
         if self.is_in_windows(now, dev_eui) {

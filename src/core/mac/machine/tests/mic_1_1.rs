@@ -63,3 +63,14 @@ fn an_ack_counts_for_the_downlink_that_it_names() {
         assert_eq!(world.seen.accepted[0].ack, counts);
     }
 }
+
+#[test]
+fn of_a_range_ahead_only_the_counters_that_were_sent_are_tried() {
+    for (conf_f_cnt, is_read) in [(100, true), (99, false), (101, false)] {
+        let mut world = world();
+        world.device().session.as_mut().unwrap().a_f_cnt_down.next = 256;
+        world.state.local_f_cnts = vec![(100, true)];
+        let (radio, frame) = ((868_100_000, lora(12, 125)), frame(0, Some(conf_f_cnt)));
+        assert_eq!(world.hear(0, GATEWAY, 0, radio, &frame).is_ok(), is_read);
+    }
+}

@@ -84,9 +84,18 @@ pub(super) struct State {
     pub(super) has_codec: bool,
     pub(super) supports_1_1: bool,
     pub(super) local_join: Option<LocalJoinView>,
+    pub(super) local_f_cnts: Vec<(u32, bool)>,
 }
 
 impl Devices for State {
+    fn has_local_downlinks(&self, _: DevEui) -> bool {
+        !self.local_f_cnts.is_empty()
+    }
+
+    fn local_f_cnts(&self, _: DevEui, _: SessionEpoch) -> Vec<(u32, bool)> {
+        self.local_f_cnts.clone()
+    }
+
     fn supports_1_1(&self) -> bool {
         self.supports_1_1
     }
@@ -283,6 +292,7 @@ impl World {
                 has_codec: false,
                 supports_1_1: true,
                 local_join: None,
+                local_f_cnts: Vec::new(),
             },
             seen: Seen::default(),
             acks: VecDeque::new(),

@@ -1,6 +1,6 @@
 //! Applies the commands about a device's queue to its local queue, in place of the log.
 
-use clock::Now;
+use clock::{Duration, Now, WallTime};
 use lorawan::DevEui;
 use mac::{AssignedItem, LocalItem, LocalQueue, LocalState, QueueKey, RequestId};
 use minicbor::{Decode, Encode};
@@ -56,7 +56,7 @@ impl QueueEdit {
             Self::Enqueue(item) => enqueue(cx, now, &mut queue, item)?,
             Self::Flush => {
                 queue.cancel(|_| true);
-                queue.flushed_at = Some(now.wall);
+                queue.flushed_at = Some(edit_time(cx, now));
             }
             Self::Cancel(id) if queue.queued().any(|one| one.content.item_id == id.0) => {
                 queue.cancel(|one| one.content.item_id == id.0);
@@ -78,6 +78,11 @@ impl QueueEdit {
         cx.metrics.downlinks.count("queued_without_quorum");
         Ok((key, Reply::Local(can_send)))
     }
+}
+
+/// An edit is newer than all that this node has seen in the log, even if its clock is behind.
+fn edit_time(cx: &Context, now: Now) -> WallTime {
+    now.wall.max(cx.state.time().saturating_add(Duration::from_micros(1)))
 }
 
 /// Returns a copy of the device's queue that can still change, or a new queue.
@@ -117,7 +122,7 @@ fn enqueue(
     let QueueItem { id, f_port, confirmed, data, encrypted_f_cnt, expires_at, .. } = item.clone();
     queue.items.push(LocalItem {
         content: AssignedItem { item_id: id.0, f_port, confirmed, data, encrypted_f_cnt },
-        created_at: now.wall,
+        created_at: edit_time(cx, now),
         expires_at,
         state: LocalState::Queued,
         attempts: Vec::new(),

@@ -72,12 +72,20 @@ impl HandOver {
         &mut self,
         cx: &mut Context,
         records: &LocalRecords,
-        now: Instant,
+        now: Now,
         advance: Advance<'_>,
     ) {
-        let Advance::Entry { entry, applied } = advance else { return };
+        let Advance::Entry { entry, applied } = advance else {
+            return cx.local_sessions.queues.refresh(&cx.state);
+        };
         for (proposal, (_, reply)) in entry.proposals.iter().zip(&applied.replies) {
             let Command::AcceptLocalQueue(queue) = &proposal.command else { continue };
+            if !matches!(reply, Reply::Done | Reply::Refused(Refusal::NotFound(_))) {
+                continue;
+            }
+            cx.local_sessions.queues.remove(queue);
+            let (mac, devices) = cx.mac_with_view(now);
+            mac.retry_unknown_acks(now, &devices, queue.dev_eui);
             if cx.mac.local_queues().get(queue.key()).is_none_or(|own| own.id != queue.id) {
                 continue;
             }
@@ -85,11 +93,9 @@ impl HandOver {
                 let (dev_eui, items) = (queue.dev_eui, queue.queued().count() as u64);
                 tracing::warn!(%dev_eui, items, "local downlinks dropped: the device is deleted");
                 cx.metrics.downlinks.add("device_deleted", items);
-            } else if *reply != Reply::Done {
-                continue;
             }
             self.begun.remove(&queue.id);
-            cx.mac.remove_local_queue(now, queue.key());
+            cx.mac.remove_local_queue(now.instant, queue.key());
             records.forget_queue(cx, queue.key());
         }
     }

@@ -43,6 +43,8 @@ pub(crate) struct Intake {
     open: BTreeMap<RequestId, Open>,
     /// The log may have these, so a repetition must go there, too.
     proposed: BTreeMap<RequestId, Instant>,
+    /// The last command of each device, if it went to a peer.
+    forwarded: BTreeMap<DevEui, (NodeId, RequestId)>,
     answers: Vec<Answer>,
     due: Option<Instant>,
 }
@@ -58,7 +60,7 @@ impl Intake {
             |id: &DevEui| cx.state.has_local_downlinks(*id) || cx.mac.local_queues().has(*id);
         let dev_eui = QueueEdit::of(&proposal.command).map(|(id, _)| id).filter(is_local);
         let Some(dev_eui) = dev_eui else { return cx.effects.push_back(Effect::Propose(proposal)) };
-        let is_next = cx.quorum && self.waiting.is_empty() && !cx.mac.local_queues().has(dev_eui);
+        let is_next = cx.quorum && self.waiting.is_empty() && self.may_propose(cx, dev_eui);
         if is_next || self.proposed.contains_key(&proposal.request) {
             return self.propose(cx, now, proposal);
         }
@@ -73,6 +75,21 @@ impl Intake {
     /// Drops a command whose client will send it again.
     pub(crate) fn withdraw(&mut self, request: RequestId) {
         self.waiting.retain(|(_, _, proposal)| proposal.request != request);
+    }
+
+    /// Returns the peer in reach that has commands of this node which the log lacks.
+    fn earlier_keeper(&mut self, cx: &Context, dev_eui: DevEui) -> Option<NodeId> {
+        let (peer, request) = *self.forwarded.get(&dev_eui)?;
+        if self.open.contains_key(&request) || cx.local_sessions.queues.is_kept_by(peer, dev_eui) {
+            return cx.peers.serves(peer).then_some(peer);
+        }
+        self.forwarded.remove(&dev_eui);
+        None
+    }
+
+    /// Returns whether a proposal would overtake no earlier command.
+    fn may_propose(&mut self, cx: &Context, dev_eui: DevEui) -> bool {
+        !cx.mac.local_queues().has(dev_eui) && self.earlier_keeper(cx, dev_eui).is_none()
     }
 
     fn propose(&mut self, cx: &mut Context, now: Instant, proposal: Proposal) {
@@ -95,11 +112,12 @@ impl Intake {
         }
         let is_overdue = |since| now.instant.since(since) >= ANSWER_WITHIN;
         for (since, dev_eui, proposal) in core::mem::take(&mut self.waiting) {
-            if let Some(node) = keeper(cx, now, dev_eui)
+            let earlier = self.earlier_keeper(cx, dev_eui);
+            if let Some(node) = keeper(cx, now, dev_eui, earlier)
                 && let Some(edit) = QueueEdit::of(&proposal.command)
             {
                 self.give(cx, records, now, (node, proposal.request), edit);
-            } else if !cx.mac.local_queues().has(dev_eui) {
+            } else if self.may_propose(cx, dev_eui) {
                 self.propose(cx, now.instant, proposal);
             } else if is_overdue(since) {
                 self.answers.push((proposal.request, Err(ProposalError::NoQuorum)));
@@ -126,6 +144,7 @@ impl Intake {
             return self.handle_edit(cx, records, now, (to, request), (dev_eui, edit));
         }
         self.open.insert(request, Open { since: now.instant, from: cx.node, reply: None });
+        self.forwarded.insert(dev_eui, (to, request));
         cx.peers.send(to, PeerMessage::EditQueue(request, dev_eui, edit));
     }
 
@@ -185,14 +204,14 @@ impl Intake {
 }
 
 /// Returns the node whose local queue takes a device's downlinks now; `None` if they need the log.
-fn keeper(cx: &mut Context, now: Now, dev_eui: DevEui) -> Option<NodeId> {
+fn keeper(cx: &mut Context, now: Now, dev_eui: DevEui, earlier: Option<NodeId>) -> Option<NodeId> {
     if cx.quorum || cx.disk_full || cx.halted || cx.phase == Phase::Starting {
         return None;
     }
     let (mac, devices) = cx.mac_with_view(now);
     // A new item must not overtake one that waits here.
     let is_free = mac.local_queues().of(dev_eui).all(|queue| queue.queued().next().is_none());
-    let holder = mac.range_holder(&devices, dev_eui);
+    let holder = earlier.or_else(|| mac.range_holder(&devices, dev_eui));
     let peer = holder.filter(|node| is_free && cx.peers.serves(*node));
     peer.into_iter().chain([cx.node]).find(|node| !cx.state.is_in_memory(*node))
 }

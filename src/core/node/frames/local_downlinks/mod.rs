@@ -4,3 +4,4 @@ pub(crate) mod edit;
 pub(crate) mod hand_over;
 pub(crate) mod intake;
 pub(crate) mod ranges;
+pub(crate) mod summaries;

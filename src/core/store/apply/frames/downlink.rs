@@ -82,6 +82,7 @@ impl State {
             return gone;
         }
         let (now, ticks) = (self.time(), self.core.ticks);
+        let has_ranges_ahead = self.has_local_downlinks(proposal.dev_eui);
         let planned = self.change_device(proposal.dev_eui, |device| {
             let queue: Vec<_> = device.queue.iter().map(item_view).collect();
             let session = device.session.as_mut()?;
@@ -95,6 +96,9 @@ impl State {
             drop(queue);
             let before = if plan.discarded.is_empty() { Vec::new() } else { device.queue.clone() };
             mark(&mut device.queue, &plan, f_cnt, now);
+            if let Some(f_cnt) = f_cnt.filter(|_| has_ranges_ahead && plan.item.is_some()) {
+                device.note_item_f_cnt(proposal.session_epoch, f_cnt);
+            }
             let reply = Reply::Plan(reply);
             device.cache_reply(request, &reply);
             Some((reply, plan, before, became_single_f_cnt))

@@ -13,9 +13,6 @@ use crate::limits::DEVICE_QUEUE_MAX;
 use crate::model::{Device, ItemState, QueueItem, Tags};
 use crate::{Event, Id, LogCode, LogLevel, Refusal, Reply, State};
 
-/// A device remembers so many queues, in case their nodes propose them again.
-const REMEMBERED_MAX: usize = 32;
-
 const OVERTAKEN: &str = "Device queue-item discarded because a node without a quorum has since \
     sent a newer one to the same port, or flushed the queue";
 const NO_ROOM: &str = "Device queue-item discarded because the queue is full";
@@ -56,14 +53,12 @@ impl State {
         let known = self.devices.get(&dev_eui).filter(|one| one.created_at == local.registered_at);
         let before =
             known.cloned().ok_or_else(|| Refusal::NotFound(format!("device {dev_eui}")))?;
-        if before.local_queues.iter().flatten().any(|id| *id == local.id) {
+        if before.has_local_queue(local.id) {
             return Ok(Reply::Done);
         }
         let (profile, ticks) = (self.profile_for_mac(before.device_profile_id), self.core.ticks);
         let mut device = Device::clone(&before);
-        let taken = device.local_queues.get_or_insert_default();
-        taken.push(local.id);
-        taken.drain(..taken.len().saturating_sub(REMEMBERED_MAX));
+        device.note_local_queue(local.id);
         let mut events = EventWriter::of(self, applied, &before);
         for old in device.queue.extract_if(.., |old| is_overtaken(old, local)) {
             match old.state {
@@ -94,15 +89,17 @@ impl State {
 /// Returns whether an item of the log must end. If it were sent now, it could undo a newer command.
 /// If it waited on, it could take the acknowledgement of one.
 fn is_overtaken(old: &QueueItem, local: &LocalQueue) -> bool {
-    let mut sent = local.items.iter().filter_map(|item| Some((item, item.attempts.last()?)));
+    let mut sent = local.items.iter().filter_map(|item| item.attempts.last());
+    let undoes = |new: &LocalItem| {
+        !new.attempts.is_empty()
+            && new.content.f_port == old.f_port
+            && new.created_at > old.created_at
+    };
+    let is_outdated = local.flushed_at > Some(old.created_at) || local.items.iter().any(undoes);
     match old.state {
-        ItemState::Queued => {
-            let undoes = |new: &LocalItem| {
-                new.content.f_port == old.f_port && new.created_at > old.created_at
-            };
-            local.flushed_at > Some(old.created_at) || sent.any(|(item, _)| undoes(item))
-        }
-        ItemState::AwaitsAck { since, .. } => sent.any(|(_, attempt)| attempt.at > since),
+        ItemState::Queued => is_outdated,
+        // In class B or C it would be repeated.
+        ItemState::AwaitsAck { since, .. } => is_outdated || sent.any(|attempt| attempt.at > since),
         ItemState::Assigned => false,
     }
 }
@@ -110,6 +107,7 @@ fn is_overtaken(old: &QueueItem, local: &LocalQueue) -> bool {
 /// Records the counters that an item has used, and writes its `txack` events.
 fn note_attempts(device: &mut Device, events: &mut EventWriter<'_>, item: &LocalItem) {
     for attempt in &item.attempts {
+        device.note_item_f_cnt(attempt.epoch, attempt.f_cnt_down);
         let report = attempt.report.as_ref().filter(|one| one.status == Some(TxStatus::Ok));
         if let Some(report) = report {
             write_sent(events, report, Id(item.content.item_id));

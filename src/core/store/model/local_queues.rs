@@ -1,0 +1,42 @@
+//! What the log remembers of a device that has local downlinks.
+
+use mac::{RequestId, SessionEpoch};
+use minicbor::{Decode, Encode};
+
+use super::Device;
+
+const REMEMBERED_MAX: usize = 32;
+
+/// The latest queues and frame counters of a device, the oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LocalQueues {
+    /// The [`mac::LocalQueue`]s that the log has taken. Their nodes may propose them again.
+    #[n(0)]
+    pub taken: Vec<RequestId>,
+    /// The values of AFCntDown that items have used. The MIC of an acknowledgement covers one.
+    #[n(1)]
+    pub f_cnts: Vec<(SessionEpoch, u32)>,
+}
+
+impl Device {
+    /// Returns whether the log has taken the local queue with this id.
+    #[must_use]
+    pub fn has_local_queue(&self, id: RequestId) -> bool {
+        self.local_queues.as_ref().is_some_and(|all| all.taken.contains(&id))
+    }
+
+    pub(crate) fn note_local_queue(&mut self, id: RequestId) {
+        remember(&mut self.local_queues.get_or_insert_default().taken, id);
+    }
+
+    pub(crate) fn note_item_f_cnt(&mut self, epoch: SessionEpoch, f_cnt: u32) {
+        if self.sessions().any(|one| one.mac_version.is_1_1()) {
+            remember(&mut self.local_queues.get_or_insert_default().f_cnts, (epoch, f_cnt));
+        }
+    }
+}
+
+fn remember<T>(all: &mut Vec<T>, one: T) {
+    all.push(one);
+    all.drain(..all.len().saturating_sub(REMEMBERED_MAX));
+}
