@@ -187,7 +187,7 @@ fn a_node_that_is_cut_off_goes_on_and_nothing_is_lost() {
     for (count, least) in [("accepted", 60), ("acknowledgedWhileCutOff", 3), ("late", 5)] {
         assert!(ledger[count].as_u64().unwrap() >= least, "{count}: {ledger}");
     }
-    assert!(says("n3", "soil-1: HAS JOINED"));
+    assert!(says("n3", "soil-1: HAS JOINED") && says("n3", "valve-1: HAS CLOSED"));
     assert!(ledger["deliveredAfterJoin"].as_u64().unwrap() >= 1, "{ledger}");
     for count in ["duplicate", "lost", "numbersUsedTwice"] {
         assert_eq!(ledger[count], 0, "{count}: {ledger}");

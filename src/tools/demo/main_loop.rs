@@ -85,7 +85,8 @@ pub(super) async fn run(args: &DemoArgs, output: Output) -> Result<(), DemoError
         nodes = Nodes::start(args.nodes, region.name) => nodes?,
         () = &mut interrupted => return Ok(()),
     };
-    let provisioned = provision(&nodes.all[0].admin(), nodes.all.len(), region, args.devices)?;
+    let provisioned =
+        provision(&nodes.all[0].admin(), nodes.all.len(), region, args.devices, false)?;
     let reset = nodes.all[0].admin().post("/api/v1/users/admin/reset-password", &json!({}))?;
     let password = reset["password"].as_str().unwrap_or_default();
     let (report, events) = mpsc::channel(FLEET_EVENTS_MAX);

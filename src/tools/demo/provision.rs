@@ -91,12 +91,13 @@ pub(super) fn provision(
     nodes: usize,
     region: &'static Region,
     count: u8,
+    local_valves: bool,
 ) -> Result<Provisioned, DemoError> {
     let tenant_id = TENANT.to_owned();
     let one = Application { name: "demo".to_owned(), tenant_id, ..Application::default() };
     let application = id(&node.create("/api/applications", &json!({"application": one}))?);
     let channels = region.is_fixed_plan().then(|| (8..16).chain([65]).collect::<Vec<u8>>());
-    let profiles = profiles(node, region, count)?;
+    let profiles = profiles(node, region, count, local_valves)?;
     let mut gateways = Vec::new();
     let placed = GATEWAYS.into_iter().zip(PLACES);
     for ((eui, name), (latitude, longitude)) in placed.take(nodes.max(2)) {
@@ -128,7 +129,12 @@ pub(super) fn provision(
 }
 
 /// Creates the profiles for a number of devices.
-fn profiles(node: &Admin, region: &Region, count: u8) -> Result<Profiles, DemoError> {
+fn profiles(
+    node: &Admin,
+    region: &Region,
+    count: u8,
+    local_valves: bool,
+) -> Result<Profiles, DemoError> {
     let mut profile = DeviceProfile {
         tenant_id: TENANT.to_owned(),
         region: region.name.to_owned(),
@@ -171,6 +177,7 @@ fn profiles(node: &Admin, region: &Region, count: u8) -> Result<Profiles, DemoEr
         lamp: create("lamp", &|one| one.supports_class_c = true)?,
         valve: create("valve", &|one| {
             one.supports_class_b = true;
+            one.local_downlinks = local_valves.then_some(true);
             one.class_b_ping_slot_periodicity = PING_SLOT_PERIODICITY.into();
             one.class_b_ping_slot_dr = region.class_b.data_rate.into();
         })?,

@@ -5,6 +5,7 @@
 
 mod nodes;
 mod stats;
+mod valve;
 
 use std::future::Future;
 
@@ -20,6 +21,7 @@ use tokio::sync::mpsc;
 
 use self::nodes::{Cluster, NODES};
 use self::stats::SplitStats;
+use self::valve::Valve;
 use super::main_loop::STEP;
 use super::mqtt_client::MqttClient;
 use super::output::{Event, Output, Side, time_of_day};
@@ -32,8 +34,10 @@ use crate::fleet::{Fleet, FleetConfig, FleetEvent};
 const ALONE: usize = 2;
 /// Index of the device that restarts when the partition begins. Only the isolated node hears it.
 const RESTARTS: usize = 3;
+/// Index of the valve, which only the isolated node hears, too.
+const VALVE: usize = 6;
 /// Number of simulated devices.
-const DEVICES: u8 = 6;
+const DEVICES: u8 = 7;
 /// Duration of the network partition.
 const CUT: Duration = Duration::from_secs(20);
 /// Number of acknowledged uplinks that each device should have before the network partition begins.
@@ -82,6 +86,7 @@ struct SplitDemo {
     link: MqttClient,
     output: Output,
     stats: SplitStats,
+    valve: Valve,
     stage: Stage,
     /// The time at which the next progress line is printed during the warm-up phase.
     count_at: Instant,
@@ -104,9 +109,12 @@ pub(super) async fn run(
         () = &mut interrupted => return Ok(()),
     };
     invite(&cluster, output)?;
-    let mut provisioned = provision(&cluster.all[0].admin, cluster.all.len(), region, DEVICES)?;
+    let mut provisioned =
+        provision(&cluster.all[0].admin, cluster.all.len(), region, DEVICES, true)?;
     for (number, device) in provisioned.devices.iter_mut().enumerate() {
         device.signals = signals(number);
+        // Class B needs a quorum.
+        device.config.class_b = None;
     }
     let (report, events) = mpsc::channel(QUEUE_MAX);
     let (sender, lines) = mpsc::channel(QUEUE_MAX);
@@ -123,7 +131,7 @@ fn explain(output: Output) -> Result<(), DemoError> {
     let text = format!(
         "Three nodes are one server. In half a minute, node n3 loses its links to n1 and n2 for\n\
          {seconds} seconds. Its gateway stays, so both sides go on taking readings.\n\
-         A device that only n3 hears restarts, and has to join there.\n\
+         At n3, a device restarts and has to join, and an application closes a valve.\n\
          Then devices, gateways and an MQTT client count what was lost: it must be nothing.\n"
     );
     output.note(&text, &json!({"note": "starting", "nodes": NODES, "seconds": seconds}))
@@ -149,6 +157,7 @@ fn signals(number: usize) -> Vec<Option<Signal>> {
     let near = Signal { rssi_dbm: -71, snr_ddb: 95 };
     let hears = |gateway: usize| match number {
         4 => gateway > 0,
+        VALVE => gateway == ALONE,
         _ if number % 2 == 1 => gateway == ALONE,
         _ => gateway == number / 2 % 2,
     };
@@ -200,6 +209,7 @@ impl SplitDemo {
             link,
             output,
             stats: SplitStats::default(),
+            valve: Valve::default(),
             stage: Stage::Warm { until: begun + WARM_MAX },
             count_at: begun,
         })
@@ -248,11 +258,16 @@ impl SplitDemo {
 
     /// Advances the demo to its next stage, if that stage is due.
     fn step(&mut self, now: Instant) -> Result<(), DemoError> {
+        let (node, valve) = (&self.cluster.all[ALONE].admin, &self.sensors[VALVE]);
+        if let Some(text) = self.valve.step(now, node, valve.dev_eui) {
+            self.say(ALONE, &format!("{}: {text}", valve.name))?;
+        }
         match self.stage {
             Stage::Warm { until }
                 if until <= now || self.stats.is_warm(self.sensors.len(), ACKNOWLEDGEMENTS) =>
             {
                 self.cluster.cut(Some(ALONE));
+                self.valve.note_cut(now);
                 self.stage = Stage::Cut { until: now + CUT };
                 let seconds = CUT.as_secs();
                 let text = format!("n3 IS CUT OFF from n1 and n2 for {seconds} seconds");
@@ -388,6 +403,10 @@ impl SplitDemo {
             DeviceEffect::Done { fcnt, acked: true, .. } => {
                 self.stats.acknowledged(now, session, *fcnt);
             }
+            DeviceEffect::Delivered(_) if number == VALVE && cut_off => {
+                let name = &self.sensors[number].name;
+                self.say(ALONE, &format!("{name}: HAS CLOSED without a majority"))?;
+            }
             DeviceEffect::Transmit { .. }
             | DeviceEffect::Judged(_)
             | DeviceEffect::JoinFailed
@@ -480,7 +499,7 @@ mod tests {
         assert_eq!(counts, [1, 1, 1, 1, 2, 1]);
         let alone: Vec<_> = (0..6).filter(|number| is_alone(*number)).collect();
         assert_eq!(alone, [1, 3, 5]);
-        assert!(is_alone(RESTARTS));
+        assert!(is_alone(RESTARTS) && is_alone(VALVE));
     }
 
     #[test]
