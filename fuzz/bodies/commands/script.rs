@@ -14,6 +14,7 @@
 //! commands in `registry.rs`.
 
 mod frames;
+mod local_queues;
 mod members;
 mod registry;
 
@@ -73,7 +74,9 @@ pub(crate) mod op {
     pub(crate) const FOUND: u8 = 42;
     pub(crate) const ADMIT: u8 = 43;
     pub(crate) const STATUS: u8 = 44;
-    pub(crate) const COUNT: u8 = 45;
+    pub(crate) const LOCAL_QUEUE: u8 = 45;
+    pub(crate) const RESERVE_RANGES: u8 = 46;
+    pub(crate) const COUNT: u8 = 47;
 
     /// The most common opcodes. The decoder replaces any invalid opcode in the fuzz input with an
     /// opcode from this list. As in production traffic, commands that handle frames outnumber
@@ -217,6 +220,13 @@ impl<'a> Script<'a> {
             op::BOOT => self.boot(model),
             op::ADMIT => self.admit(model),
             op::STATUS => self.status(model),
+            op::LOCAL_QUEUE | op::RESERVE_RANGES
+                if !store::Feature::LocalDownlinks.is_in(model.level) =>
+            {
+                self.raise_level()
+            }
+            op::LOCAL_QUEUE => self.local_queue(model),
+            op::RESERVE_RANGES => self.reserve_ranges(),
             _ => self.raise_level(),
         }
     }

@@ -12,6 +12,7 @@ mod activation;
 mod clients;
 mod f_cnt_ranges;
 mod frames;
+mod local_queues;
 mod members;
 mod recent_uplinks;
 mod registry;
@@ -159,6 +160,11 @@ impl Model {
             Command::AcceptUplink(uplink) => return self.accept_uplink(*request, uplink, given),
             Command::AcceptJoin(join) => return self.accept_join(*request, join, given),
             Command::PlanDownlink(plan) => return self.plan_downlink(*request, plan, given),
+            Command::AcceptLocalQueue(local) => {
+                return self.accept_local_queue(local).unwrap_or_else(Reply::Refused);
+            }
+            // No profile of a script has local downlinks, so nothing may be reserved.
+            Command::ReserveRanges(..) => return Reply::Done,
             Command::RecordTxAck(record) => return self.record_tx_ack(record),
             _ => {}
         }
