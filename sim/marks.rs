@@ -110,6 +110,8 @@ marks! {
     LocalMaskTaken "local-mask-taken":
         "a node buffered an uplink of such a session that accepts a channel mask";
     LocalJoinsMany "local-joins-many": "one device used 70 such sessions";
+    LocalItemSent "local-item-sent": "a node without a quorum built a frame for a queue item";
+    LocalItemAcked "local-item-acked": "a device acknowledged such an item to that node";
     SecondCopyUsed "second-copy-used":
         "the log got an uplink from the node that buffered only the second copy";
     AcceptedLate "accepted-late": "a late uplink was accepted";

@@ -17,6 +17,7 @@ pub(crate) mod fixtures;
 mod gateway_queues;
 mod lateness;
 mod links;
+mod local_items;
 mod local_joins;
 #[cfg(test)]
 mod manual;

@@ -50,6 +50,8 @@ pub struct Permitted {
     wiped: Option<String>,
     buffered: BufferedUplinks,
     local: LocalJoins,
+    /// The sessions whose local join has values of AFCntDown, too.
+    with_a_range: BTreeSet<(DevEui, DevAddr)>,
     cases: Cases,
 }
 
@@ -100,10 +102,20 @@ impl Invariant for Permitted {
             {
                 self.cases.excuse(Rule::Effects, Exemption::WipedCluster);
             }
+            Fact::FCntsReserved {
+                index: 0,
+                counter: FCntKind::Application,
+                device,
+                dev_addr,
+                ..
+            } => {
+                self.with_a_range.insert((*device, *dev_addr));
+            }
             Fact::Started { node } => drop(self.wiped.take_if(|wiped| wiped == node)),
             Fact::DownlinkSent { device, dev_addr, f_cnt, counter, acknowledges, .. } => {
                 let is_local = self.local.has_session(*device, *dev_addr)
-                    && *counter == FCntKind::Network
+                    && (*counter == FCntKind::Network
+                        || self.with_a_range.contains(&(*device, *dev_addr)))
                     && *f_cnt < mac::FCntRange::of_local_join(mac::NodeId::default()).hi;
                 if !is_local {
                     self.left(seen.at, Effect::FCntDown(*device, *dev_addr, *counter, *f_cnt));
@@ -170,6 +182,7 @@ mod tests {
     fn permits() -> Permits {
         Permits {
             vanished_items: Vec::new(),
+            ended_twice: Vec::new(),
             f_cnts: BTreeSet::from([(device(1), ADDRESS, FCntKind::Network, 4)]),
             rejoins: BTreeSet::new(),
             joins: BTreeSet::from([(JoinEui::default(), device(1), DevNonce(7), JoinNonce(1))]),

@@ -21,6 +21,8 @@
 //!   to enqueue.
 //! * A downlink that leaves the queue ends in a `txack`, `ack` or `log` event, unless a user has
 //!   removed it.
+//! * A local downlink is written to disk before it is answered, and again before it is sent. It
+//!   reaches the log, and has one outcome. Its order holds among the downlinks of its node.
 //!
 //! If two nodes send to one device at almost the same time, a slow disk can make the downlinks
 //! leave in the wrong order. The device then receives the higher frame counter first, and so
@@ -41,6 +43,7 @@ use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, TxStatus};
 use scenario::Capabilities;
 
+use super::local_items::LocalItems;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{CallOutcome, DeviceFact, Fact, Observation, PullRespId};
 
@@ -58,6 +61,9 @@ const COPY_WITHIN: Duration = Duration::from_secs(1);
 /// An item, and a frame counter under which it is sent.
 type Try = ((DevEui, Bytes), (DevAddr, u32));
 
+/// A device's queue in the log, or on one node.
+type Queue = (DevEui, Option<String>);
+
 #[derive(Clone, Debug, Default)]
 struct Item {
     /// The time at which the enqueue request was issued.
@@ -72,6 +78,8 @@ struct Item {
     forgotten: bool,
     f_cnts: BTreeSet<(DevAddr, u32)>,
     arrived: usize,
+    /// The node that has answered that the item is queued.
+    node: Option<String>,
 }
 
 /// Checks that queued downlinks arrive in order, and at most once (invariant S8).
@@ -80,15 +88,16 @@ pub struct DownlinkQueue {
     class_c: bool,
     capabilities: BTreeMap<DevEui, Capabilities>,
     items: BTreeMap<(DevEui, Bytes), Item>,
-    /// For each device, the most recently queued downlink that has been sent. Each map value holds
+    /// For each queue, the most recently queued downlink that has been sent. Each map value holds
     /// the time at which that downlink was enqueued, followed by its DevAddr and frame counter.
-    latest: BTreeMap<DevEui, (Duration, (DevAddr, u32))>,
+    latest: BTreeMap<Queue, (Duration, (DevAddr, u32))>,
     /// The addresses of each device's sessions, in the order of their first uplinks.
     sessions: BTreeMap<DevEui, Vec<DevAddr>>,
     /// The requests for items that no gateway has refused, each with whether it was accepted.
     requests: BTreeMap<PullRespId, (Try, bool)>,
     /// When a request was refused. The gateway can still accept a copy of its datagram.
     refused: BTreeMap<PullRespId, (Duration, Try)>,
+    local: LocalItems,
     cases: Cases,
 }
 
@@ -131,7 +140,14 @@ impl DownlinkQueue {
         if !item.f_cnts.insert(f_cnt) {
             return None;
         }
-        let latest = self.latest.entry(device).or_insert((item.since, f_cnt));
+        let keeper = self.local.keeper(device, payload);
+        if keeper.is_none() && item.node.is_some() {
+            // An item of the log must not overtake the local ones of the node that took it.
+            let own = (item.since, f_cnt);
+            let latest = self.latest.entry((device, item.node.clone())).or_insert(own);
+            *latest = own.max(*latest);
+        }
+        let latest = self.latest.entry((device, keeper)).or_insert((item.since, f_cnt));
         let sessions = self.sessions.entry(device).or_default();
         let place = |(dev_addr, f_cnt): (DevAddr, u32)| {
             sessions.iter().position(|one| *one == dev_addr).map(|session| (session, f_cnt))
@@ -235,7 +251,10 @@ impl Invariant for DownlinkQueue {
             Fact::EnqueueRequested { device, payload, confirmed } => {
                 self.requested((*device, payload.clone()), *confirmed, seen.at)
             }
-            Fact::Queued { device, payload, outcome: answer, .. } => {
+            Fact::Queued { node, device, payload, outcome: answer, .. } => {
+                if let Some(item) = self.items.get_mut(&(*device, payload.clone())) {
+                    item.node = (*answer == CallOutcome::Done).then(|| node.clone());
+                }
                 self.queued(*device, payload, (seen.at, *answer))
             }
             Fact::Cancelled { device, payload, outcome: CallOutcome::Done } => {
@@ -288,7 +307,12 @@ impl Invariant for DownlinkQueue {
             }
             _ => None,
         };
-        wrong.map(|text| violation("S8", seen, text)).into_iter().collect()
+        let wrong = wrong.into_iter().chain(self.local.observe(&seen.fact));
+        wrong.map(|text| violation("S8", seen, text)).collect()
+    }
+
+    fn waiting(&self, core: &[String]) -> Option<String> {
+        self.local.waiting(core)
     }
 
     fn closing(&self) -> Option<String> {

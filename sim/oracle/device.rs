@@ -23,6 +23,8 @@ pub enum DeviceFact {
     Rejoined(DevAddr),
     /// This node writes a join to its disk, which it or another node answers without a quorum.
     JoinBuffered(String, Box<mac::AcceptJoin>),
+    /// This node writes its local queue to its disk.
+    QueueBuffered(String, Box<mac::LocalQueue>),
     /// The event log has the `join` event of such a join at this index.
     JoinedLocally(u64, DevAddr),
     /// It has sent an uplink with the ClassB bit.

@@ -86,4 +86,6 @@ pub struct Permits {
     pub uplinks: BTreeMap<String, Reading>,
     /// The device and the ID of each queue item that has left its queue without an event.
     pub vanished_items: Vec<(DevEui, String)>,
+    /// The ID of each local item that has more than one outcome.
+    pub ended_twice: Vec<String>,
 }

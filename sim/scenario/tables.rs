@@ -321,6 +321,8 @@ pub struct Devices {
     pub dwell_time: bool,
     /// Whether the profiles have a plan that moves RX1 of all channels to 869.525 MHz (EU868).
     pub moves_rx1: bool,
+    /// Whether the profiles have local downlinks. Applications then mostly call their site's node.
+    pub local_downlinks: bool,
     /// The devices that lower the data rate of a confirmed uplink which gets no answer, and then
     /// enable all channels, as LoRaMac-node 4.4 does. `"2..4"` means `dev2`, `dev3` and `dev4`.
     pub old_firmware: Option<NumberRange>,
@@ -354,6 +356,7 @@ impl Default for Devices {
             fixed_rate: false,
             dwell_time: false,
             moves_rx1: false,
+            local_downlinks: false,
             old_firmware: None,
             incomplete_firmware: None,
             class_c: false,

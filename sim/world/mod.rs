@@ -517,12 +517,21 @@ impl World {
 
     fn queue_downlinks(&self, end: Duration) {
         let Some(every) = self.scenario.workload.downlink_every.clone() else { return };
-        for (name, dev_eui, _) in self.devices.iter().take(self.scenario.devices.count as usize) {
-            let (operator, dev_eui, every) = (self.operator.clone(), *dev_eui, every.clone());
+        let devices = self.devices.iter().take(self.scenario.devices.count as usize);
+        for (place, (name, dev_eui, _)) in devices.enumerate() {
+            // Every fourth downlink comes from the next site.
+            let operators = [place + 1, place, place, place].map(|site| {
+                match self.scenario.devices.local_downlinks {
+                    true => self.operator.at_site(&self.machines[site % self.machines.len()]),
+                    false => self.operator.clone(),
+                }
+            });
+            let (dev_eui, every) = (*dev_eui, every.clone());
             let cancel = self.scenario.workload.cancel.0;
             let mut rng = self.seed.stream(&format!("downlinks {name}"));
             madsim::task::spawn(async move {
-                for number in 1.. {
+                for number in 1_u32.. {
+                    let operator = &operators[number as usize % operators.len()];
                     sleep_virtual(rng.between(&every.0)).await;
                     if virtual_now() >= end {
                         return;

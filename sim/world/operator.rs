@@ -77,6 +77,8 @@ struct Nodes {
 pub(crate) struct Operator {
     nodes: Arc<Mutex<Nodes>>,
     record: Record,
+    /// Whether it lets a node without a quorum take its downlinks.
+    is_local: bool,
 }
 
 impl Operator {
@@ -84,12 +86,33 @@ impl Operator {
     /// be empty.
     pub(crate) fn new(machines: &[Machine], record: &Record) -> Self {
         let nodes = Nodes { machines: machines.to_vec(), first: 0 };
-        Self { nodes: Arc::new(Mutex::new(nodes)), record: record.clone() }
+        Self { nodes: Arc::new(Mutex::new(nodes)), record: record.clone(), is_local: false }
     }
 
     /// Returns a simulated operator that sends its API calls only to the given node.
     pub(crate) fn of(&self, machine: &Machine) -> Self {
         Self::new(std::slice::from_ref(machine), &self.record)
+    }
+
+    /// Returns the application of a site, which calls its node with or without a quorum.
+    pub(crate) fn at_site(&self, machine: &Machine) -> Self {
+        Self { is_local: true, ..self.of(machine) }
+    }
+
+    /// Changes a queue. At a site it tries the local queue, too, as the HTTP server does.
+    async fn change_queue(&self, operation: Operation) -> Result<Outcome, ApiError> {
+        use Unavailable::{NoQuorum, NoQuorumOfTwo};
+        if !self.is_local {
+            return self.try_call(operation).await;
+        }
+        let local = Operation::Locally(Box::new(operation.clone()));
+        for attempt in [local.clone(), operation] {
+            let result = self.try_call(attempt).await;
+            if !matches!(result, Err(ApiError::Unavailable(NoQuorum | NoQuorumOfTwo))) {
+                return result;
+            }
+        }
+        self.try_call(local).await
     }
 
     /// Restricts the simulated operator's future API calls to the given nodes.
@@ -424,7 +447,7 @@ impl Operator {
             ..wire::QueueItem::default()
         };
         let since = virtual_now();
-        let result = self.try_call(ops::Enqueue { item, flush: false }.into()).await;
+        let result = self.change_queue(ops::Enqueue { item, flush: false }.into()).await;
         let answer = outcome_of(&result);
         let text = match &result {
             Ok(_) => "queued".to_owned(),
@@ -440,7 +463,7 @@ impl Operator {
             sleep_virtual(pause).await;
             let cancel =
                 Operation::from(ops::CancelItem { device: dev_eui.to_string(), item: made.id });
-            let answer = outcome_of(&self.try_call(cancel).await);
+            let answer = outcome_of(&self.change_queue(cancel).await);
             let text = format!("cancels downlink {number} for {dev_eui}: {answer:?}");
             let fact = Fact::Cancelled { device: dev_eui, payload, outcome: answer };
             self.record.fact("oper", &text, fact);

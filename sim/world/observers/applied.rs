@@ -16,6 +16,7 @@ use store::model::Device;
 use store::multicast::{ItemEnd, MulticastCommand, NextStep};
 use store::{Command, Reply, RequestId, State};
 
+use super::local_downlinks::{ranges_ahead, written_queue};
 use crate::marks::Mark;
 use crate::node_world::ApplyObserver;
 use crate::oracle::{
@@ -131,10 +132,19 @@ impl ApplyRecorder {
                 Command::PlanDownlink(plan),
                 Reply::Plan(PlanReply::Planned { range, a_range, .. }),
             ) => (plan.dev_eui, plan.session_epoch, [*range, *a_range]),
-            _ => return,
+            _ => return self.report_ahead(index, command, state),
         };
         let Some(device) = state.device(dev_eui) else { return };
         self.report_range(index, (dev_eui, device), epoch, given);
+        self.report_ahead(index, command, state);
+    }
+
+    fn report_ahead(&self, index: u64, command: &Command, state: &State) {
+        for (device, dev_addr, counter, range) in ranges_ahead(command, state) {
+            let node = self.node.clone();
+            let fact = Fact::FCntsReserved { node, index, device, dev_addr, counter, range };
+            self.record.observe(fact);
+        }
     }
 
     /// Tells the invariant checkers that a node has reserved a range of downlink frame
@@ -223,7 +233,12 @@ pub(crate) fn written_frame(node: &str, record: &Record, op: &Op) {
     if let Op::PutLocalRecord { key, value } = op
         && let Some(local) = ::node::buffered_join(key, value)
     {
-        return written_join(node, record, local.join);
+        return written_join(node, record, local.a_range, local.join);
+    }
+    if let Op::PutLocalRecord { key, value } = op
+        && let Some(queue) = ::node::buffered_queue(key, value)
+    {
+        return written_queue(node, record, queue);
     }
     let (text, step) = if let Op::PutLocalRecord { key, value } = op
         && let Some((primary, uplink)) = ::node::buffered_uplink(key, value)
@@ -247,7 +262,7 @@ pub(crate) fn written_frame(node: &str, record: &Record, op: &Op) {
 }
 
 /// Reports a local join, and the frame counters that its node may use without a reservation.
-fn written_join(node: &str, record: &Record, join: mac::AcceptJoin) {
+fn written_join(node: &str, record: &Record, a_range: Option<FCntRange>, join: mac::AcceptJoin) {
     let (device, dev_addr) = (join.dev_eui, join.dev_addr);
     record.observe(Fact::FCntsReserved {
         node: node.to_owned(),
@@ -257,6 +272,10 @@ fn written_join(node: &str, record: &Record, join: mac::AcceptJoin) {
         counter: FCntKind::Network,
         range: FCntRange::of_local_join(join.owner),
     });
+    if let Some(range) = a_range {
+        let (node, counter) = (node.to_owned(), FCntKind::Application);
+        record.observe(Fact::FCntsReserved { node, index: 0, device, dev_addr, counter, range });
+    }
     let text = format!("keeps join {} of {device} as {dev_addr}", join.dev_nonce.0);
     let fact = DeviceFact::JoinBuffered(node.to_owned(), Box::new(join));
     record.fact(node, &text, Fact::Device(device, fact));

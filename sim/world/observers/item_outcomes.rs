@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lorawan::DevEui;
-use store::{Command, Event, EventRecord, Reply, State};
+use store::{Command, Event, EventRecord, Id, LogCode, Reply, State};
 
 use crate::oracle::deleted_by;
 
@@ -13,6 +13,9 @@ pub(crate) struct ItemOutcomes {
     queued: BTreeMap<String, DevEui>,
     /// The items that have an event, or that a user has removed.
     ended: BTreeSet<String>,
+    /// For each item of a local queue, whether it is confirmed, and whether it has had its outcome.
+    local: BTreeMap<String, (bool, bool)>,
+    pub(crate) ended_twice: Vec<String>,
 }
 
 impl ItemOutcomes {
@@ -23,6 +26,12 @@ impl ItemOutcomes {
         }
         if let Command::Enqueue { dev_eui, item } = command {
             self.queued.insert(item.id.to_string(), *dev_eui);
+        } else if let Command::AcceptLocalQueue(queue) = command {
+            for item in &queue.items {
+                let id = Id(item.content.item_id).to_string();
+                self.local.entry(id.clone()).or_insert((item.content.confirmed, false));
+                self.queued.insert(id, queue.dev_eui);
+            }
         } else if let Command::CancelItem { item_id, .. } = command {
             self.ended.insert(item_id.to_string());
         } else if let Command::FlushQueue(device) = command {
@@ -38,12 +47,25 @@ impl ItemOutcomes {
     }
 
     pub(crate) fn note_event(&mut self, event: &EventRecord) {
-        self.ended.extend(match &event.event {
+        let id = match &event.event {
             Event::TxAck(sent) => sent.queue_item_id.map(|id| id.to_string()),
             Event::Ack { queue_item_id, .. } => Some(queue_item_id.to_string()),
             Event::Log { context, .. } => context.get("queue_item_id").cloned(),
             Event::Up(_) | Event::Join { .. } | Event::Status { .. } => None,
-        });
+        };
+        let Some(id) = id else { return };
+        // For a confirmed item, what the gateway says is only a step.
+        let is_of_gateway = matches!(
+            event.event,
+            Event::TxAck(_) | Event::Log { code: LogCode::DownlinkGateway, .. }
+        );
+        if let Some((confirmed, has_ended)) = self.local.get_mut(&id)
+            && !(*confirmed && is_of_gateway)
+            && std::mem::replace(has_ended, true)
+        {
+            self.ended_twice.push(id.clone());
+        }
+        self.ended.insert(id);
     }
 
     /// Returns the items that have left the queue of a device that still exists, without an event.

@@ -6,6 +6,7 @@ pub(super) mod decoder;
 mod decoder_tests;
 pub(super) mod event_log;
 mod item_outcomes;
+mod local_downlinks;
 pub(super) mod log_lines;
 pub(super) mod onlooker;
 pub(super) mod raft_log;

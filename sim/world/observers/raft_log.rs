@@ -18,6 +18,7 @@ use store::{Command, Event, EventRecord, Id, Proposal, Reply, State};
 
 use super::applied;
 use super::item_outcomes::ItemOutcomes;
+use super::local_downlinks::ranges_ahead;
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
 use crate::node_world::WriteObserver;
@@ -225,6 +226,7 @@ impl LogCopy {
             }
         }
         replay.permits.vanished_items.extend(items.vanished(&replay.state));
+        replay.permits.ended_twice.extend(items.ended_twice);
         Ok(replay)
     }
 }
@@ -268,6 +270,11 @@ impl Replay {
         }
         self.forgetful.extend(deleted_by(command));
         self.note_ranges(command, reply);
+        for (device, address, counter, range) in ranges_ahead(command, &self.state) {
+            self.permits
+                .f_cnts
+                .extend((range.lo..range.hi).map(|one| (device, address, counter, one)));
+        }
     }
 
     fn note_ranges(&mut self, command: &Command, reply: &Reply) {
@@ -409,6 +416,8 @@ const fn kind(command: &Command) -> &'static str {
         Command::AcceptUplink(_) => "uplink",
         Command::AcceptJoin(_) => "join",
         Command::AcceptLocalJoin(_) => "local_join",
+        Command::AcceptLocalQueue(_) => "local_queue",
+        Command::ReserveRanges(..) => "ranges",
         Command::PlanDownlink(_) => "plan",
         Command::RecordTxAck(_) => "tx_ack",
         Command::Enqueue { .. } => "enqueue",

@@ -94,6 +94,7 @@ fn profile(scenario: &Scenario, can: Capabilities, is_abp: bool) -> DeviceProfil
         supports_class_c: can.class_c,
         adr: Some(AdrSettings { enabled: scenario.devices.adr, ..Default::default() }),
         supports_otaa: !is_abp,
+        local_downlinks: scenario.devices.local_downlinks.then_some(true),
         payload_codec_runtime: codec.to_owned(),
         payload_codec_script: codec.to_owned(),
         rejoin: max_count_n.map(|_| RejoinSettings { max_time_n: Some(15), max_count_n }),

@@ -158,6 +158,10 @@ bugs! {
     LocalJoinEndsSessions: "local-join-ends-sessions", ["S7"], "local_join_both_sides";
 
     // Planted bugs in the handling of downlinks.
+    /// A node without a quorum sends an item while its disk says that the item waits.
+    LocalItemSentUnwritten: "local-item-sent-unwritten", ["S8"], "local_downlink";
+    /// A node that restarts without a quorum forgets which values of AFCntDown it has used.
+    AFCntNotRestored: "a-f-cnt-not-restored", ["S1", "S2"], "local_downlink_restart";
     /// When a node restarts, its reserved downlink frame counters are wrongly issued again.
     CounterReuseAfterRestart: "counter-reuse-after-restart", ["S1"], "first_light";
     /// The reply to a retransmitted uplink has new content but the same FCnt.

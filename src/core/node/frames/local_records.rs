@@ -64,6 +64,7 @@ impl LocalRecords {
         for (key, value) in records {
             match read(&key, &value) {
                 LocalRecord::Used(dev_eui, f_cnts) => used.push((dev_eui, f_cnts)),
+                LocalRecord::UsedA(..) if planted_bugs::planted(Bug::AFCntNotRestored) => {}
                 LocalRecord::UsedA(dev_eui, f_cnts) => used_a.push((dev_eui, f_cnts)),
                 LocalRecord::Queue(queue) => {
                     cx.local_sessions.queues.note_own(&queue);

@@ -201,6 +201,7 @@ impl Mac {
         let id = self.transmissions.last_id;
         let deadline = frame.latest().max(now.instant);
         let queue = self.note_local_frame(now.wall, &frame);
+        let queue = queue.filter(|_| !planted_bugs::planted(Bug::LocalItemSentUnwritten));
         // An AFCntDown is in the log already, unless it was reserved ahead.
         let is_ahead = |one: &FCntDown| self.a_f_cnts.next(frame.dev_eui, one.epoch).is_some();
         let is_new =
