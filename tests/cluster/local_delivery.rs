@@ -2,6 +2,7 @@
 
 use std::net::UdpSocket;
 
+use clock::WallTime;
 use serde_json::Value;
 use tests::webhook::Webhook;
 use tests::{eventually, traffic};
@@ -60,4 +61,31 @@ fn a_site_gets_its_uplinks_without_a_quorum_and_again_with_the_same_id_and_time(
             assert_eq!(repeat[field], early[1][field], "{field}");
         }
     }
+}
+
+#[test]
+#[ignore = "second tier: waits for a start without a leader"]
+fn an_uplink_that_comes_during_a_start_without_a_quorum_keeps_its_time() {
+    let [mut node, mut peer] = cluster_with::<2>(|node| node.set("node.site", "north"));
+    provision(&node, 1);
+    let hook = Webhook::start(|_| 200);
+    add(&node, "near", &hook.url(), &["--site", "north"]);
+    send(&node, 1, 1);
+    peer.kill();
+    node.kill();
+    node.spawn();
+
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, 2, false));
+    eventually("the frame waits for the start", SOON, || {
+        socket.send_to(&push, node.udp()).unwrap();
+        node.get("/metrics")?.1.contains("\"queued_at_start\"").then_some(())
+    });
+    let queued_by = std::time::UNIX_EPOCH.elapsed().unwrap();
+    let event = take_events(&hook).pop().unwrap();
+    let time: WallTime = serde_json::from_value(event["time"].clone()).unwrap();
+    assert!(time.since(WallTime::UNIX_EPOCH) <= queued_by, "{event}");
+
+    peer.start_again();
+    assert_eq!(take_events(&hook).pop().unwrap()["time"], event["time"]);
 }

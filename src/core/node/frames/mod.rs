@@ -16,3 +16,4 @@ pub(crate) mod no_quorum;
 pub(crate) mod notices;
 pub(crate) mod provisional;
 mod services;
+pub(crate) mod startup_queue;

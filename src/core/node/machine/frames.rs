@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 
 use broker::StreamId;
-use clock::Now;
+use clock::{Duration, Now};
 use gateway::{Failure, GatewaySettings, Output, Refusal, SendError, semtech};
 use lorawan::{Downlink, GatewayEui, TxAck, TxStatus, Uplink};
 use mac::{FrameTrace, NodeId, UplinkError};
@@ -17,13 +17,17 @@ use crate::effect::Effect;
 use crate::frames::{airtime, codecs, connections, local_records, notices, provisional};
 use crate::input::Token;
 use crate::live_view;
-use crate::metrics::drops;
+use crate::metrics::drops::{self, DropReason};
 use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
+
+/// A frame that has waited less for the node's start can still be answered. Proposed as late, it
+/// could overtake the copy that another node is about to answer.
+const ANSWERABLE_FOR: Duration = Duration::from_millis(500);
 
 impl Node {
     fn handle_uplink(&mut self, now: Now, uplink: Uplink) {
         let takes_frames = match &self.cx.phase {
-            Phase::Starting => false,
+            Phase::Starting => return self.queue_until_started(now, &uplink),
             Phase::Serving => !self.cx.halted,
             Phase::Draining(drain) => drain.takes_frames() && !self.cx.halted,
         };
@@ -36,6 +40,40 @@ impl Node {
             Err(error) => {
                 drops::count_refused_uplink(&mut self.cx, now, &uplink, &error);
                 self.report_refused_uplink(now, &uplink, None, error);
+            }
+        }
+    }
+
+    fn queue_until_started(&mut self, now: Now, uplink: &Uplink) {
+        if self.startup_queue.push(now, uplink) {
+            self.cx.metrics.uplinks.count("queued_at_start");
+        } else {
+            self.cx.metrics.uplinks_refused.count("not_serving");
+            let gateway = uplink.gateway.to_string();
+            self.cx.metrics.drops.add(now, DropReason::UplinkStartupFull, 1, &gateway);
+        }
+    }
+
+    /// Handles the frames that have waited for the start, once it is over.
+    pub(super) fn empty_startup_queue(&mut self, now: Now) {
+        if self.cx.phase == Phase::Starting {
+            return;
+        }
+        let serves = self.cx.phase == Phase::Serving && !self.cx.halted;
+        for (arrived, uplink) in self.startup_queue.take() {
+            let then = Now { wall: arrived.wall, ..now };
+            if serves && now.instant.since(arrived.instant) < ANSWERABLE_FOR {
+                self.handle_uplink(then, uplink);
+                continue;
+            }
+            let (mac, devices) = self.cx.mac_with_view(now);
+            match mac.handle_delayed_uplink(then, &devices, &uplink) {
+                Ok(true) => self.cx.metrics.uplinks.count("taken_up"),
+                Ok(false) => self.cx.metrics.uplinks_refused.count("not_serving"),
+                Err(error) => {
+                    drops::count_refused_uplink(&mut self.cx, then, &uplink, &error);
+                    self.report_refused_uplink(now, &uplink, None, error);
+                }
             }
         }
     }
@@ -55,7 +93,7 @@ impl Node {
 
     /// TCP or MQTT has acknowledged a frame that a connection brings, so no other node gets it.
     fn keep_acknowledged(&mut self, now: Now, uplink: &Uplink) {
-        let is_owed = gateway::is_from_connection(uplink) && self.cx.phase != Phase::Starting;
+        let is_owed = gateway::is_from_connection(uplink);
         let (mac, devices) = self.cx.mac_with_view(now);
         if is_owed && mac.keep_uplink(now, &devices, uplink) {
             self.cx.metrics.uplinks.count("taken_up");

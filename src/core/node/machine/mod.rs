@@ -51,6 +51,7 @@ use crate::frames::local_records::{self, LocalRecords};
 use crate::frames::local_sessions::LocalSessions;
 use crate::frames::multicast::Senders;
 use crate::frames::no_quorum::QuorumLoss;
+use crate::frames::startup_queue::StartupQueue;
 use crate::fuota::Fuota;
 use crate::history::History;
 use crate::input::{Input, Token};
@@ -68,6 +69,7 @@ pub struct Node {
     cx: Context,
     proposed_reports: ProposedReports,
     stations: Stations,
+    startup_queue: StartupQueue,
     unregistered_frames: u64,
     held: HeldDecoder,
     multicast: Senders,
@@ -154,6 +156,7 @@ impl Node {
             cx,
             proposed_reports: ProposedReports::default(),
             stations,
+            startup_queue: StartupQueue::default(),
             unregistered_frames: 0,
             held: HeldDecoder::default(),
             multicast: Senders::default(),
@@ -334,6 +337,7 @@ impl Node {
 
     /// Passes each component's output to the component that consumes it, until no output is left.
     fn settle(&mut self, now: Now) {
+        self.empty_startup_queue(now);
         connections::take_gateway_inputs(&mut self.cx, now);
         loop {
             while let Some(output) = self.cx.gateways.poll_output() {

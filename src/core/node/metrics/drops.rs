@@ -37,6 +37,7 @@ pub(crate) enum DropReason {
     UplinkTooOld,
     UplinkFCnt,
     UplinkNotServing,
+    UplinkStartupFull,
     JoinBufferFull,
     DownlinkDiscarded,
     MulticastMissed,
@@ -88,6 +89,11 @@ impl DropReason {
                 "uplink_not_serving",
                 "frames that came by MQTT at QoS 0 while the node served no gateways",
                 "`tern cluster status` says why; at QoS 1 a forwarder sends such frames again",
+            ),
+            Self::UplinkStartupFull => (
+                "uplink_startup_full",
+                "frames for which the node had no room while it started",
+                "let a balancer with health checks send the gateways to nodes that serve",
             ),
             Self::JoinBufferFull => (
                 "join_buffer_full",
@@ -221,6 +227,7 @@ impl Drops {
             .or_else(|| of(DropReason::UplinkTooOld))
             .or_else(|| of(DropReason::UplinkFCnt))
             .or_else(|| of(DropReason::UplinkNotServing))
+            .or_else(|| of(DropReason::UplinkStartupFull))
             .unwrap_or_default()
     }
 

@@ -3,6 +3,7 @@
 
 mod decoding;
 pub(super) mod dedup;
+mod delayed;
 pub(super) mod forward;
 pub(super) mod mic_1_1;
 pub(super) mod mic_budget;

@@ -201,7 +201,7 @@ impl Mac {
     }
 
     /// Finds the session of a data frame, and refuses a late copy of an earlier frame.
-    fn verify_data(
+    pub(super) fn verify_data(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -519,7 +519,7 @@ impl Mac {
 
 /// Returns whether the session has skipped this counter. Such an uplink fills its gap if it is
 /// committed late. As a reset, it would make those with lower counters look like duplicates.
-fn was_skipped(devices: &impl Devices, uplink: &VerifiedUplink) -> bool {
+pub(super) fn was_skipped(devices: &impl Devices, uplink: &VerifiedUplink) -> bool {
     let view = devices.session(uplink.dev_eui, uplink.epoch);
     view.is_some_and(|view| gap_of(view.session.gaps.as_deref(), uplink.f_cnt).is_some())
 }
