@@ -7,7 +7,7 @@ use serde_json::Value;
 use tests::webhook::Webhook;
 use tests::{eventually, traffic};
 
-use super::integrations::{GATEWAY, add, provision, send};
+use super::integrations::{GATEWAY, add, has_error, provision, send, status_when};
 use super::{SOON, cluster_with};
 
 /// Waits for the uplink with the frame counter 2, and removes what the hook has taken.
@@ -88,4 +88,37 @@ fn an_uplink_that_comes_during_a_start_without_a_quorum_keeps_its_time() {
 
     peer.start_again();
     assert_eq!(take_events(&hook).pop().unwrap()["time"], event["time"]);
+}
+
+#[test]
+#[ignore = "second tier: waits for the loss of a quorum, an alert and a retry"]
+fn a_node_without_a_quorum_tells_of_a_failing_target_until_it_works() {
+    let [node, mut peer] = cluster_with::<2>(|node| {
+        node.set("node.site", "north");
+        node.set("alerts.delay", "1s");
+    });
+    provision(&node, 1);
+    let hook = Webhook::start(|_| 503);
+    add(&node, "near", &hook.url(), &["--site", "north"]);
+    peer.kill();
+    let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, 2, false));
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&push, node.udp()).unwrap();
+
+    let await_signs = |fails: bool| {
+        status_when(&node, "near", |it| has_error("503")(it) == fails);
+        for metric in ["tern_integration_lag_seconds{", "kind=\"integration_behind\""] {
+            eventually(metric, SOON, || {
+                let (_, text) = node.get("/metrics")?;
+                let line = text.lines().find(|line| line.contains(metric))?;
+                let value: f64 = line.rsplit(' ').next()?.parse().ok()?;
+                ((value > 0.0) == fails).then_some(())
+            });
+        }
+        let output = node.run(&["cluster", "status"]);
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(text.contains("fails for 1 of 1"), fails, "{text}");
+    };
+    await_signs(true);
+    hook.endpoint().rule = |_| 200;
+    await_signs(false);
 }

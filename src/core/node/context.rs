@@ -14,6 +14,7 @@ use store::{Applied, Command, Entry, Id, NodeIdentity, Proposal, RequestId, Stat
 
 use crate::effect::Effect;
 use crate::frames::local_sessions::LocalSessions;
+use crate::integrations::LocalDeliveries;
 use crate::machine::drain::Drain;
 use crate::membership::rules::MemberSettings;
 use crate::metrics::Metrics;
@@ -52,6 +53,7 @@ pub(crate) struct Context {
     pub(crate) vault: Vault,
     pub(crate) state: State,
     pub(crate) local_sessions: LocalSessions,
+    pub(crate) local_deliveries: LocalDeliveries,
     pub(crate) phase: Phase,
     pub(crate) leader: Option<NodeId>,
     pub(crate) quorum: bool,

@@ -1,6 +1,6 @@
 //! What the I/O layer needs of a node to drive [`integration::delivery`] outside its loop.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clock::WallTime;
 use mac::BufferPosition;
@@ -42,6 +42,20 @@ impl DeliveryView {
         one.site.is_some() && one.site == self.cut_off_site && !one.is_paused
     }
 }
+
+/// How local delivery to one integration goes. Without a quorum the log cannot record it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalProgress {
+    /// The node that delivers.
+    pub node: NodeId,
+    /// Why events fail; empty if none does.
+    pub error: String,
+    /// The time of the first event that the target has not taken.
+    pub waiting_since: Option<WallTime>,
+}
+
+/// The integrations that a node delivers locally, by id.
+pub type LocalDeliveries = BTreeMap<Id, LocalProgress>;
 
 /// One read of the buffered uplinks.
 #[derive(Debug, Default)]
@@ -126,11 +140,13 @@ pub(crate) fn delivery_view(cx: &Context) -> Option<DeliveryView> {
 }
 
 /// Returns the lag of each integration.
-pub(crate) fn lag_metric(state: &State, now: WallTime) -> Metric {
+pub(crate) fn lag_metric(cx: &Context, now: WallTime) -> Metric {
     let lag = |since: Option<WallTime>| since.map_or(0, |at| now.since(at).as_secs());
-    let each = state
-        .integrations()
-        .map(|one| ([one.id.to_string()], number(lag(one.progress.waiting_since))));
+    let each = cx.state.integrations().map(|one| {
+        let local = cx.local_deliveries.get(&one.id);
+        let since = local.map_or(one.progress.waiting_since, |local| local.waiting_since);
+        ([one.id.to_string()], number(lag(since)))
+    });
     catalog::INTEGRATION_LAG.export(each)
 }
 

@@ -5,7 +5,7 @@
 
 use std::ops::{Bound, Range};
 
-use clock::{Duration, Instant};
+use clock::{Duration, Instant, WallTime};
 use mac::{BufferPosition, Decoded};
 use store::held_events::{HeldEvent, HeldKey};
 use store::integrations::Integration;
@@ -165,6 +165,11 @@ impl LocalDelivery {
     /// Call this when the requests that were under way have been dropped with their connection.
     pub fn handle_cancelled(&mut self, now: Instant) {
         self.scheduler.cancel_requests(now);
+    }
+
+    /// Returns the time of the first event that the target has not taken.
+    pub fn waiting_since(&self) -> Option<WallTime> {
+        self.scheduler.oldest().map(|(_, time)| time)
     }
 
     /// Returns why events fail, while any does.

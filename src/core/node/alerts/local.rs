@@ -115,6 +115,7 @@ impl LocalAlerts {
             is_stopped_by_disk: cx.disk_full && !cx.quorum,
             state: cx.state.clone(),
             own: self.own.clone(),
+            local_deliveries: cx.local_deliveries.clone(),
         }
     }
 

@@ -5,6 +5,7 @@ use reports::{MemberAlert, MemberDetails};
 use store::alerts::{AlertKey, AlertKind, AlertSubject};
 use store::{Feature, NodeId};
 
+use super::rules::Finding;
 use super::{Findings, View};
 
 const NO_MAJORITY: &str = "It reaches no leader, so it refuses changes and buffers frames. Bring \
@@ -20,7 +21,7 @@ const fn about(node: NodeId, kind: AlertKind) -> AlertKey {
 impl Findings {
     /// Returns the problems that keep a node from the log, so that it must tell of them itself.
     pub fn of_own(view: &View) -> Self {
-        let mut findings = Self::default();
+        let mut findings = Self::of_local_deliveries(view);
         let disk = about(view.node, AlertKind::Disk);
         if view.is_stopped_by_disk && view.state.alerts().get(&disk).is_some() {
             findings.uncertain.insert(disk);
@@ -32,6 +33,28 @@ impl Findings {
         }
         if view.leader.is_none() {
             findings.add(about(view.node, AlertKind::NoMajority), &view.name, NO_MAJORITY.into());
+        }
+        findings
+    }
+
+    fn of_local_deliveries(view: &View) -> Self {
+        // These are all that a node finds for tenants, so what is not found has ended.
+        let mut findings = Self { has_fleet: true, ..Self::default() };
+        let (kind, subject) = (AlertKind::IntegrationBehind, AlertSubject::Group);
+        for (id, local) in view.local_deliveries.iter().filter(|(_, it)| !it.error.is_empty()) {
+            let Some(one) = view.state.integration(*id) else { continue };
+            let tenant = view.state.tenant_of(one.application_id);
+            let key = AlertKey { tenant, kind, subject };
+            if view.state.alerts().get(&key).is_some() {
+                continue;
+            }
+            let name = tenant.and_then(|id| view.state.tenant(id)).map(|it| it.name.clone());
+            let detail = format!(
+                "{}: {}. See `tern integration list` on {}.",
+                one.name, local.error, view.name
+            );
+            let first = Finding { name: name.unwrap_or_default(), detail, count: 0 };
+            findings.found.entry(key).or_insert(first).count += 1;
         }
         findings
     }

@@ -29,6 +29,7 @@ pub use self::local::TEST_TOPIC;
 pub use self::notification::Notification;
 pub use self::outbox::{Batch, Outbox, SEND_TIMEOUT};
 pub use self::rules::{Findings, Rules};
+use crate::integrations::LocalDeliveries;
 
 /// How a node raises and sends alerts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +75,8 @@ pub struct View {
     pub state: State,
     /// The alerts that the node has raised without the log.
     pub own: Alerts,
+    /// The integrations that it delivers without a quorum.
+    pub local_deliveries: LocalDeliveries,
 }
 
 impl View {

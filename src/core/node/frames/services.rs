@@ -43,7 +43,14 @@ fn describe_devices(cx: &Context, info: &mut ClusterInfo) {
         waits.push("MQTT events".to_owned());
     }
     if let Some(site) = cx.state.member(cx.node).and_then(|member| member.site) {
-        works.push(format!("delivery of uplinks to the integrations of the site {site}"));
+        let what = format!("delivery of uplinks to the integrations of the site {site}");
+        let all = cx.local_deliveries.len();
+        match cx.local_deliveries.values().filter(|one| !one.error.is_empty()).count() {
+            0 => works.push(what),
+            failing => waits.push(format!(
+                "{what}, which fails for {failing} of {all}; see `tern integration list`"
+            )),
+        }
         waits.push("other integrations".to_owned());
     } else {
         waits.push("integrations".to_owned());

@@ -19,6 +19,7 @@ use crate::alerts::{Notification, TEST_TOPIC};
 use crate::context::Phase;
 use crate::effect::Effect;
 use crate::frames::{local_records, notices};
+use crate::integrations::LocalProgress;
 use crate::metrics::drops::DropReason;
 use crate::{
     Answers, AwaitedEvent, BrokerAnswer, EventLogRange, EventSelection, LineSelection, Snapshot,
@@ -213,6 +214,14 @@ impl Node {
         if let Some(dev_eui) = device {
             notices::publish_error(&mut self.cx, now, dev_eui, LogCode::Unknown, why);
         }
+    }
+
+    /// Notes how local delivery to an integration goes; `None` when it has ended.
+    pub fn set_local_progress(&mut self, integration: Id, progress: Option<LocalProgress>) {
+        match progress {
+            Some(progress) => self.cx.local_deliveries.insert(integration, progress),
+            None => self.cx.local_deliveries.remove(&integration),
+        };
     }
 
     /// Counts a try to deliver an event.

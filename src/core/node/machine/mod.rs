@@ -137,6 +137,7 @@ impl Node {
             rules: config.rules,
             vault: config.vault,
             state: State::new(),
+            local_deliveries: BTreeMap::new(),
             phase: Phase::Starting,
             leader: None,
             quorum: false,

@@ -87,7 +87,7 @@ impl Node {
         metrics.extend(gauges::export(&self.cx, now));
         metrics.extend(self.alerts.metrics(&self.cx.state));
         metrics.extend(crate::fuota::metrics::export(&self.cx.state));
-        metrics.push(integrations::lag_metric(&self.cx.state, now.wall));
+        metrics.push(integrations::lag_metric(&self.cx, now.wall));
         metrics.push(integrations::set_aside_metric(&self.cx.state));
         let held = number(self.cx.state.held_event_count() as u64);
         metrics.push(catalog::HELD_EVENTS.export([([], held)]));
@@ -120,6 +120,11 @@ impl Node {
     /// has a twin that delivers the same events.
     pub fn delivery_view(&self) -> Option<DeliveryView> {
         integrations::delivery_view(&self.cx)
+    }
+
+    /// Returns how the integrations fare that this node delivers without a quorum.
+    pub fn local_deliveries(&self) -> integrations::LocalDeliveries {
+        self.cx.local_deliveries.clone()
     }
 
     /// Reads up to `limit` buffered uplinks, and returns the events of one application.

@@ -1,9 +1,11 @@
 //! The task of a site's integration on a node without a quorum: it drives a [`LocalDelivery`].
 
+use clock::{Duration, Instant};
 use futures_util::stream::FuturesUnordered;
 use integration::delivery::{LocalDelivery, LocalStep, Outcome};
 use integration::payload_codec::{self, Step};
 use integration::target::Target;
+use node::integrations::LocalProgress;
 use store::State;
 use store::held_events::HeldEvent;
 use store::integrations::Integration;
@@ -13,9 +15,22 @@ use super::{Connector, POLL_EVERY, redecode};
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
 
+/// How often the node learns of the error and the lag.
+const REPORT_EVERY: Duration = Duration::from_millis(500);
+
 impl<W: World> Task<W> {
     /// Ends when the quorum is back, or the integration has changed.
     pub(super) async fn serve_locally(&self, connector: &dyn Connector) -> Option<()> {
+        self.deliver_locally(connector).await;
+        self.report(None).await
+    }
+
+    async fn report(&self, progress: Option<LocalProgress>) -> Option<()> {
+        let (context, id) = (self.context.upgrade()?, *self.id);
+        context.with_node(move |node, _| node.set_local_progress(id, progress)).await
+    }
+
+    async fn deliver_locally(&self, connector: &dyn Connector) -> Option<()> {
         let (target, settings_of, mut delivery) = {
             let view = self.view()?;
             let one = view.state.integration(*self.id)?;
@@ -23,6 +38,7 @@ impl<W: World> Task<W> {
             (target.clone(), one.updated_at, LocalDelivery::new(self.now(), one, target, end))
         };
         let (mut connection, mut counts) = (None::<Connection>, Counts::default());
+        let mut report_at = None::<Instant>;
         loop {
             self.flush(&mut counts).await?;
             let view = self.view()?;
@@ -30,7 +46,18 @@ impl<W: World> Task<W> {
             if !view.delivers_locally(one) || one.updated_at != settings_of {
                 return None;
             }
-            match delivery.poll(self.now(), &view.state) {
+            if report_at.is_some_and(|at| at <= self.now()) {
+                report_at = Some(self.now() + REPORT_EVERY);
+                let error = delivery.error().unwrap_or_default().to_owned();
+                let waiting_since = delivery.waiting_since();
+                self.report(Some(LocalProgress { node: view.node, error, waiting_since })).await?;
+            }
+            let step = delivery.poll(self.now(), &view.state);
+            // The status in the log stands until this delivery has begun.
+            if report_at.is_none() && step != LocalStep::Wait {
+                report_at = Some(self.now() + REPORT_EVERY);
+            }
+            match step {
                 LocalStep::ReadLog(from, limit) => {
                     let mut records = self.read(from, limit).await?;
                     redecode::replace_objects(&self.world, &view.state, one, &mut records).await;

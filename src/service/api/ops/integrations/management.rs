@@ -4,6 +4,7 @@
 use clock::WallTime;
 use integration::target::{self, Target};
 use integration::test_event::IntegrationTest;
+use node::integrations::LocalDeliveries;
 use store::integrations::{DeliveryStep, Integration, Progress};
 use store::{Command, Feature, Id, Put, SiteName, Update};
 
@@ -46,6 +47,7 @@ async fn list_integrations(
     call: ListIntegrations,
 ) -> ApiResult<List<wire::IntegrationDetails>> {
     let ListIntegrations(query, application) = call;
+    let local = cx.local_deliveries().await?;
     let only = Some(application).filter(|text| !text.is_empty());
     let only = only.map(|text| cx.application(&text).map(|one| one.id)).transpose()?;
     let mut all: Vec<_> = cx.integrations().collect();
@@ -54,7 +56,7 @@ async fn list_integrations(
     });
     all.sort_by_key(|one| &one.name);
     let (total_count, items) = page(query.limit, query.offset, all.into_iter());
-    let result = items.into_iter().map(|one| cx.integration_to_wire(one));
+    let result = items.into_iter().map(|one| cx.integration_status(one, &local));
     Ok(List { total_count, result: result.collect::<Result<_, _>>()? })
 }
 
@@ -64,7 +66,8 @@ async fn list_integrations(
     parse: |params| Ok(Self(params.path("id"))),
 })]
 async fn get_integration(cx: RequestContext, id: String) -> ApiResult<wire::IntegrationDetails> {
-    cx.integration_to_wire(cx.integration(&id)?)
+    let local = cx.local_deliveries().await?;
+    cx.integration_status(cx.integration(&id)?, &local)
 }
 
 /// Change an integration. It keeps its position.
@@ -264,6 +267,29 @@ impl RequestContext {
             set_aside: None,
             redecode: None,
             site,
+        })
+    }
+
+    async fn local_deliveries(&self) -> ApiResult<LocalDeliveries> {
+        if self.state.integrations().all(|one| one.site.is_none()) {
+            return Ok(LocalDeliveries::new());
+        }
+        self.backend.with_node(|node, _| node.local_deliveries()).await
+    }
+
+    /// A node that delivers without a quorum knows better than its log.
+    fn integration_status(
+        &self,
+        one: &Integration,
+        local: &LocalDeliveries,
+    ) -> ApiResult<wire::IntegrationDetails> {
+        let stored = self.integration_to_wire(one)?;
+        let Some(local) = local.get(&one.id) else { return Ok(stored) };
+        Ok(wire::IntegrationDetails {
+            served_by: self.state.member_name(local.node),
+            lag_seconds: local.waiting_since.map_or(0, |at| self.now.wall.since(at).as_secs()),
+            last_error: local.error.clone(),
+            ..stored
         })
     }
 
