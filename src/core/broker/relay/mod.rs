@@ -245,6 +245,8 @@ impl Relay {
     pub(super) fn forward(&mut self, now: Instant, to: &Targets, message: Forwarded) -> Tickets {
         let (topic, mut unrouted) = (message.message.topic.clone(), Vec::new());
         let is_sure = message.message.qos > 0;
+        let kind =
+            if topic.starts_with("$SYS/") { EntryKind::Statistic } else { EntryKind::Message };
         let (bytes, mut tickets) = (Item::Publish(Box::new(message)).to_bytes(), Tickets::new());
         for (node, peer) in &mut self.peers {
             let Some(version) = to.get(node) else { continue };
@@ -256,10 +258,10 @@ impl Relay {
                 (true, false) => WAITING_BYTES_MAX,
             };
             if peer.outbox.message_bytes >= room {
-                self.dropped += 1;
+                self.dropped += u64::from(kind == EntryKind::Message);
                 continue;
             }
-            let ticket = peer.outbox.push(now, EntryKind::Message, bytes.clone());
+            let ticket = peer.outbox.push(now, kind, bytes.clone());
             tickets.extend(is_sure.then_some((*node, ticket)));
             unrouted.extend(version.map(|version| UnroutedMessage {
                 node: *node,

@@ -31,12 +31,20 @@ const PROBE_AFTER: Duration = Duration::from_millis(250);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntryKind {
     Message,
+    /// A `$SYS` message. The next update replaces it, so dropping it is no loss.
+    Statistic,
     /// A notification that something has changed on this node. For example, this node has added a
     /// topic filter, or a client has connected.
     Control,
     /// One chunk of this node's full list of topic filters. A broker first sends each peer the
     /// complete list of topic filters that its own clients subscribe to.
     Copy,
+}
+
+impl EntryKind {
+    const fn is_message(self) -> bool {
+        matches!(self, Self::Message | Self::Statistic)
+    }
 }
 
 #[derive(Debug)]
@@ -81,7 +89,7 @@ impl Outbox {
     }
 
     fn bytes_of(&mut self, kind: EntryKind) -> &mut usize {
-        if kind == EntryKind::Message { &mut self.message_bytes } else { &mut self.control_bytes }
+        if kind.is_message() { &mut self.message_bytes } else { &mut self.control_bytes }
     }
 
     /// Queues an item, and returns its sequence number (ticket).
@@ -91,7 +99,7 @@ impl Outbox {
             // peer might still receive the data in flight, so resending it on the new stream could
             // cause duplicates.
             self.entries.drain(..self.sent.0);
-            self.restart(|kind| kind == EntryKind::Message);
+            self.restart(EntryKind::is_message);
         }
         self.ticket += 1;
         *self.bytes_of(kind) += bytes.len() + ENTRY_BYTES;

@@ -45,7 +45,11 @@ impl Pair {
     }
 
     fn send(&mut self, payload: Vec<u8>) -> Tickets {
-        let message = Message::from_server("t", payload).unwrap().to_stored(false, None);
+        self.forward(&Message::from_server("t", payload).unwrap())
+    }
+
+    fn forward(&mut self, message: &Message) -> Tickets {
+        let message = message.to_stored(false, None);
         let (now, forwarded) = (
             self.now(),
             Forwarded {
@@ -149,4 +153,20 @@ fn too_many_changes_for_a_silent_node_become_one_new_copy() {
     (0..5_001).for_each(|_| pair.toggle(&"x".repeat(4_000)));
     pair.heal();
     assert_eq!(pair.got, [[1]]);
+}
+
+#[test]
+fn statistics_for_a_silent_node_do_not_count_as_dropped() {
+    for (topic, dropped) in [("$SYS/brokers/n1/uptime", 0), ("t", 2)] {
+        let mut pair = Pair::new();
+        pair.heal();
+        let message = Message::from_server(topic, vec![1]).unwrap();
+        let message = Message { qos: mqtt::Qos::AtMostOnce, ..message };
+        pair.forward(&message);
+        (0..30).for_each(|_| pair.carry(0, false));
+        pair.forward(&message);
+        pair.millis += 15 * 60_000;
+        pair.carry(0, false);
+        assert_eq!(pair.relays[0].dropped, dropped, "{topic}");
+    }
 }
