@@ -350,6 +350,7 @@ impl Node {
         }
         let view = BrokerView { now, state: &self.cx.state };
         self.cx.broker.flush_peers(view);
+        drops::count_unverified_uplinks(&mut self.cx, now);
         for line in drops::count_broker_drops(&mut self.cx, now) {
             self.show(now, line);
         }

@@ -38,6 +38,7 @@ pub(crate) enum DropReason {
     UplinkFCnt,
     UplinkNotServing,
     UplinkStartupFull,
+    UplinkUnverifiedFull,
     JoinBufferFull,
     DownlinkDiscarded,
     MulticastMissed,
@@ -94,6 +95,11 @@ impl DropReason {
                 "uplink_startup_full",
                 "frames for which the node had no room while it started",
                 "let a balancer with health checks send the gateways to nodes that serve",
+            ),
+            Self::UplinkUnverifiedFull => (
+                "uplink_unverified_full",
+                "uplinks of unknown sessions that had no room to wait for their session",
+                "mend the partition; if there was none, `tern watch` shows who sends them",
             ),
             Self::JoinBufferFull => (
                 "join_buffer_full",
@@ -290,6 +296,13 @@ pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
 pub(crate) fn count_unserved_uplink(cx: &mut Context, now: Now, gateway: GatewayEui) {
     cx.metrics.uplinks_refused.count("not_serving");
     cx.metrics.drops.add(now, DropReason::UplinkNotServing, 1, &gateway.to_string());
+}
+
+/// Counts the evicted uplinks of unknown sessions. They raise no alert, because they can be those
+/// of another network.
+pub(crate) fn count_unverified_uplinks(cx: &mut Context, now: Now) {
+    let count = cx.mac.take_evicted_unverified();
+    cx.metrics.drops.add(now, DropReason::UplinkUnverifiedFull, count, "");
 }
 
 /// Counts a refused frame as dropped, if its reading may be lost.

@@ -55,11 +55,11 @@ impl Mac {
             (true, None) => {
                 buffer.quorum_since = Some(now.instant);
                 buffer.next_scan = Some(now.instant + CATCH_UP_DELAY);
-                self.unverified.handle_quorum(now.instant, true);
+                self.unverified.handle_quorum(now.instant, true, &self.other_lanes);
             }
             (false, Some(_)) => {
                 (buffer.quorum_since, buffer.next_scan) = (None, None);
-                self.unverified.handle_quorum(now.instant, false);
+                self.unverified.handle_quorum(now.instant, false, &self.other_lanes);
             }
             (true, Some(_)) | (false, None) => {}
         }

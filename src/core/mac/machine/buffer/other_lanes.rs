@@ -14,7 +14,7 @@ use crate::JoinLane;
 use crate::machine::Mac;
 use crate::machine::views::Devices;
 
-/// About 8 MB. Beyond this number a new uplink evicts the oldest, which was counted as refused.
+/// About 8 MB. Beyond this number a new uplink evicts the oldest.
 const FRAMES_MAX: usize = 16_384;
 
 #[derive(Debug, Default)]
@@ -22,6 +22,7 @@ pub(crate) struct OtherLanes {
     /// By DevAddr and order of arrival.
     frames: BTreeMap<(DevAddr, u64), (WallTime, Uplink)>,
     arrivals: BTreeMap<u64, DevAddr>,
+    evicted: u64,
 }
 
 impl OtherLanes {
@@ -44,7 +45,18 @@ impl OtherLanes {
             && let Some((number, dev_addr)) = self.arrivals.pop_first()
         {
             self.frames.remove(&(dev_addr, number));
+            self.evicted += 1;
         }
+    }
+
+    pub(super) fn contains(&self, rx: &Uplink) -> bool {
+        let Ok(Frame::Data(frame)) = Frame::parse(&rx.phy_payload) else { return false };
+        let kept = self.frames.range((frame.dev_addr, 0)..=(frame.dev_addr, u64::MAX));
+        kept.rev().any(|(_, (_, kept))| kept.phy_payload == rx.phy_payload)
+    }
+
+    pub(super) fn take_evicted(&mut self) -> u64 {
+        core::mem::take(&mut self.evicted)
     }
 
     fn take(&mut self, dev_addr: DevAddr) -> Vec<(WallTime, Uplink)> {

@@ -12,6 +12,7 @@ use std::collections::{BTreeSet, VecDeque};
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{DataFrame, DevAddr, DevEui, Direction, Frame, Uplink};
 
+use super::other_lanes::OtherLanes;
 use crate::machine::Mac;
 use crate::machine::error::UplinkError;
 use crate::machine::receive::dedup::strength;
@@ -39,6 +40,8 @@ pub(crate) struct UnverifiedUplinks {
     /// The state of the retry schedule. The tuple contains the time at which the node regained
     /// contact with a quorum, and the number of completed retries.
     returned: Option<(Instant, usize)>,
+    /// Uplinks that were evicted, unless they still wait in [`OtherLanes`].
+    evicted: u64,
 }
 
 impl UnverifiedUplinks {
@@ -46,20 +49,30 @@ impl UnverifiedUplinks {
         self.frames.is_empty()
     }
 
-    pub(crate) fn handle_quorum(&mut self, now: Instant, has_quorum: bool) {
+    pub(crate) fn handle_quorum(&mut self, now: Instant, has_quorum: bool, lanes: &OtherLanes) {
         self.returned = has_quorum.then_some((now, 0));
         self.expire_recent(now);
         for (at, rx) in core::mem::take(&mut self.recent) {
-            self.note(at.wall, &rx);
+            self.note(at.wall, &rx, lanes);
         }
     }
 
     fn expire_recent(&mut self, now: Instant) {
         let old = self.recent.partition_point(|(at, _)| now.since(at.instant) > RECENT_FOR);
-        self.recent.drain(..old.max(self.recent.len().saturating_sub(FRAMES_MAX)));
+        self.recent.drain(..old);
     }
 
-    fn note(&mut self, received_at: WallTime, rx: &Uplink) {
+    fn note_recent(&mut self, now: Now, rx: &Uplink, lanes: &OtherLanes) {
+        self.expire_recent(now.instant);
+        if self.recent.len() >= FRAMES_MAX
+            && let Some((_, oldest)) = self.recent.pop_front()
+        {
+            self.evicted += u64::from(!lanes.contains(&oldest));
+        }
+        self.recent.push_back((now, rx.clone()));
+    }
+
+    fn note(&mut self, received_at: WallTime, rx: &Uplink, lanes: &OtherLanes) {
         let mut copies = self.frames.iter_mut().map(|(_, known)| known);
         if let Some(known) = copies.find(|known| known.phy_payload == rx.phy_payload) {
             if strength(rx.rssi_dbm, rx.snr_ddb) > strength(known.rssi_dbm, known.snr_ddb) {
@@ -67,8 +80,10 @@ impl UnverifiedUplinks {
             }
             return;
         }
-        if self.frames.len() >= FRAMES_MAX {
-            self.frames.pop_front();
+        if self.frames.len() >= FRAMES_MAX
+            && let Some((_, oldest)) = self.frames.pop_front()
+        {
+            self.evicted += u64::from(!lanes.contains(&oldest));
         }
         self.frames.push_back((received_at, rx.clone()));
     }
@@ -80,6 +95,11 @@ impl UnverifiedUplinks {
 }
 
 impl Mac {
+    /// Returns how many uplinks of unknown sessions were evicted since the last call.
+    pub fn take_evicted_unverified(&mut self) -> u64 {
+        core::mem::take(&mut self.unverified.evicted) + self.other_lanes.take_evicted()
+    }
+
     /// Reads the frames whose ConfFCnt the log has learned from a device's local queue.
     pub fn retry_unknown_acks(&mut self, now: Now, devices: &impl Devices, dev_eui: DevEui) {
         let mut kept = core::mem::take(&mut self.unverified.unknown_acks);
@@ -118,15 +138,17 @@ impl Mac {
         {
             let kept = &mut self.unverified.unknown_acks;
             kept.push_back((dev_eui, now.wall, rx.clone()));
-            kept.drain(..kept.len().saturating_sub(FRAMES_MAX));
+            if kept.len() > FRAMES_MAX {
+                kept.pop_front();
+                self.unverified.evicted += 1;
+            }
         }
         let [.., last] = RETRY_DELAYS;
         let is_behind = self.buffer.quorum_since.is_none_or(|at| now.instant.since(at) < last);
         if may_be_new && is_behind {
-            self.unverified.note(now.wall, rx);
+            self.unverified.note(now.wall, rx, &self.other_lanes);
         } else if may_be_new {
-            self.unverified.recent.push_back((now, rx.clone()));
-            self.unverified.expire_recent(now.instant);
+            self.unverified.note_recent(now, rx, &self.other_lanes);
         }
     }
 

@@ -39,3 +39,18 @@ fn an_uplink_from_before_the_node_noticed_a_partition_outlasts_it() {
     world.run_to(110_000);
     assert_eq!(world.seen.accepted.len(), 1);
 }
+
+#[test]
+fn each_uplink_that_is_evicted_before_its_session_comes_is_counted() {
+    for has_quorum in [false, true] {
+        let mut world = World::new("EU868");
+        world.mac.handle_quorum(world.now(), has_quorum);
+        world.device().session = None;
+        for f_cnt in 0..1_027 {
+            let (millis, frame) = (20_000 + u64::from(f_cnt) * 9, plain_up(f_cnt));
+            world.hear(millis, GATEWAY, 0, (868_100_000, lora(12, 125)), &frame).unwrap_err();
+        }
+        assert_eq!(world.mac.take_evicted_unverified(), 3);
+        assert_eq!(world.mac.take_evicted_unverified(), 0);
+    }
+}
