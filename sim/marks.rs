@@ -153,6 +153,7 @@ marks! {
     AlertCleared "alert-cleared": "a mail reported that a silent gateway is back";
     Backlog "backlog": "a gateway kept an uplink in its backlog";
     SetAsideResent "set-aside-resent": "an operator asked for the events that were set aside";
+    DeliveredEarly "delivered-early": "a node without a quorum delivered an uplink at its site";
     DeliveryFinished "delivery-finished": "all integrations had delivered the whole event log";
     PayloadDecoded "payload-decoded": "an uplink with a decoded payload reached a target";
     RekeyConfirmed "rekey-confirmed": "a device got RekeyConf";

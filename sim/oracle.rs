@@ -36,7 +36,7 @@ pub use self::history::{
     Cell, DeviceLedger, HistoryFact, Look, NoteAck, NoteRead, NoteWrite, Trust,
 };
 pub use admin::{AdminStep, FrameRecord, Gathered, GatheredContent, Versioned, deleted_by};
-pub use delivery::DeliveryFact;
+pub use delivery::{DeliveryFact, EventCopy};
 pub use device::{DeviceFact, Rejoin};
 pub use frame::{Acceptance, FrameStep, UplinkId};
 pub use fuota::FuotaFact;

@@ -11,6 +11,7 @@ mod buffered;
 mod cases;
 mod copies;
 mod deleted;
+mod early_copies;
 mod f_cnt_ranges;
 #[cfg(test)]
 pub(crate) mod fixtures;

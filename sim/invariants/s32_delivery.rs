@@ -6,6 +6,10 @@
 //! compares what the targets have taken with the event log. If a majority loses its disks, the
 //! sequence numbers before that are excused, as they are used again.
 //!
+//! An early copy from a node without a quorum is known by its event id. It has the id, the reading
+//! and the values of the final event, which must still come. With `integrations.local_within` it
+//! has its time, too, and comes that soon after a node of the site has buffered the uplink.
+//!
 //! Source: docs/guides/integrations.md.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lorawan::DevEui;
 use store::Id;
 
+use super::early_copies::EarlyCopies;
 use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{DeliveryFact, Fact, Observation};
@@ -25,6 +30,7 @@ pub struct Delivery {
     newest: BTreeMap<(Id, DevEui), u64>,
     taken_over_at: BTreeMap<(Id, String), u64>,
     repeats: u64,
+    early: EarlyCopies,
     /// What has arrived before the log went back. These numbers can be used again.
     reused: BTreeSet<(Id, u64)>,
     rollbacks: Rollbacks<()>,
@@ -59,7 +65,9 @@ impl Delivery {
                     format!("{node} has taken over at {position}, and sends event {sequence}")
                 })
             }
-            DeliveryFact::Reading { .. }
+            DeliveryFact::AtSite(_)
+            | DeliveryFact::OwedAtSite { .. }
+            | DeliveryFact::Reading { .. }
             | DeliveryFact::Unreached { .. }
             | DeliveryFact::Listed { .. } => None,
             DeliveryFact::Finished { integration, owed } => {
@@ -86,6 +94,9 @@ impl Invariant for Delivery {
         if self.rollbacks.observe(seen) {
             self.reused.clone_from(&self.arrived);
             (self.newest, self.taken_over_at) = Default::default();
+        }
+        if let Some(text) = self.early.wrong(seen.at, &seen.fact) {
+            return vec![violation("S32", seen, text)];
         }
         let Fact::Delivery(fact) = &seen.fact else { return Vec::new() };
         if let DeliveryFact::Arrived { integration, sequence, .. } = fact {

@@ -71,7 +71,10 @@ impl ReadingsArrive {
                 self.missed.insert(*integration);
                 None
             }
-            DeliveryFact::Claimed { .. } | DeliveryFact::Finished { .. } => None,
+            DeliveryFact::AtSite(_)
+            | DeliveryFact::OwedAtSite { .. }
+            | DeliveryFact::Claimed { .. }
+            | DeliveryFact::Finished { .. } => None,
         }
     }
 }

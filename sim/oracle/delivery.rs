@@ -1,7 +1,29 @@
 //! What the targets of integrations have seen, and what they were owed.
 
+use std::time::Duration;
+
+use clock::WallTime;
 use lorawan::DevEui;
 use store::Id;
+
+use super::Reading;
+
+/// An `up` event, as the target of a site's integration has taken it.
+#[derive(Clone, Debug)]
+pub struct EventCopy {
+    /// Its `deduplicationId`.
+    pub id: Id,
+    /// Whether a node without a quorum has sent it.
+    pub is_early: bool,
+    /// The uplink.
+    pub reading: Reading,
+    /// What the codec has made of it.
+    pub object: Option<String>,
+    /// Its time.
+    pub time: WallTime,
+    /// The `uplinkId` of its first reception.
+    pub reception: Option<u32>,
+}
 
 /// An observation about one integration.
 #[derive(Clone, Debug)]
@@ -27,6 +49,15 @@ pub enum DeliveryFact {
         sequence: u64,
         /// Whether the target has taken it, and not refused it.
         is_taken: bool,
+    },
+    /// The target of the site's integration has taken an uplink.
+    AtSite(Box<EventCopy>),
+    /// At rest: how soon that target was owed what the nodes of its site have buffered.
+    OwedAtSite {
+        /// The nodes of the site.
+        nodes: Vec<String>,
+        /// The time that they had.
+        within: Duration,
     },
     /// A target has taken an uplink that has a payload.
     Reading {

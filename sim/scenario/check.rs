@@ -147,6 +147,11 @@ fn capabilities(scenario: &Scenario) -> Result<(), String> {
         within(key, *numbers.0.end(), allowed)?;
     }
     within("lorawan_1_1.max_count_n", lorawan_1_1.max_count_n.unwrap_or(0).into(), 0..=15)?;
+    let site = scenario.integrations.site.as_ref();
+    let needs_site = site.is_some() || scenario.integrations.local_within.is_some();
+    if needs_site && site.is_none_or(|site| !scenario.nodes.sites.contains(site)) {
+        return Err("integrations.site must be one of nodes.sites".to_owned());
+    }
     within("class_b.periodicity", class_b.periodicity.into(), 0..=7)?;
     within("fuota.version", fuota.version.unwrap_or(1).into(), 1..=2)?;
     within("fuota.bytes", fuota.bytes.into(), 1..=1_000_000)

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::value::{Share, SpanRange};
+use crate::value::{Share, Span, SpanRange};
 
 /// The table `[integrations]` of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -24,6 +24,11 @@ pub struct Integrations {
     /// The only node that ever reaches the targets. Without it, each node of a cluster has outages
     /// of its own, beside those of the target.
     pub only_from: Option<String>,
+    /// The site of the first integration, one of `nodes.sites`.
+    pub site: Option<String>,
+    /// The time in which that integration must get an uplink that a node of its site buffers. With
+    /// it, no target fails, and an early copy must have the time of its final event.
+    pub local_within: Option<Span>,
 }
 
 impl Default for Integrations {
@@ -35,6 +40,8 @@ impl Default for Integrations {
             away_every: SpanRange::ms(10_000, 60_000),
             away_for: SpanRange::ms(1_000, 15_000),
             only_from: None,
+            site: None,
+            local_within: None,
         }
     }
 }

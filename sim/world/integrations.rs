@@ -18,14 +18,14 @@ use integration::target::Target;
 use openraft_rt::AsyncRuntime as _;
 use scenario::Scenario;
 use store::integrations::Integration;
-use store::{Event, EventRecord, Id};
+use store::{Event, EventRecord, Id, NodeId};
 
 use super::World;
 use super::record::Record;
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
 use crate::node_world::Applications;
-use crate::oracle::{DeliveryFact, Fact};
+use crate::oracle::{DeliveryFact, EventCopy, Fact, Reading};
 use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, locked};
 
@@ -52,6 +52,9 @@ struct Outside {
 struct Client {
     outside: Outside,
     integration: Id,
+    has_site: bool,
+    /// Whether it sends early copies, whose sequence numbers are not those of the log.
+    is_local: bool,
     /// Each with the status that the target answers, or `None` if it is not reached.
     outages: Vec<(Range<Duration>, Option<u16>)>,
 }
@@ -63,10 +66,11 @@ pub(super) fn of_node(
     node: &str,
     record: &Record,
 ) -> Option<Arc<dyn Applications>> {
+    let never_fails = scenario.integrations.local_within.is_some();
     let outside = Outside {
         node: node.to_owned(),
         settings: Some(scenario.integrations.clone()).filter(|it| it.count > 0)?,
-        well_from: scenario.duration.0,
+        well_from: if never_fails { Duration::ZERO } else { scenario.duration.0 },
         is_in_cluster: scenario.nodes.count > 1,
         seed,
         rng: Arc::new(Mutex::new(seed.stream(&format!("targets of {node}")))),
@@ -106,6 +110,17 @@ impl Outside {
         }
         outages
     }
+
+    fn connect(&self, one: &Integration, is_local: bool) -> Box<dyn TargetClient> {
+        // All nodes draw the same outages of the target itself.
+        let statuses = [None, None, Some(400), Some(500)];
+        let mut outages = self.outages(&one.name, &statuses);
+        if self.is_in_cluster && self.settings.only_from.is_none() {
+            outages.extend(self.outages(&format!("{} at {}", one.name, self.node), &[None]));
+        }
+        let (integration, has_site) = (one.id, one.site.is_some());
+        Box::new(Client { outside: self.clone(), integration, has_site, is_local, outages })
+    }
 }
 
 impl Connector for Outside {
@@ -115,13 +130,11 @@ impl Connector for Outside {
         _: &Target,
         _: Option<DownlinkSink>,
     ) -> Box<dyn TargetClient> {
-        // All nodes draw the same outages of the target itself.
-        let statuses = [None, None, Some(400), Some(500)];
-        let mut outages = self.outages(&one.name, &statuses);
-        if self.is_in_cluster && self.settings.only_from.is_none() {
-            outages.extend(self.outages(&format!("{} at {}", one.name, self.node), &[None]));
-        }
-        Box::new(Client { outside: self.clone(), integration: one.id, outages })
+        self.connect(one, false)
+    }
+
+    fn local_client(&self, one: &Integration, _: &Target, _: NodeId) -> Box<dyn TargetClient> {
+        self.connect(one, true)
     }
 }
 
@@ -171,7 +184,38 @@ impl Client {
         }
     }
 
+    fn arrive_at_site(&self, event: &EventRecord) {
+        let Outside { node, record, .. } = &self.outside;
+        let Event::Up(up) = &event.event else { return };
+        let reading = Reading {
+            device: event.device.dev_eui,
+            dev_addr: up.dev_addr,
+            f_cnt: up.f_cnt,
+            f_port: up.f_port,
+            payload: up.data.clone(),
+        };
+        let text = format!("delivers up {} of {} as {}", up.f_cnt, reading.device, event.id);
+        let copy = EventCopy {
+            id: event.id,
+            is_early: self.is_local,
+            reading,
+            object: up.object.clone(),
+            time: event.time,
+            reception: up.receptions.first().map(|first| first.uplink_id),
+        };
+        record.fact(node, &text, Fact::Delivery(DeliveryFact::AtSite(Box::new(copy))));
+        if self.is_local {
+            record.hit(Mark::DeliveredEarly);
+        }
+    }
+
     fn arrive(&self, event: &EventRecord, is_taken: bool) {
+        if self.has_site && is_taken {
+            self.arrive_at_site(event);
+        }
+        if self.is_local {
+            return;
+        }
         let Outside { node, record, .. } = &self.outside;
         let (integration, device, sequence) =
             (self.integration, event.device.dev_eui, event.sequence);
@@ -208,6 +252,7 @@ pub(super) fn creations(scenario: &Scenario, application: &str) -> Vec<api::Oper
             kind,
             url: url.to_owned(),
             timeout_seconds: TIMEOUT_S,
+            site: scenario.integrations.site.clone().filter(|_| number == 1),
             ..wire::Integration::default()
         }
     };
@@ -261,6 +306,12 @@ impl World {
                 return Err(format!("{} has set {} events aside", one.name, status.set_aside));
             }
             self.record.observe(Fact::Delivery(DeliveryFact::Finished { integration, owed }));
+        }
+        if let Some(scenario::Span(within)) = self.scenario.integrations.local_within {
+            let (all, site) = (&self.scenario.nodes, self.scenario.integrations.site.as_deref());
+            let places = (0..all.count).filter(|place| all.site(*place) == site);
+            let nodes = places.map(|place| format!("n{}", place + 1)).collect();
+            self.record.observe(Fact::Delivery(DeliveryFact::OwedAtSite { nodes, within }));
         }
         self.record.hit(Mark::DeliveryFinished);
         Ok(())
