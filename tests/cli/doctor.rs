@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// machine.
 const SETTINGS: &str = "node.name = 'n@127.0.0.1'\nstorage.reserve = '1MiB'\n[listen]\n\
     gateways = '127.0.0.1:1700, 127.0.0.1:1680'\nmqtt = '127.0.0.1:1883'\n\
-    http = '127.0.0.1:8080'\npeers = '127.0.0.1:6369'\n";
+    http = '127.0.0.1:8080'\npeers = '127.0.0.1:6369'\nstation = ''\n";
 
 /// C source of an `LD_PRELOAD` library that simulates a badly configured machine for one process.
 /// The simulated problems make `tern doctor` print warnings. The library slows down disk syncs, and
@@ -364,4 +364,14 @@ fn the_doctor_passes_on_what_discovery_says_and_checks_its_addresses() {
         .says("failure", "discovery", &["dns: no such name", "mend the zone"])
         .says("failure", "peer", &[&closed, "discovery", "refuses"]);
     node.join().unwrap();
+}
+
+#[test]
+fn a_taken_port_for_stations_is_only_a_warning_if_it_is_the_default() {
+    let node = TestNode::new("n1");
+    let _other = TcpListener::bind(("127.0.0.31", 3001 + node.tern.port_offset())).unwrap();
+    let report = node.examine(&["listen.station=0.0.0.0:3001"]);
+    report.failures(0).says("warning", "port", &["listen.station", "is taken"]);
+    let report = node.examine(&["listen.station=127.0.0.31:3001"]);
+    report.failures(1).says("failure", "port", &["listen.station", "is taken"]);
 }

@@ -100,12 +100,20 @@ pub(super) fn ports(config: &Config, node: Option<&Node>) -> (Vec<Finding>, Opti
     let tcp =
         [("listen.mqtt", serve.mqtt), ("listen.http", serve.http)].into_iter().chain(listeners);
     let tcp = tcp.chain(config.serve.https.map(|address| ("listen.https", address)));
-    // A node starts without the default port of stations, if another program has that.
     let plain = serve.stations.plain.filter(|_| !serve.stations.is_default);
     let tcp = tcp.chain(plain.map(|address| ("listen.station", address)));
     let tcp = tcp.chain(serve.stations.secure.map(|address| ("listen.station_tls", address)));
     for (setting, address) in tcp.chain(peers.map(|address| ("listen.peers", *address))) {
         findings.push(port(setting, "tcp", address, &own_tcp, || bind("tcp", address)));
+    }
+    if let Some(address) = serve.stations.plain.filter(|_| serve.stations.is_default) {
+        let mut finding = port("listen.station", "tcp", address, &own_tcp, || bind("tcp", address));
+        // A node starts without the default port of stations, if another program has that.
+        if finding.verdict == Verdict::Failure {
+            finding.verdict = Verdict::Warning;
+            finding.text.push_str(", so no Basics Station can connect there");
+            findings.push(finding);
+        }
     }
     (findings, peers.map(SocketAddr::port).filter(|port| *port != 0))
 }
