@@ -42,11 +42,14 @@ fn an_uplink_from_before_the_node_noticed_a_partition_outlasts_it() {
 
 #[test]
 fn each_uplink_that_is_evicted_before_its_session_comes_is_counted() {
-    for has_quorum in [false, true] {
+    for (has_quorum, in_lane, room) in
+        [(false, false, 1_024), (true, false, 1_024), (true, true, 16_384)]
+    {
         let mut world = World::new("EU868");
         world.mac.handle_quorum(world.now(), has_quorum);
         world.device().session = None;
-        for f_cnt in 0..1_027 {
+        world.state.peers_have_lanes = in_lane;
+        for f_cnt in 0..room + 3_u32 {
             let (millis, frame) = (20_000 + u64::from(f_cnt) * 9, plain_up(f_cnt));
             world.hear(millis, GATEWAY, 0, (868_100_000, lora(12, 125)), &frame).unwrap_err();
         }

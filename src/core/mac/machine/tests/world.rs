@@ -85,9 +85,14 @@ pub(super) struct State {
     pub(super) supports_1_1: bool,
     pub(super) local_join: Option<LocalJoinView>,
     pub(super) local_f_cnts: Vec<(u32, bool)>,
+    pub(super) peers_have_lanes: bool,
 }
 
 impl Devices for State {
+    fn is_lane_of_peer(&self, _: crate::JoinLane) -> bool {
+        self.peers_have_lanes
+    }
+
     fn has_local_downlinks(&self, _: DevEui) -> bool {
         !self.local_f_cnts.is_empty()
     }
@@ -293,6 +298,7 @@ impl World {
                 supports_1_1: true,
                 local_join: None,
                 local_f_cnts: Vec::new(),
+                peers_have_lanes: false,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
