@@ -33,6 +33,9 @@ use crate::peer::rpc::MemberContext;
 const SAVED_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The node restarts after this time even if it has not drained, as it would stop.
 const DRAIN_MAX: Duration = Duration::from_secs(25);
+/// A node serves its API before the leader has marked it as up. A change waits 15 s for that.
+const JOIN_CHECKS_MAX: u32 = 150;
+const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns whether a node that has no storage file starts with its storage in memory.
 ///
@@ -55,6 +58,7 @@ pub(crate) async fn set_schema_copy<W: World>(
     if !context.read_barrier(peers).await {
         return Err(ApiError::Unavailable(Unavailable::NoQuorum));
     }
+    await_join(context, node).await;
     let read = move |state: &State| {
         let member = state.member(node).filter(|member| member.is_live());
         (member.cloned(), state.supports(Feature::RamMembers))
@@ -82,6 +86,18 @@ pub(crate) async fn set_schema_copy<W: World>(
         Some(Reply::Refused(refusal)) => Err(refused(&refusal.to_string())),
         Some(_) => Ok(()),
         None => Err(ApiError::UnknownOutcome),
+    }
+}
+
+async fn await_join<W: World>(context: &MemberContext<W>, node: NodeId) {
+    let is_joining = move |state: &State| {
+        state.member(node).is_some_and(|member| member.status == MemberStatus::Joining)
+    };
+    for _ in 0..JOIN_CHECKS_MAX {
+        if context.with_state(is_joining).await != Some(true) {
+            return;
+        }
+        W::Runtime::sleep(JOIN_CHECK_INTERVAL).await;
     }
 }
 
