@@ -35,6 +35,8 @@ pub struct Draw {
     pub admin: Share,
     /// Adds a node that has `schema` in RAM.
     pub in_ram: Share,
+    /// The nodes stand at two sites, with local downlinks and an integration of the smaller site.
+    pub sites: Share,
     /// Three times as many devices send as often as they can, which is too much for the gateways.
     /// In class C they together get as many queue items as before.
     pub overload: Share,
@@ -88,6 +90,12 @@ impl Scenario {
         }
         if has("in_ram", draw.in_ram) {
             (self.nodes.count, self.nodes.in_ram) = (self.nodes.count + 1, self.nodes.in_ram + 1);
+        }
+        if has("sites", draw.sites) {
+            let sites = ["north", "south"].into_iter().cycle().take(self.nodes.count as usize);
+            self.nodes.sites = sites.map(str::to_owned).collect();
+            self.integrations.site = Some("south".to_owned());
+            self.devices.local_downlinks = true;
         }
         if has("overload", draw.overload) {
             self.devices.count *= 3;
