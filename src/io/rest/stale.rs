@@ -1,12 +1,13 @@
 //! Serves read-only requests even when the node has no quorum. Without a quorum, the node responds
 //! from its local state, which might be stale. An HTTP header marks each response that might be
 //! stale. A node that is cut off from its cluster is exactly the node that an operator needs to
-//! inspect, so stale data is better than an error.
+//! inspect, so stale data is better than an error. A change waits for an election, and is
+//! refused if that brings no leader.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
+use api::{ApiError, Credentials, Kind, Operation, Outcome, Unavailable, ops};
 use clock::WallTime;
 
 use super::handler::App;
@@ -14,6 +15,9 @@ use crate::node_handle::{CallResult, NodeHandle};
 
 /// How long a read request waits for a quorum before falling back to the node's local state, which
 /// might be stale. After a leader fails, the cluster needs about a second to elect a new leader.
+///
+/// A change waits as long. This must stay below the 5 s after which a proposal fails, so that only
+/// a call that has proposed nothing is repeated.
 const QUORUM_WAIT: Duration = Duration::from_secs(3);
 /// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -29,6 +33,9 @@ pub(super) async fn call(
     let node = &app.node;
     if operation.changed_queue().is_some() {
         return (change_queue(app, credentials, operation).await, false);
+    }
+    if operation.kind() == Kind::Write {
+        return (change(node, credentials, operation).await, false);
     }
     if !operation.kind().allows_stale() {
         return (node.call(credentials, operation).await, false);
@@ -72,12 +79,24 @@ const fn lacks_majority(error: &ApiError) -> bool {
     matches!(error, ApiError::Unavailable(Unavailable::NoQuorum | Unavailable::Starting))
 }
 
+const fn is_refused(result: &CallResult) -> bool {
+    matches!(result, Err(ApiError::Unavailable(Unavailable::NoQuorum | Unavailable::NoQuorumOfTwo)))
+}
+
+/// Makes a change. Its read barrier fails at once during an election, such as after a drain.
+async fn change(node: &NodeHandle, credentials: Credentials, operation: Operation) -> CallResult {
+    let since = Instant::now();
+    loop {
+        let result = node.call(credentials.clone(), operation.clone()).await;
+        if !is_refused(&result) || since.elapsed() >= QUORUM_WAIT || is_long_cut_off(node).await {
+            return result;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
 /// Changes a device's queue, and without a quorum its local queue, if its profile allows that.
 async fn change_queue(app: &App, credentials: Credentials, operation: Operation) -> CallResult {
-    use Unavailable::{NoQuorum, NoQuorumOfTwo};
-    let is_refused = |result: &CallResult| {
-        matches!(result, Err(ApiError::Unavailable(NoQuorum | NoQuorumOfTwo)))
-    };
     let (node, local) = (&app.node, Operation::Locally(Box::new(operation.clone())));
     // In a long partition, the downlink need not wait for the read barrier to fail.
     if app.reads_locally.load(Ordering::Relaxed) && is_long_cut_off(node).await {

@@ -197,6 +197,21 @@ async fn errors_have_the_form_of_chirpstack() {
 }
 
 #[tokio::test]
+async fn a_change_waits_for_an_election_but_is_not_repeated_after_an_unknown_outcome() {
+    static ERRORS: Mutex<Vec<ApiError>> = Mutex::new(Vec::new());
+    let no_quorum = ApiError::Unavailable(Unavailable::NoQuorum);
+    *ERRORS.lock().unwrap() = vec![ApiError::UnknownOutcome, no_quorum];
+    let (handle, _) = node(|operation| {
+        let is_change = matches!(operation, Operation::DeleteTenant(_));
+        let error = ERRORS.lock().unwrap().pop_if(|_| is_change);
+        Err(error.unwrap_or_else(|| ApiError::NotFound("there is no x".into())))
+    });
+    let http = server(handle, None).await;
+    let (status, body) = call(&http, "DELETE", "/api/tenants/x", "", "").await;
+    assert_eq!((status, &body["code"]), (503, &json!(2)));
+}
+
+#[tokio::test]
 async fn hostile_requests_are_refused_and_counted() {
     let (handle, calls) = node(done);
     let http = server(handle, None).await;
