@@ -1,7 +1,7 @@
 //! Implements the commands that reach any member through one node: `tern cluster members`, `ping`,
 //! `log`, `drain`, and the preview of a drain or a removal.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::ops;
 use api::wire::{MemberDetails, MemberLogLine, MemoryUsage};
@@ -12,6 +12,8 @@ use crate::print::{Printer, cells, clean, table_lines};
 
 /// The interval at which `tern cluster log --follow` asks for new lines.
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
+/// The prefix of the refusal of a removal while no leader is known.
+const NO_QUORUM: &str = "Without a quorum";
 
 /// Formats `used` as a percentage of `total`, unless that is 0.
 fn percent(used: u64, total: u64) -> Option<String> {
@@ -162,7 +164,17 @@ pub(crate) fn preview(
     client: &Client,
     out: &Printer,
 ) -> Result<(), CliError> {
-    let reply = client.call(ops::PreviewMember(member))?;
+    let since = Instant::now();
+    let reply = loop {
+        let reply = client.call(ops::PreviewMember(member.clone()))?;
+        // The removal itself would wait for an election, too.
+        let lacks_leader =
+            matches!(action, Action::Remove) && reply.remove.refusal.starts_with(NO_QUORUM);
+        if !lacks_leader || since.elapsed() >= super::LEADER_KNOWN_WITHIN {
+            break reply;
+        }
+        std::thread::sleep(super::CHECK_EVERY);
+    };
     let (preview, json) = match action {
         Action::Drain => (&reply.drain, &reply.json["drain"]),
         Action::Remove => (&reply.remove, &reply.json["remove"]),
