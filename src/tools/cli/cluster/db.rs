@@ -22,6 +22,8 @@ pub(crate) const HELP: &str = "\
 
 /// The interval at which a command asks for the progress. Each time, all members are asked.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
+/// How long `set-copy` waits for a member that has only just started.
+const START_MAX: Duration = Duration::from_secs(15);
 /// How Erlang's shell names the node on which it runs.
 const THIS_NODE: &str = "node()";
 
@@ -67,6 +69,10 @@ pub(crate) fn run(command: DbCommand, client: &Client, out: &Printer) -> Result<
         DbCommand::SetCopy { table, node, kind, timeout } => {
             let before = client.call(ops::GetDbInfo).map_err(if_older)?;
             let node = member(&before, &node)?.node_id;
+            if table != "schema" && start_progress(&before, node).is_some() {
+                // If the time runs out, the server says why it refuses.
+                wait(client, START_MAX, |info| start_progress(info, node))?;
+            }
             let change = client.set_copy(&table, node, &kind)?;
             notes(&change.warnings);
             if let Some(left) = wait(client, timeout, |info| copy_progress(info, &change))? {
@@ -138,6 +144,21 @@ fn wait(
         }
         std::thread::sleep(CHECK_EVERY);
     }
+}
+
+/// Says why a running member cannot take a table of the history yet. A node serves its API before
+/// it has finished joining, and before it has opened its history.
+fn start_progress(info: &DbInfo, node: u64) -> Option<String> {
+    let member = info.members.iter().find(|one| one.node_id == node && one.running)?;
+    let copy = |table: &str| {
+        let table = info.tables.iter().find(|one| one.name == table)?;
+        table.copies.iter().find(|copy| copy.node_id == node)
+    };
+    if copy("frames")?.choices.is_empty() {
+        let progress = &copy("schema")?.progress;
+        return (!progress.is_empty()).then(|| format!("{}: {progress}", member.name));
+    }
+    member.history.is_none().then(|| format!("{} has not reported its history yet", member.name))
 }
 
 /// Says what is left to do for the first of the changed tables that is not done. After a change of
