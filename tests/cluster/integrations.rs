@@ -161,6 +161,7 @@ fn events_that_fail_while_others_pass_are_listed_across_a_restart_and_sent_again
     assert!(left["reason"].as_str().unwrap().contains("500") && left["isRequested"] == false);
     hook.endpoint().rule = |_| 200;
     node.ok(&["integration", "resend", "hook"]);
+    status_when(&node, "hook", |status| status["setAside"] == 0);
     await_alert(&node, "integration_set_aside", false);
     assert_eq!(counters(&hook), [4, 3, 2]);
     let said = refused(&node, &["integration", "resend", "hook"]);

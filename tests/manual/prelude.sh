@@ -85,6 +85,12 @@ migrate() { # words of the command..
   if [[ $* != *--dry-run* ]]; then "$PROGRAM" gateway get migrated; fi
 }
 
+# A reader looks at the status until the new nodes have their votes.
+await_joins() {
+  local filter='all(.members[]; .status != "joining")'
+  until "$PROGRAM" cluster status --json | jq -e "$filter" >/dev/null; do sleep 0.2; done
+}
+
 # No URL leaves the reserved ports. A login over HTTP reaches the page's server. All others lead to
 # the spare port, which is closed unless the page opens a further listener or migrates.
 tern() {
@@ -97,6 +103,7 @@ tern() {
     words+=("${word//\/var\/lib\/tern/var-lib-tern}")
   done
   set -- "${words[@]}"
+  if [[ $* == 'cluster status' ]]; then await_joins; fi
   case " $* " in
     *' serve '*ejabberd@first*) serve_beside_first "$@" ;;
     *' serve '*) serve "$@" ;;
