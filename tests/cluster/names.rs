@@ -97,6 +97,7 @@ impl Drop for Machine {
 }
 
 #[test]
+#[ignore = "second tier: starts nodes thirteen times"]
 fn nodes_keep_their_places_and_are_found_without_the_first() {
     reproduce("names::nodes_keep_their_places_and_are_found_without_the_first");
     // The address is this process's own, and the ports lie below those of other tests.

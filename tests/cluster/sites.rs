@@ -66,6 +66,7 @@ fn label_gateway(node: &Tern) {
 }
 
 #[test]
+#[ignore = "second tier: slow; the scenario named_site_cut_off covers the owners"]
 fn a_site_that_is_left_alone_has_its_devices_and_the_whole_history() {
     reproduce("sites::a_site_that_is_left_alone_has_its_devices_and_the_whole_history");
     let mut nodes = joined([(1, "north"), (2, "north"), (3, "south")].map(|(number, site)| {
