@@ -48,6 +48,7 @@ pub struct RequestContext {
     pub(super) settings: Arc<NetworkSettings>,
     /// Filled only for [`Kind::ListWithPaths`].
     pub(super) gateway_paths: BTreeMap<GatewayEui, GatewayPath>,
+    pub(super) local_deliveries: node::integrations::LocalDeliveries,
     pub(super) caller: Principal,
     pub(super) client_ip: ClientIp,
     /// Whether what the call creates or renames may take a name that is in use.
@@ -73,6 +74,7 @@ impl RequestContext {
             vault: snapshot.vault,
             settings: snapshot.settings,
             gateway_paths: BTreeMap::new(),
+            local_deliveries: snapshot.local_deliveries,
             caller,
             client_ip: source_of(credentials),
             allows_equal_name: false,

@@ -18,6 +18,7 @@ pub(crate) use self::broker_queries::BrokerQueries;
 pub(crate) use self::writes::Writes;
 pub use self::writes::{WRITES_MAX, WriteError, WriteResult};
 use crate::NetworkSettings;
+use crate::integrations::LocalDeliveries;
 
 /// What a call begins with.
 #[derive(Debug)]
@@ -32,6 +33,8 @@ pub struct Snapshot {
     pub settings: Arc<NetworkSettings>,
     /// Whether the node serves.
     pub node_state: NodeState,
+    /// The integrations that it delivers without a quorum.
+    pub local_deliveries: LocalDeliveries,
     /// The source of the call's identifiers, salts, tokens and nonces.
     pub seed: [u8; 32],
 }

@@ -50,6 +50,7 @@ impl Node {
             vault: self.cx.vault.clone(),
             settings: Arc::clone(&self.settings),
             node_state: self.cx.node_state(),
+            local_deliveries: self.cx.local_deliveries.clone(),
             seed: self.writes.random_bytes(),
         }
     }

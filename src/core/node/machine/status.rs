@@ -122,11 +122,6 @@ impl Node {
         integrations::delivery_view(&self.cx)
     }
 
-    /// Returns how the integrations fare that this node delivers without a quorum.
-    pub fn local_deliveries(&self) -> integrations::LocalDeliveries {
-        self.cx.local_deliveries.clone()
-    }
-
     /// Reads up to `limit` buffered uplinks, and returns the events of one application.
     pub fn buffered_events(
         &self,

@@ -4,7 +4,6 @@
 use clock::WallTime;
 use integration::target::{self, Target};
 use integration::test_event::IntegrationTest;
-use node::integrations::LocalDeliveries;
 use store::integrations::{DeliveryStep, Integration, Progress};
 use store::{Command, Feature, Id, Put, SiteName, Update};
 
@@ -47,7 +46,6 @@ async fn list_integrations(
     call: ListIntegrations,
 ) -> ApiResult<List<wire::IntegrationDetails>> {
     let ListIntegrations(query, application) = call;
-    let local = cx.local_deliveries().await?;
     let only = Some(application).filter(|text| !text.is_empty());
     let only = only.map(|text| cx.application(&text).map(|one| one.id)).transpose()?;
     let mut all: Vec<_> = cx.integrations().collect();
@@ -56,7 +54,7 @@ async fn list_integrations(
     });
     all.sort_by_key(|one| &one.name);
     let (total_count, items) = page(query.limit, query.offset, all.into_iter());
-    let result = items.into_iter().map(|one| cx.integration_status(one, &local));
+    let result = items.into_iter().map(|one| cx.integration_status(one));
     Ok(List { total_count, result: result.collect::<Result<_, _>>()? })
 }
 
@@ -66,8 +64,7 @@ async fn list_integrations(
     parse: |params| Ok(Self(params.path("id"))),
 })]
 async fn get_integration(cx: RequestContext, id: String) -> ApiResult<wire::IntegrationDetails> {
-    let local = cx.local_deliveries().await?;
-    cx.integration_status(cx.integration(&id)?, &local)
+    cx.integration_status(cx.integration(&id)?)
 }
 
 /// Change an integration. It keeps its position.
@@ -270,21 +267,10 @@ impl RequestContext {
         })
     }
 
-    async fn local_deliveries(&self) -> ApiResult<LocalDeliveries> {
-        if self.state.integrations().all(|one| one.site.is_none()) {
-            return Ok(LocalDeliveries::new());
-        }
-        self.backend.with_node(|node, _| node.local_deliveries()).await
-    }
-
     /// A node that delivers without a quorum knows better than its log.
-    fn integration_status(
-        &self,
-        one: &Integration,
-        local: &LocalDeliveries,
-    ) -> ApiResult<wire::IntegrationDetails> {
+    fn integration_status(&self, one: &Integration) -> ApiResult<wire::IntegrationDetails> {
         let stored = self.integration_to_wire(one)?;
-        let Some(local) = local.get(&one.id) else { return Ok(stored) };
+        let Some(local) = self.local_deliveries.get(&one.id) else { return Ok(stored) };
         Ok(wire::IntegrationDetails {
             served_by: self.state.member_name(local.node),
             lag_seconds: local.waiting_since.map_or(0, |at| self.now.wall.since(at).as_secs()),
