@@ -4,6 +4,7 @@
 
 use clock::{Duration, WallTime};
 use lorawan::{DevEui, TxStatus};
+use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use crate::transition::CLASS_B_C_TRIES_MAX;
@@ -39,6 +40,9 @@ pub struct LocalQueue {
     /// Whether the log may have the queue. The node then neither edits it nor sends from it.
     #[n(6)]
     pub is_frozen: bool,
+    /// The encoded MQTT messages that have brought items, if persistent sessions subscribe to them.
+    #[n(7)]
+    pub messages: Vec<ByteVec>,
 }
 
 /// One downlink of a [`LocalQueue`].
@@ -226,6 +230,7 @@ mod tests {
             items: vec![item],
             flushed_at: None,
             is_frozen: false,
+            messages: Vec::new(),
         }
     }
 

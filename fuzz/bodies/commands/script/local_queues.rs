@@ -24,6 +24,7 @@ impl Script<'_> {
             registered_at: known.map_or(WallTime::UNIX_EPOCH, |one| one.created_at),
             items: (0..two(flags, 4)).map(|_| self.local_item(model)).collect(),
             flushed_at: bit(flags, 6).then_some(model.now),
+            messages: Vec::new(),
             is_frozen: true,
         }))
     }

@@ -45,14 +45,15 @@ fn publish(
     cx.publish_notice(now, &topic, json);
 }
 
-/// Publishes a warning about a queue item that the log does not have.
-pub(crate) fn warn_of_item(
+/// Publishes a `log` event about a queue item that the log does not have.
+pub(crate) fn tell_of_item(
     cx: &mut Context,
     now: Now,
     (dev_eui, item): (DevEui, store::Id),
+    level: LogLevel,
     code: LogCode,
     text: &str,
 ) {
     let context = Tags::from([("queue_item_id".to_owned(), item.to_string())]);
-    publish(cx, now, dev_eui, LogLevel::Warning, code, text, &context);
+    publish(cx, now, dev_eui, level, code, text, &context);
 }

@@ -42,7 +42,9 @@ impl Command {
             | Self::PlanDownlink(_)
             | Self::RecordTxAck(_) => (Frame, None, Single),
             Self::AcceptLocalJoin(_) => (Frame, Some(F::LocalJoins), Single),
-            Self::AcceptLocalQueue(one) => (Frame, Some(F::LocalDownlinks), Items(one.items.len())),
+            Self::AcceptLocalQueue(one) => {
+                (Frame, Some(F::LocalDownlinks), Items(one.items.len() + one.messages.len()))
+            }
             Self::ReserveRanges(_, all) => (Frame, Some(F::LocalDownlinks), Items(all.len())),
 
             Self::Bootstrap { .. } | Self::RaiseFeatureLevel(_) => (Write, None, Single),

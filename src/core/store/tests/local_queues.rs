@@ -13,6 +13,7 @@ pub(super) fn hand_over(registered_at: WallTime, items: Vec<LocalItem>) -> Comma
         items,
         flushed_at: None,
         is_frozen: true,
+        messages: Vec::new(),
     }))
 }
 

@@ -1,12 +1,14 @@
 //! Applies the commands about a device's queue to its local queue, in place of the log.
 
 use clock::{Duration, Now, WallTime};
+use integration::command_down;
 use lorawan::DevEui;
 use mac::{AssignedItem, LocalItem, LocalQueue, LocalState, QueueKey, RequestId};
+use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use store::limits::DEVICE_QUEUE_MAX;
 use store::model::QueueItem;
-use store::{Command, Id, LogCode, Refusal, Reply, State};
+use store::{Command, Id, LogCode, LogLevel, MqttMessage, Refusal, Reply, State};
 
 use crate::context::Context;
 use crate::frames::local_records::LocalRecords;
@@ -15,6 +17,8 @@ use crate::input::Token;
 
 /// The number of local queues on one node. Each has at most [`DEVICE_QUEUE_MAX`] items.
 const QUEUES_MAX: usize = 4_096;
+/// Room for the longest downlink as JSON. A larger message waits for the quorum in memory.
+const MESSAGE_BYTES_MAX: usize = 2_048;
 
 const TAKEN: &str = "the downlink is known only to a node without a quorum, which will send it";
 const WAITS: &str = "the downlink is known only to a node without a quorum, and waits for the \
@@ -29,6 +33,9 @@ pub(crate) enum QueueEdit {
     Flush,
     #[n(2)]
     Cancel(#[n(0)] Id),
+    /// Keeps the MQTT message of a downlink for persistent sessions, because its PUBACK promises that.
+    #[n(3)]
+    Publish(#[n(0)] ByteVec),
 }
 
 impl QueueEdit {
@@ -40,6 +47,13 @@ impl QueueEdit {
             }
             Command::FlushQueue(dev_eui) => Some((*dev_eui, Self::Flush)),
             Command::CancelItem { dev_eui, item_id } => Some((*dev_eui, Self::Cancel(*item_id))),
+            Command::PublishMessage(message) if !message.retain => {
+                let (_, dev_eui) = command_down::parse_topic(&message.topic)?;
+                let bytes =
+                    minicbor::to_vec(MqttMessage { fence: None, ..message.clone() }).ok()?;
+                (bytes.len() <= MESSAGE_BYTES_MAX)
+                    .then_some((dev_eui, Self::Publish(bytes.into())))
+            }
             _ => None,
         }
     }
@@ -54,6 +68,8 @@ impl QueueEdit {
         let mut queue = unfrozen_queue(cx, dev_eui)?;
         match self {
             Self::Enqueue(item) => enqueue(cx, now, &mut queue, item)?,
+            Self::Publish(_) if queue.messages.len() > DEVICE_QUEUE_MAX => return Err(queue_full()),
+            Self::Publish(message) => queue.messages.push(message.clone()),
             Self::Flush => {
                 queue.cancel(|_| true);
                 queue.flushed_at = Some(edit_time(cx, now));
@@ -71,10 +87,12 @@ impl QueueEdit {
         mac.put_local_queue(now.instant, queue);
         let Self::Enqueue(item) = self else { return Ok((key, Reply::Done)) };
         let can_send = mac.can_send_local(&devices, dev_eui);
-        let (code, text) =
-            if can_send { (LogCode::Unknown, TAKEN) } else { (LogCode::FCntDown, WAITS) };
+        let (level, code, text) = match can_send {
+            true => (LogLevel::Info, LogCode::Unknown, TAKEN),
+            false => (LogLevel::Warning, LogCode::FCntDown, WAITS),
+        };
         // A PUBACK cannot say this.
-        notices::warn_of_item(cx, now, (dev_eui, item.id), code, text);
+        notices::tell_of_item(cx, now, (dev_eui, item.id), level, code, text);
         cx.metrics.downlinks.count("queued_without_quorum");
         Ok((key, Reply::Local(can_send)))
     }
@@ -100,7 +118,21 @@ fn unfrozen_queue(cx: &mut Context, dev_eui: DevEui) -> Result<LocalQueue, Refus
     let missing = || Refusal::NotFound(format!("device {dev_eui}"));
     let registered_at = cx.state.device(dev_eui).ok_or_else(missing)?.created_at;
     let (id, items) = (RequestId(cx.random_bytes()), Vec::new());
-    Ok(LocalQueue { id, dev_eui, number, registered_at, items, flushed_at: None, is_frozen: false })
+    Ok(LocalQueue {
+        id,
+        dev_eui,
+        number,
+        registered_at,
+        items,
+        flushed_at: None,
+        is_frozen: false,
+        messages: Vec::new(),
+    })
+}
+
+fn queue_full() -> Refusal {
+    let text = format!("without a quorum, a node takes {DEVICE_QUEUE_MAX} downlinks a device");
+    Refusal::LimitReached(text)
 }
 
 fn enqueue(
@@ -115,9 +147,9 @@ fn enqueue(
     if logged.any(|one| one.id == item.id) || local.any(|one| one.content.item_id == item.id.0) {
         return Err(Refusal::AlreadyExists(format!("queue item {}", item.id)));
     }
-    if queue.items.len() >= DEVICE_QUEUE_MAX {
-        let text = format!("without a quorum, a node takes {DEVICE_QUEUE_MAX} downlinks a device");
-        return Err(Refusal::LimitReached(text));
+    // The item's own message comes before it.
+    if queue.items.len() >= DEVICE_QUEUE_MAX || queue.messages.len() > DEVICE_QUEUE_MAX {
+        return Err(queue_full());
     }
     let QueueItem { id, f_port, confirmed, data, encrypted_f_cnt, expires_at, .. } = item.clone();
     queue.items.push(LocalItem {

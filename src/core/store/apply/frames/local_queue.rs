@@ -82,6 +82,10 @@ impl State {
         self.change_device(dev_eui, |stored| *stored = device);
         self.fill_ranges(dev_eui, None);
         applied.changes.push(Change::DeviceQueue(dev_eui));
+        for message in local.messages.iter().filter_map(|bytes| minicbor::decode(bytes).ok()) {
+            // It is neither retained nor fenced, and a full session counts what it drops.
+            let _ = self.publish_message(local.id, &message, applied);
+        }
         Ok(Reply::Done)
     }
 }
