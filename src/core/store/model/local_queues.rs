@@ -16,6 +16,9 @@ pub struct LocalQueues {
     /// The values of AFCntDown that items have used. The MIC of an acknowledgement covers one.
     #[n(1)]
     pub f_cnts: Vec<(SessionEpoch, u32)>,
+    /// The newest uplink that had a DeviceModeInd.
+    #[n(2)]
+    pub mode_from: Option<(SessionEpoch, u32)>,
 }
 
 impl Device {

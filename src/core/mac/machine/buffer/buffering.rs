@@ -21,7 +21,6 @@ use crate::machine::answer::respond::{bare, expected_plan};
 use crate::machine::effect::{BufferWrite, Effect, FrameOutcome, NotSent};
 use crate::machine::error::UplinkError;
 use crate::machine::flow::{Body, Flow, FlowKey, Stage};
-use crate::machine::local::class_a::may_answer_sticky;
 use crate::machine::trace::AnswerTrace;
 use crate::machine::views::Devices;
 use crate::{AcceptUplink, NodeId, RequestId, UplinkReply};
@@ -277,7 +276,7 @@ impl Mac {
         request: RequestId,
         is_last_call: bool,
     ) {
-        let Some(context) = self.downlink_context(devices, flow) else {
+        let Some(mut context) = self.downlink_context(devices, flow) else {
             return self.done(now, flow);
         };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
@@ -286,6 +285,9 @@ impl Mac {
         let (dev_eui, on_disk) = (id.dev_eui, entry.on_disk);
         let is_safe = entry.on_disk && entry.replica != ReplicaState::Requested;
         let awaits_join = devices.is_uncommitted(id.dev_eui, id.session_epoch);
+        if self.buffer.quorum_since.is_none() {
+            context.postpone_requests(&body.accept, devices.has_local_downlinks(dev_eui));
+        }
         let mask = match awaits_join {
             true => self.masks.request(now.wall, &context, &body.accept),
             false => Vec::new(),
@@ -297,8 +299,7 @@ impl Mac {
         // device then stops repeating the answer, so losing the buffered uplink would lose the
         // answer for good. If an uplink contains a sticky MAC answer, the node therefore sends no
         // downlink until the uplink is committed.
-        let is_sticky = context.answers.sticky && !may_answer_sticky(devices, &body.accept);
-        let can = is_due && !is_sticky && !body.resets && self.buffer.is_newest(&id);
+        let can = is_due && !context.answers.sticky && !body.resets && self.buffer.is_newest(&id);
         self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
         let proposal = self.plan_of(&context, body, false);
         let planned = expected_plan(now, devices, &context, &proposal);

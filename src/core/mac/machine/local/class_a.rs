@@ -1,14 +1,14 @@
 //! Chooses the local item for the answer to a buffered uplink.
 
 use clock::Now;
-use lorawan::{F_OPTS_LEN_MAX, MacCommand as _, UplinkMacCommand};
+use lorawan::F_OPTS_LEN_MAX;
 
+use crate::AssignedItem;
 use crate::machine::Mac;
 use crate::machine::answer::respond::DownlinkContext;
 use crate::machine::flow::{Body, Flow};
 use crate::machine::views::Devices;
-use crate::transition::{OVERHEAD_LEN, holds_items_back, is_sticky};
-use crate::{AcceptUplink, AssignedItem};
+use crate::transition::{OVERHEAD_LEN, holds_items_back};
 
 impl Mac {
     /// Returns the first local item, if it fits beside the MAC answers and `requests_len` bytes.
@@ -33,16 +33,4 @@ impl Mac {
             && self.no_room(now, devices, flow, context, (len + OVERHEAD_LEN, true)).is_none();
         fits.then_some(item)
     }
-}
-
-/// Returns whether the node may answer the sticky MAC commands of a buffered uplink. That holds
-/// only for DeviceModeInd, which [`super::last_uplinks`] follows.
-pub(crate) fn may_answer_sticky(devices: &impl Devices, uplink: &AcceptUplink) -> bool {
-    use UplinkMacCommand as Up;
-    let is_harmless = |one: Up| {
-        matches!(one, Up::DeviceModeInd { .. } | Up::RekeyInd { .. })
-            || !is_sticky(one) && !matches!(one, Up::ResetInd { .. } | Up::PingSlotInfoReq { .. })
-    };
-    devices.has_local_downlinks(uplink.dev_eui)
-        && Up::walk(&uplink.mac_commands).map_while(Result::ok).all(is_harmless)
 }

@@ -147,6 +147,7 @@ impl State {
                 self.announce_local_join(dev_eui, session_epoch, accepted.dev_addr, applied);
                 self.write_uplink(uplink, &accepted, applied);
                 self.fill_ranges(dev_eui, None);
+                self.follow_device_mode(uplink, session_epoch, applied);
                 self.note_gateway_clocks(&uplink.receptions);
                 self.app_layer_uplink(uplink, applied);
             }
