@@ -285,6 +285,10 @@ impl Devices for StateView<'_> {
         }
     }
 
+    fn is_serving(&self) -> bool {
+        self.peers.is_serving()
+    }
+
     fn is_reachable(&self, node: NodeId) -> bool {
         self.peers.finishes(node)
     }

@@ -263,6 +263,11 @@ pub trait Devices {
         self.owner(dev_eui)
     }
 
+    /// Returns whether this node takes frames.
+    fn is_serving(&self) -> bool {
+        true
+    }
+
     /// Returns whether this node can reach another node.
     fn is_reachable(&self, node: NodeId) -> bool {
         let _ = node;

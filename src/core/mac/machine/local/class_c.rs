@@ -27,7 +27,9 @@ impl Mac {
         let len = self.local.unfrozen(dev_eui)?.first_open()?.content.data.len();
         let later = self.class_b_c.look_again_at(now.instant);
         let known = self.last_uplinks.session(devices, dev_eui);
-        let Some((view, session)) = known.filter(|_| self.buffer.quorum_since.is_none()) else {
+        // A node that is still starting has not read its uplinks, and its ranges may become void.
+        let serves_alone = self.buffer.quorum_since.is_none() && devices.is_serving();
+        let Some((view, session)) = known.filter(|_| serves_alone) else {
             return Some((later, Stage::Waiting));
         };
         // An uplink in progress may have the acknowledgement.
@@ -45,7 +47,6 @@ impl Mac {
             }
             return Some((later, told));
         }
-        // A node that is still starting may be about to have its ranges voided.
         let is_owner = devices.session_owner(dev_eui, session.epoch) == Owner::Local;
         let can_send = is_owner && timeout.is_some() && !is_channel_in_doubt(&session);
         let next = if can_send { self.send_local(now, devices, &view, stage) } else { None };

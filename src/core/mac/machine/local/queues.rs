@@ -217,7 +217,12 @@ impl Mac {
         };
         let Some(item) = queue.items.iter_mut().rfind(|item| is_sent(item)) else { return };
         let is_before = |one: &LocalAttempt| one.epoch == epoch && one.after_f_cnt < Some(f_cnt);
-        let is_acked = item.attempts.iter().any(is_before) && core::mem::take(&mut uplink.ack);
+        let is_acked = uplink.ack && item.attempts.iter().any(is_before);
+        // The version that is on its way to the log still waits for this bit.
+        let is_proposed = queue.is_frozen
+            && self.buffer.quorum_since.is_some()
+            && devices.queue(dev_eui).iter().all(|one| one.state == ItemState::Queued);
+        uplink.ack &= !is_acked || is_proposed;
         let known = self.last_uplinks.session(devices, dev_eui);
         let is_class_a = known.is_none_or(|(_, session)| session.class() == DeviceClass::A);
         let timeout = Duration::from_secs(view.profile.confirmed_timeout_s.into());

@@ -49,6 +49,8 @@ impl Mac {
         accept.f_cnt_reset = f_cnt_reset;
         accept.receptions = vec![self.rx_info(then, rx, None).reception];
         self.mark_if_late(then, devices, rx, &mut accept);
+        self.note_local_uplink(then, devices, &mut accept);
+        self.last_uplinks.note(&accept);
         self.keep_late(then, &accept);
         Ok(true)
     }
