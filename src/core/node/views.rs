@@ -164,7 +164,11 @@ impl Devices for StateView<'_> {
     }
 
     fn local_join(&self, dev_eui: DevEui) -> Option<LocalJoinView> {
-        self.local.view(self.state, self.peers.own(), dev_eui)
+        let has_path = |gateway| self.pull_age(gateway).is_some_and(|age| age <= PATH_AGE_MAX);
+        let heard_by = self.state.device(dev_eui)?.heard_by.as_ref();
+        let is_on_this_side =
+            heard_by.is_some_and(|all| all.iter().all(|one| has_path(one.gateway)));
+        self.local.view(self.state, self.peers.own(), dev_eui, is_on_this_side)
     }
 
     fn is_uncommitted(&self, dev_eui: DevEui, epoch: SessionEpoch) -> bool {

@@ -54,6 +54,8 @@ pub struct LocalJoinView {
     pub join_nonce: Option<JoinNonce>,
     /// Whether an earlier local join of the device waits for the log.
     pub has_joined: bool,
+    /// Whether gateways have heard the device before, and this node reaches all of them.
+    pub is_on_this_side: bool,
     /// Whether the node has no room for another local join.
     pub is_full: bool,
 }

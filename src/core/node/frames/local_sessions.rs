@@ -81,6 +81,7 @@ impl LocalSessions {
         state: &State,
         own: NodeId,
         dev_eui: DevEui,
+        is_on_this_side: bool,
     ) -> Option<LocalJoinView> {
         let lane = state.join_lane(own).filter(|_| self.is_enabled)?;
         let committed = state.device(dev_eui)?.keys.as_ref()?.next_join_nonce;
@@ -90,7 +91,12 @@ impl LocalSessions {
         let lowest = last.map_or(0, |last| last.0.saturating_add(1)).max(committed.0);
         let next = lane.first_from(JoinNonce(lowest));
         let join_nonce = (next.0 - committed.0 < LOCAL_NONCE_WINDOW).then_some(next);
-        Some(LocalJoinView { join_nonce, has_joined: latest.is_some(), is_full: self.is_full() })
+        Some(LocalJoinView {
+            join_nonce,
+            has_joined: latest.is_some(),
+            is_on_this_side,
+            is_full: self.is_full(),
+        })
     }
 
     pub(crate) fn is_full(&self) -> bool {

@@ -86,7 +86,11 @@ impl Mac {
         };
         // A majority that has heard the request answers in RX1, and the device never opens RX2. But
         // two sides without a quorum drown each other out in RX2, so a retry gets a random window.
-        let prefers_rx2 = !view.has_joined || self.rng.next_u32().is_multiple_of(2);
+        // RX2 is slow and has one channel, so it is spared if no other side is likely to answer.
+        let prefers_rx2 = match view.has_joined {
+            true => self.rng.next_u32().is_multiple_of(2),
+            false => !view.is_on_this_side,
+        };
         if let Body::Join(body) = &mut flow.body {
             body.local_accept = Some((join_accept, if prefers_rx2 { 2 } else { 1 }));
             self.effects.push_back(Effect::BufferJoin(Box::new(join)));

@@ -245,7 +245,12 @@ fn addresses_of_sessions_are_not_drawn() {
 fn a_node_without_room_for_a_local_join_refuses_it_and_says_so() {
     let mut world = World::new("EU868");
     let join_nonce = Some(JoinNonce(17));
-    world.state.local_join = Some(LocalJoinView { join_nonce, has_joined: false, is_full: true });
+    world.state.local_join = Some(LocalJoinView {
+        join_nonce,
+        has_joined: false,
+        is_on_this_side: false,
+        is_full: true,
+    });
     world.no_quorum = true;
     world.mac.handle_quorum(world.now(), false);
     hear(&mut world, 1_000, &request(1)).unwrap();
