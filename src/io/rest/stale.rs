@@ -31,11 +31,8 @@ pub(super) async fn call(
     operation: Operation,
 ) -> (CallResult, bool) {
     let node = &app.node;
-    if operation.changed_queue().is_some() {
-        return (change_queue(app, credentials, operation).await, false);
-    }
     if operation.kind() == Kind::Write {
-        return (change(node, credentials, operation).await, false);
+        return (change(app, credentials, operation).await, false);
     }
     if !operation.kind().allows_stale() {
         return (node.call(credentials, operation).await, false);
@@ -84,10 +81,14 @@ const fn is_refused(result: &CallResult) -> bool {
 }
 
 /// Makes a change. Its read barrier fails at once during an election, such as after a drain.
-async fn change(node: &NodeHandle, credentials: Credentials, operation: Operation) -> CallResult {
-    let since = Instant::now();
+async fn change(app: &App, credentials: Credentials, operation: Operation) -> CallResult {
+    let (node, since) = (&app.node, Instant::now());
     loop {
-        let result = node.call(credentials.clone(), operation.clone()).await;
+        let (credentials, operation) = (credentials.clone(), operation.clone());
+        let result = match operation.changed_queue() {
+            Some(_) => change_queue(app, credentials, operation).await,
+            None => node.call(credentials, operation).await,
+        };
         if !is_refused(&result) || since.elapsed() >= QUORUM_WAIT || is_long_cut_off(node).await {
             return result;
         }

@@ -105,6 +105,13 @@ impl QuorumLoss {
                 info.kept.joins
             ));
         }
+        let downlinks: usize = cx.mac.local_queues().all().map(|queue| queue.items.len()).sum();
+        if downlinks > 0 {
+            info.advice.push(format!(
+                "downlinks that only this node knows, sent or not: {downlinks}; their events \
+                 follow when the majority is back"
+            ));
+        }
         info.no_quorum_since = self.since.filter(|_| !info.quorum);
         if !info.quorum {
             super::services::describe(cx, &mut info);
