@@ -65,8 +65,8 @@ function withoutUnused(one: Integration): Integration {
   };
 }
 
-function commandOf(one: Integration): string {
-  const options = {
+function optionsOf(one: Integration) {
+  return {
     endpoint: one.url.replace(/(\/\/[^/:@]*):[^/]*@/, '$1:PASSWORD@'),
     events: one.events.join(','),
     encoding: one.encoding === 'PROTOBUF' && 'protobuf',
@@ -76,7 +76,17 @@ function commandOf(one: Integration): string {
     strict: one.isStrict && 'true',
     site: one.site ?? '',
   } as const;
-  if (one.id) return tern('integration update', [one.id], options);
+}
+
+function commandOf(old: Integration, one: Integration): string {
+  const options = optionsOf(one);
+  if (one.id) {
+    // `tern(..)` leaves an empty option out, and an update would then keep the old value.
+    const cleared = (['events', 'topic', 'command-topic', 'site'] as const)
+      .filter((name) => optionsOf(old)[name] && !options[name])
+      .map((name) => `--${name} ""`);
+    return [tern('integration update', [one.id], options), ...cleared].join(' ');
+  }
   return tern('integration add', [one.name], {
     application: one.applicationId,
     influxdb: one.kind === 'INFLUX_DB',
@@ -194,6 +204,7 @@ export function IntegrationDialog(props: {
   });
   const events = values.events.split(/[\s,;]+/).filter(Boolean);
   const integration = withoutUnused({ ...values, events });
+  const command = commandOf(opened, integration);
   const save = async () => {
     if (old) await write(old, integration);
     else await call(api.POST('/api/v1/integrations', { body: { integration } }));
@@ -203,7 +214,7 @@ export function IntegrationDialog(props: {
   const kinds = Object.entries(KINDS).map(([kind, [name]]) => [kind as Kind, name] as const);
   return (
     <Dialog title={old ? `Edit ${opened.name}` : 'Add integration'} onClose={onClose}>
-      <Form submit="Save" command={commandOf(integration)} onSubmit={save} onCancel={onClose}>
+      <Form submit="Save" command={command} onSubmit={save} onCancel={onClose}>
         <TextField label="Name" isRequired {...bind('name')} />
         <SelectField label="Kind" options={kinds} {...bind('kind')} />
         <TextField
