@@ -35,6 +35,8 @@ const LEADER_KNOWN_WITHIN: Duration = Duration::from_secs(3);
 /// The command stops waiting for a node to join the cluster if the join makes no progress for this
 /// long.
 const JOIN_MAX: Duration = Duration::from_secs(120);
+/// How long a command waits for the end of a removal that is committed.
+const REMOVAL_MAX: Duration = Duration::from_secs(120);
 /// The interval at which a command polls the cluster status.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The prefix of the error message that a node returns while it is booting.
@@ -454,18 +456,26 @@ const MAY_HAVE_FRAMES: &str = "that node was not reached. It may have acknowledg
 fn remove(node: &str, client: &Client, out: &Printer) -> Result<(), CliError> {
     let before = client.call(ops::GetCluster)?;
     let response = client.call(ops::RemoveMember { member: node.to_owned() })?;
-    match response.state.as_str() {
-        "ignored" => out.done(&response.message, &response.json),
-        "done" => {
-            if before.members.iter().any(|member| member.name == response.node && !member.running) {
-                eprintln!("note: {MAY_HAVE_FRAMES}");
-            }
-            finish(REMOVED, &client.call(ops::GetCluster)?, out)
+    if response.state == "ignored" {
+        return out.done(&response.message, &response.json);
+    }
+    if before.members.iter().any(|member| member.name == response.node && !member.running) {
+        eprintln!("note: {MAY_HAVE_FRAMES}");
+    }
+    // A running member first hands over its history, which can outlast the request.
+    let mut progress = JoinProgress { shown: String::new(), since: Instant::now() };
+    loop {
+        let info = client.call(ops::GetCluster)?;
+        let is_listed = info.members.iter().any(|member| member.name == response.node);
+        if response.state == "done" || !is_listed {
+            return finish(REMOVED, &info, out);
         }
-        _ => {
+        progress.show(&format!("{} leaves", response.node));
+        if progress.since.elapsed() > REMOVAL_MAX {
             let text = "the removal is committed but not done yet: see `tern cluster status`";
-            Err(CliError::Serve(text.to_owned()))
+            return Err(CliError::Serve(text.to_owned()));
         }
+        std::thread::sleep(CHECK_EVERY);
     }
 }
 
