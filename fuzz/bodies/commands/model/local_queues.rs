@@ -37,7 +37,11 @@ impl Model {
             } else if is_new && device.queue.len() >= DEVICE_QUEUE_MAX {
                 self.emit_log(dev_eui, LogCode::Unknown);
             } else if is_new {
-                device.queue.push(QueueItem::from(item));
+                let is_newer = |old: &&QueueItem| {
+                    old.state == ItemState::Queued && old.created_at > item.created_at
+                };
+                let newer = device.queue.iter().rev().take_while(is_newer).count();
+                device.queue.insert(device.queue.len() - newer, QueueItem::from(item));
             }
         }
         self.devices.insert(dev_eui, device);

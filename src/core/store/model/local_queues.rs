@@ -1,9 +1,11 @@
 //! What the log remembers of a device that has local downlinks.
 
+use clock::WallTime;
 use mac::{RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
 use super::Device;
+use crate::Id;
 
 const REMEMBERED_MAX: usize = 32;
 
@@ -19,6 +21,9 @@ pub struct LocalQueues {
     /// The newest uplink that had a DeviceModeInd.
     #[n(2)]
     pub mode_from: Option<(SessionEpoch, u32)>,
+    /// The id, the port and the time of creation of the items that the log has assigned to frames.
+    #[n(3)]
+    pub sent: Vec<(Id, u8, WallTime)>,
 }
 
 impl Device {
@@ -30,6 +35,19 @@ impl Device {
 
     pub(crate) fn note_local_queue(&mut self, id: RequestId) {
         remember(&mut self.local_queues.get_or_insert_default().taken, id);
+    }
+
+    /// See [`LocalQueues::sent`].
+    pub fn sent_items(&self) -> impl Iterator<Item = (Id, u8, WallTime)> {
+        self.local_queues.iter().flat_map(|all| &all.sent).copied()
+    }
+
+    pub(crate) fn note_sent_item(&mut self, id: Id) {
+        let Some(item) = self.queue.iter().find(|one| one.id == id) else { return };
+        remember(
+            &mut self.local_queues.get_or_insert_default().sent,
+            (id, item.f_port, item.created_at),
+        );
     }
 
     pub(crate) fn note_item_f_cnt(&mut self, epoch: SessionEpoch, f_cnt: u32) {

@@ -31,6 +31,50 @@ fn local(log: &Log, number: u8, state: LocalState) -> LocalItem {
     }
 }
 
+fn with_local_downlinks() -> Log {
+    let mut log = Log::with_session();
+    let value =
+        DeviceProfile { local_downlinks: Some(true), ..profile(PROFILE, Some(TENANT), "profile") };
+    log.done(Command::PutDeviceProfile(change(value)));
+    log
+}
+
+#[test]
+fn a_waiting_local_item_neither_undoes_nor_repeats_one_of_the_other_side() {
+    let mut log = with_local_downlinks();
+    let mut items = [1, 2, 3].map(|number| local(&log, number, LocalState::Queued));
+    items[2].content.f_port = 11;
+    log.pass(5);
+    log.done(enqueue(item(1, false, 1)));
+    log.done(enqueue(QueueItem { f_port: 11, ..item(4, false, 1) }));
+    log.propose(accept(uplink(8)));
+    frames::plan(&mut log);
+    let command = hand_over(log.device().created_at, items.into());
+    assert_eq!(log.done(command).events.len(), 1, "2 is discarded");
+    let left: Vec<_> = log.device().queue.iter().map(|one| one.id).collect();
+    assert_eq!(left, [id(1), id(3), id(4)]);
+}
+
+#[test]
+fn the_newest_device_mode_holds_in_whichever_order_the_uplinks_come() {
+    let mut log = with_local_downlinks();
+    let mut session = Box::new(log.session().clone());
+    session.mac_version = MacVersion::V1_1_0;
+    log.done(Command::Activate { dev_eui: DEVICE, session });
+    let session_epoch = log.session().epoch;
+    log.propose(accept(AcceptUplink { session_epoch, ..uplink(12) }));
+    for (f_cnt, class) in [(10, 2), (9, 0)] {
+        let mac_commands = vec![0x20, class].into();
+        log.propose(accept(AcceptUplink {
+            session_epoch,
+            mac_commands,
+            late: true,
+            ..uplink(f_cnt)
+        }));
+        assert_eq!(log.session().link.as_ref().unwrap().device_mode, Some(mac::DeviceClass::C));
+    }
+}
+
 #[test]
 fn a_local_queue_is_taken_once_and_ends_older_items_of_the_same_port() {
     let mut log = Log::with_session();

@@ -387,3 +387,12 @@ fn a_frame_of_a_session_from_the_other_side_is_read_when_the_session_is_known() 
     assert!(world.mac.is_settled() && world.mac.poll_timeout().is_none());
     assert_eq!(world.session().epoch, SessionEpoch(1));
 }
+
+#[test]
+fn a_request_that_needs_the_log_does_not_hold_back_the_ack() {
+    let mut world = World::cut_off();
+    let ping_slot_info_req = [0x10, 3];
+    world.hear_868(6_000, &data_up(true, 11, FCtrl::default(), &ping_slot_info_req));
+    world.run_to(9_000);
+    assert_eq!(&world.downlinks()[1].2[10..12], "a0", "ADR, ACK and no FOpts");
+}

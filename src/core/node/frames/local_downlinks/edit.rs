@@ -51,8 +51,7 @@ impl QueueEdit {
                 let (_, dev_eui) = command_down::parse_topic(&message.topic)?;
                 let bytes =
                     minicbor::to_vec(MqttMessage { fence: None, ..message.clone() }).ok()?;
-                (bytes.len() <= MESSAGE_BYTES_MAX)
-                    .then_some((dev_eui, Self::Publish(bytes.into())))
+                (bytes.len() <= MESSAGE_BYTES_MAX).then_some((dev_eui, Self::Publish(bytes.into())))
             }
             _ => None,
         }
@@ -72,7 +71,7 @@ impl QueueEdit {
             Self::Publish(message) => queue.messages.push(message.clone()),
             Self::Flush => {
                 queue.cancel(|_| true);
-                queue.flushed_at = Some(edit_time(cx, now));
+                queue.flushed_at = Some(edit_time(cx, now, dev_eui));
             }
             Self::Cancel(id) if queue.queued().any(|one| one.content.item_id == id.0) => {
                 queue.cancel(|one| one.content.item_id == id.0);
@@ -98,9 +97,14 @@ impl QueueEdit {
     }
 }
 
-/// An edit is newer than all that this node has seen in the log, even if its clock is behind.
-fn edit_time(cx: &Context, now: Now) -> WallTime {
-    now.wall.max(cx.state.time().saturating_add(Duration::from_micros(1)))
+/// An edit is newer than all that this node has seen, even if its clock is behind.
+fn edit_time(cx: &Context, now: Now, dev_eui: DevEui) -> WallTime {
+    let local = cx.mac.local_queues().of(dev_eui).flat_map(|one| &one.items);
+    let logged = cx.state.device(dev_eui).into_iter().flat_map(|device| {
+        device.queue.iter().map(|one| one.created_at).chain(device.sent_items().map(|(.., at)| at))
+    });
+    let latest = local.map(|one| one.created_at).chain(logged).fold(cx.state.time(), WallTime::max);
+    now.wall.max(latest.saturating_add(Duration::from_micros(1)))
 }
 
 /// Returns a copy of the device's queue that can still change, or a new queue.
@@ -154,7 +158,7 @@ fn enqueue(
     let QueueItem { id, f_port, confirmed, data, encrypted_f_cnt, expires_at, .. } = item.clone();
     queue.items.push(LocalItem {
         content: AssignedItem { item_id: id.0, f_port, confirmed, data, encrypted_f_cnt },
-        created_at: edit_time(cx, now),
+        created_at: edit_time(cx, now, queue.dev_eui),
         expires_at,
         state: LocalState::Queued,
         attempts: Vec::new(),

@@ -96,7 +96,8 @@ impl State {
             drop(queue);
             let before = if plan.discarded.is_empty() { Vec::new() } else { device.queue.clone() };
             mark(&mut device.queue, &plan, f_cnt, now);
-            if let Some(f_cnt) = f_cnt.filter(|_| has_ranges_ahead && plan.item.is_some()) {
+            if has_ranges_ahead && let (Some(f_cnt), Some(item)) = (f_cnt, &plan.item) {
+                device.note_sent_item(Id(item.item_id));
                 device.note_item_f_cnt(proposal.session_epoch, f_cnt);
             }
             let reply = Reply::Plan(reply);

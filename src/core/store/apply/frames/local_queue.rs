@@ -15,6 +15,8 @@ use crate::{Event, Id, LogCode, LogLevel, Refusal, Reply, State};
 
 const OVERTAKEN: &str = "Device queue-item discarded because a node without a quorum has since \
     sent a newer one to the same port, or flushed the queue";
+const OUTDATED: &str = "Device queue-item discarded because the other side of a partition has \
+    since sent a newer one to the same port";
 const NO_ROOM: &str = "Device queue-item discarded because the queue is full";
 
 impl From<&LocalItem> for QueueItem {
@@ -70,7 +72,9 @@ impl State {
         }
         for item in &local.items {
             note_attempts(&mut device, &mut events, item);
-            if !enter_queue(&mut device, item) {
+            if is_outdated(&device, item) {
+                write_dropped(&mut events, &item.into(), LogCode::Expired, OUTDATED);
+            } else if !enter_queue(&mut device, item) {
                 write_outcome(&mut events, item);
             } else if let (Some(sent), Some(session), Some(profile)) =
                 (item.attempts.last(), &mut device.session, &profile)
@@ -108,6 +112,19 @@ fn is_overtaken(old: &QueueItem, local: &LocalQueue) -> bool {
     }
 }
 
+/// Returns whether a local item that still waits would undo a command that the log has sent.
+fn is_outdated(device: &Device, local: &LocalItem) -> bool {
+    local.state == LocalState::Queued
+        && !is_known(device, Id(local.content.item_id))
+        && device
+            .sent_items()
+            .any(|(_, port, at)| port == local.content.f_port && at > local.created_at)
+}
+
+fn is_known(device: &Device, id: Id) -> bool {
+    device.queue.iter().any(|one| one.id == id) || device.sent_items().any(|(sent, ..)| sent == id)
+}
+
 /// Records the counters that an item has used, and writes its `txack` events.
 fn note_attempts(device: &mut Device, events: &mut EventWriter<'_>, item: &LocalItem) {
     for attempt in &item.attempts {
@@ -136,10 +153,15 @@ fn note_attempts(device: &mut Device, events: &mut EventWriter<'_>, item: &Local
 /// Puts an item into the device's queue, if it can go on there. Returns false if it ends.
 fn enter_queue(device: &mut Device, local: &LocalItem) -> bool {
     let item = QueueItem::from(local);
-    let is_known = device.queue.iter().any(|other| other.id == item.id);
+    let is_known = is_known(device, item.id);
     let has_room = !is_known && device.queue.len() < DEVICE_QUEUE_MAX;
     if local.state == LocalState::Queued {
-        device.queue.extend(has_room.then_some(item));
+        let is_before =
+            |one: &QueueItem| one.state != ItemState::Queued || one.created_at <= item.created_at;
+        let place = device.queue.iter().rposition(is_before).map_or(0, |last| last + 1);
+        if has_room {
+            device.queue.insert(place, item);
+        }
         // An application that has given both sides the same id gets one downlink.
         return has_room || is_known;
     }
