@@ -163,6 +163,9 @@ impl State {
             return reply;
         }
         let reports_all = self.supports(Feature::ItemOutcomes);
+        // With local downlinks an item has exactly one outcome, however late its report comes.
+        let has_ended = self.has_local_downlinks(record.dev_eui)
+            && device.queue.iter().all(|item| Some(item.id.0) != record.item_id);
         let mut lacks_gps = false;
         let outcome = self.change_device(record.dev_eui, |device| {
             if reports_all && requeue(device, record) {
@@ -183,7 +186,7 @@ impl State {
         if lacks_gps {
             events.log(LogLevel::Warning, LogCode::Unknown, NO_GPS_TIME, Tags::new());
         }
-        if let (true, Some(item_id)) = (outcome.sent, record.item_id) {
+        if let (true, Some(item_id)) = (outcome.sent && !has_ended, record.item_id) {
             write_sent(&mut events, record, Id(item_id));
         }
         if let Some(item) = outcome.failed {
