@@ -5,3 +5,4 @@ pub(crate) mod deliver;
 pub(crate) mod events;
 pub(crate) mod retained;
 pub(crate) mod retained_delivery;
+mod unstored;

@@ -14,6 +14,7 @@ use mqtt::Qos;
 use store::{Command, MqttMessage, RequestId, State};
 
 use crate::delivery::deliver::Source;
+use crate::delivery::unstored::UnstoredMessages;
 use crate::message::Message;
 use crate::{Broker, BrokerView};
 
@@ -68,6 +69,7 @@ pub(crate) struct RetainedOrder {
     queues: BTreeMap<String, RetainedQueue>,
     /// The abandoned messages, oldest first.
     abandoned: VecDeque<Abandoned>,
+    unstored: UnstoredMessages,
     /// Raft log index of the newest retained message.
     retained_at: u64,
     /// Raft log index of the newest will or QoS 2 message that is not retained.
@@ -162,7 +164,10 @@ impl Broker {
         if stored.retain {
             self.slices.supersede(&stored.topic);
         }
-        if self.retained.committed(view.state.applied_index(), request, stored) {
+        let origin = (stored.publisher.as_str(), stored.topic.as_str());
+        let is_outdated = stored.qos == 0
+            && self.retained.unstored.overtake(view.now.instant, origin, view.state.time());
+        if self.retained.committed(view.state.applied_index(), request, stored) && !is_outdated {
             self.deliver_stored(view, stored);
         }
         self.forward_copy(view, request, stored);
@@ -188,6 +193,9 @@ impl Broker {
         let is_lost = message.qos == Qos::AtMostOnce && !self.quorum;
         if message.retain && !is_lost {
             return;
+        }
+        if message.retain {
+            self.retained.unstored.note(&message.publisher, message.topic.as_str(), view.now.wall);
         }
         self.retained.overtake(message.topic.as_str());
         self.forward_to_peers(view, &message);
