@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use clock::{Duration, Instant, Now};
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
-use store::{Proposal, ProposalError, Refusal, Reply};
+use store::{Command, Id, Proposal, ProposalError, Refusal, Reply};
 
 use super::edit::QueueEdit;
 use crate::context::{Context, Phase};
@@ -20,6 +20,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// The broker repeats a failed proposal much sooner than this.
 const REPEATED_WITHIN: Duration = Duration::from_secs(120);
+/// A proposal has failed by then, and its client knows that.
+const PROPOSAL_ENDS_WITHIN: Duration = Duration::from_secs(6);
 /// Further commands are refused while so many are in progress.
 const OPEN_MAX: usize = 4_096;
 
@@ -43,6 +45,8 @@ pub(crate) struct Intake {
     open: BTreeMap<RequestId, Open>,
     /// The log may have these, so a repetition must go there, too.
     proposed: BTreeMap<RequestId, Instant>,
+    /// The last item of each device among them.
+    proposed_items: BTreeMap<DevEui, (Id, Instant)>,
     /// The last command of each device, if it went to a peer.
     forwarded: BTreeMap<DevEui, (NodeId, RequestId)>,
     answers: Vec<Answer>,
@@ -92,11 +96,26 @@ impl Intake {
         !cx.mac.local_queues().has(dev_eui) && self.earlier_keeper(cx, dev_eui).is_none()
     }
 
+    /// Returns whether a local item would overtake one that was proposed as the quorum was lost.
+    fn awaits_proposal(&self, cx: &Context, now: Instant, dev_eui: DevEui) -> bool {
+        let Some((id, at)) = self.proposed_items.get(&dev_eui) else { return false };
+        !cx.quorum
+            && now.since(*at) < PROPOSAL_ENDS_WITHIN
+            && cx.state.device(dev_eui).is_some_and(|device| {
+                device.queue.iter().all(|one| one.id != *id)
+                    && device.sent_items().all(|(sent, ..)| sent != *id)
+            })
+    }
+
     fn propose(&mut self, cx: &mut Context, now: Instant, proposal: Proposal) {
         if self.proposed.len().is_power_of_two() {
             self.proposed.retain(|_, at| now.since(*at) < REPEATED_WITHIN);
+            self.proposed_items.retain(|_, (_, at)| now.since(*at) < PROPOSAL_ENDS_WITHIN);
         }
-        self.proposed.insert(proposal.request, now);
+        let is_new = self.proposed.insert(proposal.request, now).is_none();
+        if is_new && let Command::Enqueue { dev_eui, item } = &proposal.command {
+            self.proposed_items.insert(*dev_eui, (item.id, now));
+        }
         cx.effects.push_back(Effect::Propose(proposal));
     }
 
@@ -113,7 +132,9 @@ impl Intake {
         let is_overdue = |since| now.instant.since(since) >= ANSWER_WITHIN;
         for (since, dev_eui, proposal) in core::mem::take(&mut self.waiting) {
             let earlier = self.earlier_keeper(cx, dev_eui);
-            if let Some(node) = keeper(cx, now, dev_eui, earlier)
+            if self.awaits_proposal(cx, now.instant, dev_eui) && !is_overdue(since) {
+                self.waiting.push((since, dev_eui, proposal));
+            } else if let Some(node) = keeper(cx, now, dev_eui, earlier)
                 && let Some(edit) = QueueEdit::of(&proposal.command)
             {
                 self.give(cx, records, now, (node, proposal.request), edit);

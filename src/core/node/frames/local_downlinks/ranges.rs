@@ -19,6 +19,8 @@ use crate::views::state_view;
 /// One step of the round looks at so many devices.
 const STEP_DEVICES: usize = 512;
 const STEP_EVERY: Duration = Duration::from_millis(500);
+/// For so long the round leaves a new session to the node that has heard its join-request.
+const LEFT_AFTER_JOIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct RangeClaims {
@@ -87,7 +89,10 @@ fn has_path(cx: &Context, now: Instant, gateway: GatewayEui) -> bool {
 
 fn is_to_claim(cx: &Context, now: Now, device: &Device) -> bool {
     let view = state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
+    let has_just_joined = device.pending_session.is_some()
+        && device.last_seen_at.is_some_and(|at| now.wall.since(at) < LEFT_AFTER_JOIN);
     let is_nearest = || match device.heard_by.iter().flatten().next() {
+        _ if has_just_joined => false,
         Some(best) => has_path(cx, now.instant, best.gateway),
         None => view.owner(device.dev_eui) == Owner::Local,
     };
