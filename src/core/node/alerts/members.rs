@@ -38,22 +38,15 @@ impl Findings {
     }
 
     fn of_local_deliveries(view: &View) -> Self {
-        // These are all that a node finds for tenants, so what is not found has ended.
-        let mut findings = Self { has_fleet: true, ..Self::default() };
-        let (kind, subject) = (AlertKind::IntegrationBehind, AlertSubject::Group);
+        // It is about this node, because the majority has its own alert for the tenant.
+        let (mut findings, key) = (Self::default(), about(view.node, AlertKind::IntegrationBehind));
         for (id, local) in view.local_deliveries.iter().filter(|(_, it)| !it.error.is_empty()) {
             let Some(one) = view.state.integration(*id) else { continue };
-            let tenant = view.state.tenant_of(one.application_id);
-            let key = AlertKey { tenant, kind, subject };
-            if view.state.alerts().get(&key).is_some() {
-                continue;
-            }
-            let name = tenant.and_then(|id| view.state.tenant(id)).map(|it| it.name.clone());
             let detail = format!(
                 "{}: {}. See `tern integration list` on {}.",
                 one.name, local.error, view.name
             );
-            let first = Finding { name: name.unwrap_or_default(), detail, count: 0 };
+            let first = Finding { name: view.name.clone(), detail, count: 0 };
             findings.found.entry(key).or_insert(first).count += 1;
         }
         findings

@@ -33,7 +33,7 @@ pub(crate) enum QueueEdit {
     Flush,
     #[n(2)]
     Cancel(#[n(0)] Id),
-    /// Keeps the MQTT message of a downlink for persistent sessions, because its PUBACK promises that.
+    /// Keeps the MQTT message of a downlink for persistent sessions, as its PUBACK promises.
     #[n(3)]
     Publish(#[n(0)] ByteVec),
 }
