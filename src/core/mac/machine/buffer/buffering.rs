@@ -561,6 +561,14 @@ impl Mac {
         later.filter_map(|(at, uplink)| Some((at, uplink.primary, decode(&uplink.frame)?)))
     }
 
+    /// Returns whether an earlier buffered uplink has the same bytes. Only the log can tell whether
+    /// the device has restarted or retransmitted.
+    #[must_use]
+    pub fn has_earlier_occurrence(&self, accept: &AcceptUplink) -> bool {
+        let id = FrameId { digest: accept.digest.previous_occurrence(), ..FrameId::of(accept) };
+        self.buffer.get(&id).is_some()
+    }
+
     /// Returns statistics about the uplinks that are buffered until the cluster can commit them.
     #[must_use]
     pub fn buffer_stats(&self) -> crate::machine::BufferStats {
