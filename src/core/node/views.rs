@@ -189,6 +189,10 @@ impl Devices for StateView<'_> {
         all.filter(|(session, _)| *session == epoch).map(|(_, f_cnt)| *f_cnt).collect()
     }
 
+    fn has_unsent_local_item(&self, dev_eui: DevEui) -> bool {
+        self.state.device(dev_eui).is_some_and(Device::has_unsent_local_item)
+    }
+
     fn awaits_local_queue(&self, dev_eui: DevEui) -> bool {
         self.local.queues.is_awaited(self.now.instant, dev_eui)
     }

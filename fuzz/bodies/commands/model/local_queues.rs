@@ -12,11 +12,14 @@ impl Model {
         let dev_eui = local.dev_eui;
         let mut device = self.devices.get(&dev_eui).ok_or_else(not_found)?.clone();
         need(device.created_at == local.registered_at, not_found())?;
-        let taken = &mut device.local_queues.get_or_insert_default().taken;
-        if taken.contains(&local.id) {
+        let known = device.local_queues.get_or_insert_default();
+        if known.taken.contains(&local.id) {
             return DONE;
         }
-        taken.push(local.id);
+        known.taken.push(local.id);
+        for item in local.queued() {
+            known.unsent_until = known.unsent_until.max(Some(item.created_at));
+        }
         for old in core::mem::take(&mut device.queue) {
             match (old.state, local.flushed_at > Some(old.created_at)) {
                 (ItemState::Assigned, _) | (_, false) => device.queue.push(old),

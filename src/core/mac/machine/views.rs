@@ -197,6 +197,12 @@ pub trait Devices {
         Vec::new()
     }
 
+    /// Returns whether the log has yet to send an item that came from a local queue.
+    fn has_unsent_local_item(&self, dev_eui: DevEui) -> bool {
+        let _ = dev_eui;
+        false
+    }
+
     /// Returns whether a peer is about to give the log a local queue, which may end older items.
     fn awaits_local_queue(&self, dev_eui: DevEui) -> bool {
         let _ = dev_eui;

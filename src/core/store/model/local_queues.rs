@@ -1,10 +1,10 @@
 //! What the log remembers of a device that has local downlinks.
 
 use clock::WallTime;
-use mac::{RequestId, SessionEpoch};
+use mac::{LocalQueue, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
-use super::Device;
+use super::{Device, ItemState};
 use crate::Id;
 
 const REMEMBERED_MAX: usize = 32;
@@ -24,6 +24,9 @@ pub struct LocalQueues {
     /// The id, the port and the time of creation of the items that the log has assigned to frames.
     #[n(3)]
     pub sent: Vec<(Id, u8, WallTime)>,
+    /// The time of creation of the newest item that a node has handed over unsent.
+    #[n(4)]
+    pub unsent_until: Option<WallTime>,
 }
 
 impl Device {
@@ -33,8 +36,19 @@ impl Device {
         self.local_queues.as_ref().is_some_and(|all| all.taken.contains(&id))
     }
 
-    pub(crate) fn note_local_queue(&mut self, id: RequestId) {
-        remember(&mut self.local_queues.get_or_insert_default().taken, id);
+    /// Returns whether the log has yet to send an item that came from a local queue.
+    #[must_use]
+    pub fn has_unsent_local_item(&self) -> bool {
+        let until = self.local_queues.as_ref().and_then(|all| all.unsent_until);
+        let mut unsent =
+            self.queue.iter().filter(|one| !matches!(one.state, ItemState::AwaitsAck { .. }));
+        unsent.any(|item| Some(item.created_at) <= until)
+    }
+
+    pub(crate) fn note_local_queue(&mut self, queue: &LocalQueue) {
+        let known = self.local_queues.get_or_insert_default();
+        known.unsent_until = known.unsent_until.max(queue.queued().map(|one| one.created_at).max());
+        remember(&mut known.taken, queue.id);
     }
 
     /// See [`LocalQueues::sent`].

@@ -25,7 +25,7 @@ impl Mac {
             return None;
         }
         let payload_max = context.windows.iter().map(|one| one.payload_max).max()?;
-        let item = self.next_local_item(now.wall, &context.view, payload_max)?;
+        let item = self.next_local_item(now.wall, devices, &context.view, payload_max)?;
         let commands_len = context.answers.bytes.len() + requests_len;
         let len = commands_len + item.data.len();
         let fits = commands_len <= F_OPTS_LEN_MAX

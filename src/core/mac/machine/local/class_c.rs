@@ -62,7 +62,7 @@ impl Mac {
         stage: Stage,
     ) -> Option<(Instant, Stage)> {
         let next = NextWindow::next(now, view, 0)?;
-        let item = self.next_local_item(now.wall, view, next.window.payload_max)?;
+        let item = self.next_local_item(now.wall, devices, view, next.window.payload_max)?;
         if let Some(wait) = self.await_turn(now, devices, view, (next, item.data.len()), stage) {
             return Some(wait);
         }

@@ -91,7 +91,7 @@ impl Mac {
     /// Returns whether this node can send all local items of a device without a quorum.
     pub fn can_send_local(&mut self, devices: &impl Devices, dev_eui: DevEui) -> bool {
         let Some((view, _)) = self.last_uplinks.session(devices, dev_eui) else { return false };
-        self.local_capacity(&view) >= self.local.queued(dev_eui)
+        self.local_capacity(devices, &view) >= self.local.queued(dev_eui)
     }
 
     /// Returns whether the log can take over a queue now. With an item in flight it must have the
@@ -112,8 +112,16 @@ impl Mac {
     }
 
     /// Returns how many of a device's waiting items this node can send.
-    pub(super) fn local_capacity(&mut self, view: &SessionView<'_>) -> usize {
-        if view.is_disabled || view.session.class() == DeviceClass::B {
+    pub(super) fn local_capacity(
+        &mut self,
+        devices: &impl Devices,
+        view: &SessionView<'_>,
+    ) -> usize {
+        // The majority may still send the earlier item, which would undo a later one.
+        if devices.has_unsent_local_item(view.dev_eui)
+            || view.is_disabled
+            || view.session.class() == DeviceClass::B
+        {
             return 0;
         }
         let left = self.track_ahead(view.dev_eui, view.session);
@@ -124,11 +132,12 @@ impl Mac {
     pub(super) fn next_local_item(
         &mut self,
         now: WallTime,
+        devices: &impl Devices,
         view: &SessionView<'_>,
         payload_max: u8,
     ) -> Option<AssignedItem> {
         self.time_out_local(now, view.dev_eui, None);
-        while self.buffer.quorum_since.is_none() && self.local_capacity(view) > 0 {
+        while self.buffer.quorum_since.is_none() && self.local_capacity(devices, view) > 0 {
             let queue = self.local.unfrozen(view.dev_eui)?;
             let item = queue.first_open().filter(|item| item.state == LocalState::Queued)?;
             if item.content.data.len() <= usize::from(payload_max) {

@@ -22,7 +22,7 @@ const MESSAGE_BYTES_MAX: usize = 2_048;
 
 const TAKEN: &str = "the downlink is known only to a node without a quorum, which will send it";
 const WAITS: &str = "the downlink is known only to a node without a quorum, and waits for the \
-    quorum: the node has no frame counter that it can use for it";
+    quorum: the node has no frame counter for it, or an earlier downlink must go first";
 
 /// A change of a device's queue.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

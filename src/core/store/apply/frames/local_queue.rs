@@ -60,7 +60,7 @@ impl State {
         }
         let (profile, ticks) = (self.profile_for_mac(before.device_profile_id), self.core.ticks);
         let mut device = Device::clone(&before);
-        device.note_local_queue(local.id);
+        device.note_local_queue(local);
         let mut events = EventWriter::of(self, applied, &before);
         for old in device.queue.extract_if(.., |old| is_overtaken(old, local)) {
             match old.state {
