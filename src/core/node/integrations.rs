@@ -87,7 +87,7 @@ pub(crate) fn buffered_events(
             continue;
         }
         // The id follows from the session epoch, which the log chooses for a restarted device.
-        if accept.f_cnt_reset || cx.mac.has_earlier_occurrence(&accept) {
+        if cx.mac.may_follow_reset(&accept) {
             page.skipped += 1;
         } else if let Some(record) = provisional::record_of(cx, &accept) {
             let (decoded, awaits_codec) = (accept.decoded, accept.awaits_codec);
