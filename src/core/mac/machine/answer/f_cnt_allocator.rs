@@ -19,7 +19,8 @@ use std::collections::BTreeMap;
 use lorawan::DevEui;
 use planted_bugs::Bug;
 
-use crate::{DeviceSession, FCntRange, NodeId, SessionEpoch};
+use crate::machine::caches::RepeatAction;
+use crate::{CounterKind, DeviceSession, FCntRange, NodeId, SessionEpoch};
 
 /// Maximum number of devices for which the node tracks reserved downlink frame counters. To add a
 /// device when the table is full, the node evicts another device. Evicting a device from this table
@@ -249,6 +250,16 @@ impl FCntAllocator {
         let range = FCntRange { hi, ..range };
         let left = known.and_then(|local| local.last_sent);
         self.insert(dev_eui, LocalRange { epoch, range, next, last_sent: left });
+    }
+
+    /// Returns whether [`Self::may_send`] would refuse the cached answer to a repeated uplink.
+    pub(super) fn has_passed(&self, dev_eui: DevEui, repeat: &RepeatAction) -> bool {
+        let RepeatAction::Resend(cached) = repeat else { return false };
+        let local = self.by_device.get(&key(dev_eui, cached.epoch));
+        cached.kind == CounterKind::Network
+            && local.is_some_and(|one| {
+                one.epoch == cached.epoch && one.last_sent > Some(cached.f_cnt_down)
+            })
     }
 
     /// Records that the node is about to send a downlink with the frame counter `f_cnt`.

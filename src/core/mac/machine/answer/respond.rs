@@ -143,7 +143,8 @@ impl Mac {
         let repeat = self
             .downlinks
             .repeat(now.instant, dev_eui, accept.session_epoch, f_cnt, accept.digest)
-            .filter(|repeat| !repeat.is_overtaken(context.session()));
+            .filter(|repeat| !repeat.is_overtaken(context.session()))
+            .filter(|repeat| !self.f_cnts.has_passed(dev_eui, repeat));
         let responded = match repeat {
             Some(RepeatAction::Resend(_)) => true,
             Some(RepeatAction::TooOften) => false,
