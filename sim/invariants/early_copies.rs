@@ -17,7 +17,7 @@ pub(super) struct EarlyCopies {
     first_arrivals: BTreeMap<UplinkId, Duration>,
     /// From when to when each node has buffered each uplink.
     buffered: BTreeMap<(String, FrameId), (UplinkId, Range<Duration>)>,
-    /// Devices that have reset their counters. The log chooses the ids of their events.
+    /// Devices that have reset their counters, or seem so to the log. It chooses their events' ids.
     reset: BTreeSet<DevEui>,
 }
 
@@ -53,6 +53,11 @@ impl EarlyCopies {
         if copy.is_early {
             self.early.push(copy);
         } else {
+            // The log takes the same bytes twice only as a reset. S6 judges whether it may.
+            let is_same = |last: &EventCopy| last.reading == copy.reading && last.id != copy.id;
+            if self.finals.values().any(is_same) {
+                self.reset.insert(copy.reading.device);
+            }
             self.finals.insert(copy.id, copy);
         }
     }
