@@ -286,7 +286,8 @@ impl Devices for StateView<'_> {
     }
 
     fn session_owner(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Owner {
-        match self.local.get((dev_eui, epoch)).map(|local| local.join.owner) {
+        let joined_by = self.local.get((dev_eui, epoch)).map(|local| local.join.owner);
+        match joined_by.or_else(|| self.local.queues.sender(self.peers.own(), dev_eui, epoch)) {
             Some(node) if node == self.peers.own() && self.peers.is_serving() => Owner::Local,
             Some(node) if self.peers.serves(node) => Owner::Remote(node),
             Some(_) | None => self.owner(dev_eui),

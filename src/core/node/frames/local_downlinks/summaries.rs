@@ -86,6 +86,19 @@ impl QueueSummaries {
         all
     }
 
+    /// Returns the node that has sent a confirmed local item in a session. Until the log has the
+    /// item, only that node can tell what an uplink acknowledges.
+    pub(crate) fn sender(
+        &self,
+        own: NodeId,
+        dev_eui: DevEui,
+        epoch: SessionEpoch,
+    ) -> Option<NodeId> {
+        let has_sent =
+            |one: &&Entry| one.summary.f_cnts.iter().any(|(session, ..)| *session == epoch);
+        Some(self.of(dev_eui).find(has_sent)?.told.map_or(own, |(peer, _)| peer))
+    }
+
     pub(crate) fn is_awaited(&self, now: Instant, dev_eui: DevEui) -> bool {
         self.of(dev_eui).filter_map(|one| one.told).any(|(_, at)| now.since(at) < AWAITED_FOR)
     }
