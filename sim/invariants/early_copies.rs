@@ -1,10 +1,9 @@
 //! The part of S32 that checks local delivery: early copies equal their events, and come in time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use lorawan::DevEui;
 use mac::FrameId;
 use store::Id;
 
@@ -17,16 +16,12 @@ pub(super) struct EarlyCopies {
     first_arrivals: BTreeMap<UplinkId, Duration>,
     /// From when to when each node has buffered each uplink.
     buffered: BTreeMap<(String, FrameId), (UplinkId, Range<Duration>)>,
-    /// Devices that have reset their counters, or seem so to the log. It chooses their events' ids.
-    reset: BTreeSet<DevEui>,
 }
 
 impl EarlyCopies {
     pub(super) fn wrong(&mut self, at: Duration, fact: &Fact) -> Option<String> {
         if let Fact::Frame { node, step } = fact {
             self.note_buffer(at, node, step);
-        } else if let Fact::Rebooted { device, memory_lost: true } = fact {
-            self.reset.insert(*device);
         } else if let Fact::Delivery(DeliveryFact::AtSite(copy)) = fact {
             self.note_arrival(at, EventCopy::clone(copy));
         } else if let Fact::Delivery(DeliveryFact::OwedAtSite { nodes, within }) = fact {
@@ -53,11 +48,6 @@ impl EarlyCopies {
         if copy.is_early {
             self.early.push(copy);
         } else {
-            // The log takes the same bytes twice only as a reset. S6 judges whether it may.
-            let is_same = |last: &EventCopy| last.reading == copy.reading && last.id != copy.id;
-            if self.finals.values().any(is_same) {
-                self.reset.insert(copy.reading.device);
-            }
             self.finals.insert(copy.id, copy);
         }
     }
@@ -66,8 +56,7 @@ impl EarlyCopies {
         let Some(last) = self.finals.get(&early.id) else {
             // The cluster may reject the uplink. S7 judges that.
             let other = self.finals.values().find(|last| last.reading == early.reading)?;
-            return (!self.reset.contains(&early.reading.device))
-                .then(|| format!("the early copy {} comes again as {}", early.id, other.id));
+            return Some(format!("the early copy {} comes again as {}", early.id, other.id));
         };
         // A copy goes without values if its codec finds no turn.
         let has_other_values = early.object.is_some() && early.object != last.object;

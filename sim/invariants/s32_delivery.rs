@@ -8,8 +8,7 @@
 //!
 //! An early copy from a node without a quorum is known by its event id. It has the id, the reading
 //! and the values of the final event, which must still come. With `integrations.local_within` it
-//! has its time, too, and comes that soon after a node of the site has buffered the uplink. The id
-//! may differ if the device has reset its counter, or the log has taken a retransmission for that.
+//! has its time, too, and comes that soon after a node of the site has buffered the uplink.
 //!
 //! Source: docs/guides/integrations.md.
 

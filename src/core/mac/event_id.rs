@@ -34,10 +34,6 @@ impl Digest {
     pub const fn next_occurrence(self) -> Self {
         Self(u128::from_be_bytes(self.0).wrapping_add(1).to_be_bytes())
     }
-
-    pub(crate) const fn previous_occurrence(self) -> Self {
-        Self(u128::from_be_bytes(self.0).wrapping_sub(1).to_be_bytes())
-    }
 }
 
 /// The kind of an event. Events of different kinds get different identifiers, even if they have the

@@ -86,8 +86,9 @@ pub(crate) fn buffered_events(
         if peer_delivers || !is_own || local_records::is_last_committed(cx, &accept) {
             continue;
         }
-        // The id follows from the session epoch, which the log chooses for a restarted device.
-        if cx.mac.may_follow_reset(&accept) {
+        // The id follows from the session epoch. If a device may restart its counter, only the log
+        // knows the epoch: it depends on what the other side has heard.
+        if device.is_some_and(|device| device.skip_f_cnt_check) {
             page.skipped += 1;
         } else if let Some(record) = provisional::record_of(cx, &accept) {
             let (decoded, awaits_codec) = (accept.decoded, accept.awaits_codec);

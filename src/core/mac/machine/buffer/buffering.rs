@@ -561,18 +561,6 @@ impl Mac {
         later.filter_map(|(at, uplink)| Some((at, uplink.primary, decode(&uplink.frame)?)))
     }
 
-    /// Returns whether a buffered uplink may follow a restart of its device: it or an earlier one
-    /// has a used counter, or an earlier one has the same bytes.
-    #[must_use]
-    pub fn may_follow_reset(&self, accept: &AcceptUplink) -> bool {
-        let id = FrameId::of(accept);
-        let same_bytes = FrameId { digest: id.digest.previous_occurrence(), ..id };
-        let lowest = self.buffer.lowest_of_session(id).and_then(|one| decode(&one.frame));
-        accept.f_cnt_reset
-            || self.buffer.get(&same_bytes).is_some()
-            || lowest.is_some_and(|one| one.f_cnt_reset && one.received_at < accept.received_at)
-    }
-
     /// Returns statistics about the uplinks that are buffered until the cluster can commit them.
     #[must_use]
     pub fn buffer_stats(&self) -> crate::machine::BufferStats {

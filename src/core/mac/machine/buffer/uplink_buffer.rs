@@ -290,12 +290,6 @@ impl UplinkBuffer {
         self.times.range(..(dev_eui, to)).next_back().is_some_and(|last| *last > (dev_eui, from))
     }
 
-    /// Returns the buffered uplink with the lowest frame counter in the session of this one.
-    pub(crate) fn lowest_of_session(&self, id: FrameId) -> Option<&BufferedUplink> {
-        let start = FrameId { f_cnt: 0, digest: Digest([0; 16]), ..id };
-        self.frames.range(start..=id).next().map(|(_, uplink)| uplink)
-    }
-
     /// Finds the last buffered uplink with the bytes of this one, and returns its digest and time.
     pub(crate) fn last_occurrence(&self, id: FrameId) -> Option<(Digest, WallTime)> {
         let mut end = id;

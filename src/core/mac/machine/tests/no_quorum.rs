@@ -396,16 +396,3 @@ fn a_request_that_needs_the_log_does_not_hold_back_the_ack() {
     world.run_to(9_000);
     assert_eq!(&world.downlinks()[1].2[10..12], "a0", "ADR, ACK and no FOpts");
 }
-
-#[test]
-fn uplinks_follow_a_buffered_reset_also_when_their_counters_are_new_again() {
-    let mut world = World::cut_off();
-    world.device().skip_f_cnt_check = true;
-    for (millis, f_cnt) in [(6_000, 11), (60_000, 0), (90_000, 12)] {
-        world.hear_868(millis, &plain_up(f_cnt));
-        world.run_to(millis + 3_000);
-    }
-    let buffered = world.mac.buffered_after(None);
-    let follow: Vec<_> = buffered.map(|(.., one)| world.mac.may_follow_reset(&one)).collect();
-    assert_eq!(follow, [false, true, true]);
-}
