@@ -4,7 +4,7 @@
 
 use lorawan::{MacCommand as _, UplinkMacCommand};
 use mac::transition::{note_device_mode, note_gateways};
-use mac::{AcceptUplink, SessionEpoch};
+use mac::{AcceptUplink, DeviceSession, SessionEpoch};
 
 use crate::State;
 use crate::apply::{Applied, Change};
@@ -30,8 +30,13 @@ impl State {
             }
             let session = device.sessions_mut().find(|one| one.epoch == epoch);
             let Some(session) = session.filter(|one| one.mac_version.is_1_1()) else { return };
+            let mode = |one: &DeviceSession| one.link.as_ref().and_then(|link| link.device_mode);
+            let before = mode(session);
             note_device_mode(session, &[command]);
-            note_gateways(session, &profile.mac, uplink);
+            // Otherwise the gateways of a newer uplink stay.
+            if mode(session) != before || session.uplink.last == Some(f_cnt) {
+                note_gateways(session, &profile.mac, uplink);
+            }
             device.local_queues.get_or_insert_default().mode_from = Some((epoch, f_cnt));
         });
         applied.changes.push(Change::DeviceQueue(dev_eui));
