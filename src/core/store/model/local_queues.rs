@@ -1,6 +1,6 @@
 //! What the log remembers of a device that has local downlinks.
 
-use clock::WallTime;
+use clock::{Duration, WallTime};
 use mac::{LocalQueue, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
@@ -8,6 +8,9 @@ use super::{Device, ItemState};
 use crate::Id;
 
 const REMEMBERED_MAX: usize = 32;
+/// Items with one id that are created this close together are one downlink, which an application
+/// has repeated. Later, the id may be used for a new one.
+const REPEATED_WITHIN: Duration = Duration::from_mins(10);
 
 /// The latest queues and frame counters of a device, the oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -54,6 +57,14 @@ impl Device {
     /// See [`LocalQueues::sent`].
     pub fn sent_items(&self) -> impl Iterator<Item = (Id, u8, WallTime)> {
         self.local_queues.iter().flat_map(|all| &all.sent).copied()
+    }
+
+    /// Returns whether an item repeats one that the log has sent.
+    #[must_use]
+    pub fn repeats_sent_item(&self, id: Id, created_at: WallTime) -> bool {
+        self.sent_items().any(|(sent, _, at)| {
+            sent == id && at.max(created_at).since(at.min(created_at)) <= REPEATED_WITHIN
+        })
     }
 
     pub(crate) fn note_sent_item(&mut self, id: Id) {

@@ -102,3 +102,18 @@ fn only_a_profile_with_local_downlinks_gets_a_full_range_for_a_quiet_device() {
         assert_eq!(log.session().n_f_cnt_down.range.map(|one| one.hi - one.lo), Some(length));
     }
 }
+
+#[test]
+fn a_local_item_may_use_the_id_of_one_that_was_sent_long_before() {
+    for (seconds, waiting) in [(5, 0), (3_600, 1)] {
+        let mut log = with_local_downlinks();
+        log.done(enqueue(item(1, false, 1)));
+        log.propose(accept(uplink(8)));
+        frames::plan(&mut log);
+        log.done(Command::FlushQueue(DEVICE));
+        log.pass(seconds);
+        let items = vec![local(&log, 1, LocalState::Queued)];
+        log.done(hand_over(log.device().created_at, items));
+        assert_eq!(log.device().queue.len(), waiting, "after {seconds} s");
+    }
+}

@@ -146,9 +146,13 @@ fn enqueue(
     item: &QueueItem,
 ) -> Result<(), Refusal> {
     State::check_item(item)?;
-    let mut logged = cx.state.device(queue.dev_eui).into_iter().flat_map(|one| &one.queue);
+    let created_at = edit_time(cx, now, queue.dev_eui);
+    let is_logged = cx.state.device(queue.dev_eui).is_some_and(|device| {
+        device.queue.iter().any(|one| one.id == item.id)
+            || device.repeats_sent_item(item.id, created_at)
+    });
     let mut local = cx.mac.local_queues().of(queue.dev_eui).flat_map(|one| &one.items);
-    if logged.any(|one| one.id == item.id) || local.any(|one| one.content.item_id == item.id.0) {
+    if is_logged || local.any(|one| one.content.item_id == item.id.0) {
         return Err(Refusal::AlreadyExists(format!("queue item {}", item.id)));
     }
     // The item's own message comes before it.
@@ -158,7 +162,7 @@ fn enqueue(
     let QueueItem { id, f_port, confirmed, data, encrypted_f_cnt, expires_at, .. } = item.clone();
     queue.items.push(LocalItem {
         content: AssignedItem { item_id: id.0, f_port, confirmed, data, encrypted_f_cnt },
-        created_at: edit_time(cx, now, queue.dev_eui),
+        created_at,
         expires_at,
         state: LocalState::Queued,
         attempts: Vec::new(),

@@ -115,14 +115,15 @@ fn is_overtaken(old: &QueueItem, local: &LocalQueue) -> bool {
 /// Returns whether a local item that still waits would undo a command that the log has sent.
 fn is_outdated(device: &Device, local: &LocalItem) -> bool {
     local.state == LocalState::Queued
-        && !is_known(device, Id(local.content.item_id))
+        && !is_known(device, local)
         && device
             .sent_items()
             .any(|(_, port, at)| port == local.content.f_port && at > local.created_at)
 }
 
-fn is_known(device: &Device, id: Id) -> bool {
-    device.queue.iter().any(|one| one.id == id) || device.sent_items().any(|(sent, ..)| sent == id)
+fn is_known(device: &Device, local: &LocalItem) -> bool {
+    let id = Id(local.content.item_id);
+    device.queue.iter().any(|one| one.id == id) || device.repeats_sent_item(id, local.created_at)
 }
 
 /// Records the counters that an item has used, and writes its `txack` events.
@@ -153,7 +154,7 @@ fn note_attempts(device: &mut Device, events: &mut EventWriter<'_>, item: &Local
 /// Puts an item into the device's queue, if it can go on there. Returns false if it ends.
 fn enter_queue(device: &mut Device, local: &LocalItem) -> bool {
     let item = QueueItem::from(local);
-    let is_known = is_known(device, item.id);
+    let is_known = is_known(device, local);
     let has_room = !is_known && device.queue.len() < DEVICE_QUEUE_MAX;
     if local.state == LocalState::Queued {
         let is_before =
