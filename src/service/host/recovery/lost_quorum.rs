@@ -7,6 +7,7 @@
 //! operator's request to recover is saved on disk before the restart. If the node crashes while
 //! switching clusters, it simply tries again at the next boot.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use backend::ApiError;
@@ -173,6 +174,11 @@ async fn probe<W: World>(
     }
 }
 
+/// Returns whether more than half of the voters are among the members that are `alive`.
+fn is_majority(voters: &BTreeSet<u64>, alive: &BTreeSet<u64>) -> bool {
+    voters.intersection(alive).count() > voters.len() / 2
+}
+
 impl<W: World> MembershipApi<W> {
     /// Starts the recovery of this node after its cluster has lost its majority.
     ///
@@ -221,11 +227,10 @@ impl<W: World> MembershipApi<W> {
         });
         let others = with_disks.await.ok_or("the node is stopping")?;
         let looked = join_all(others.iter().map(|other| probe(peers, other, &request))).await;
-        let is_voter = |(other, found): &(&Contact, &Option<MemberProbe>)| {
-            matches!(found, Some(MemberProbe::Survivor(_))) && voters.contains(&other.raft_id)
-        };
-        let alive = 1 + others.iter().zip(&looked).filter(is_voter).count();
-        if alive > voters.len() / 2 {
+        let survivors = others.iter().zip(&looked).filter_map(|(other, found)| {
+            matches!(found, Some(MemberProbe::Survivor(_))).then_some(other.raft_id)
+        });
+        if is_majority(&voters, &survivors.chain([own]).collect()) {
             return Err(HAS_MAJORITY.to_owned());
         }
         for (other, found) in others.iter().zip(looked) {
@@ -261,5 +266,18 @@ impl<W: World> MembershipApi<W> {
             ));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_learner_does_not_count_towards_a_majority() {
+        let voters = BTreeSet::from([1, 2, 3]);
+        assert!(is_majority(&voters, &BTreeSet::from([1, 3])));
+        assert!(!is_majority(&voters, &BTreeSet::from([1, 4])));
+        assert!(!is_majority(&BTreeSet::from([1]), &BTreeSet::from([2])));
     }
 }
