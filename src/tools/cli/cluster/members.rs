@@ -12,8 +12,6 @@ use crate::print::{Printer, cells, clean, table_lines};
 
 /// The interval at which `tern cluster log --follow` asks for new lines.
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
-/// The prefix of the refusal of a removal while no leader is known.
-const NO_QUORUM: &str = "Without a quorum";
 
 /// Formats `used` as a percentage of `total`, unless that is 0.
 fn percent(used: u64, total: u64) -> Option<String> {
@@ -165,16 +163,14 @@ pub(crate) fn preview(
     out: &Printer,
 ) -> Result<(), CliError> {
     let since = Instant::now();
-    let reply = loop {
-        let reply = client.call(ops::PreviewMember(member.clone()))?;
-        // The removal itself would wait for an election, too.
-        let lacks_leader =
-            matches!(action, Action::Remove) && reply.remove.refusal.starts_with(NO_QUORUM);
-        if !lacks_leader || since.elapsed() >= super::LEADER_KNOWN_WITHIN {
-            break reply;
-        }
+    // The removal itself would wait for an election, too.
+    while matches!(action, Action::Remove)
+        && since.elapsed() < super::LEADER_KNOWN_WITHIN
+        && !client.call(ops::GetCluster)?.quorum
+    {
         std::thread::sleep(super::CHECK_EVERY);
-    };
+    }
+    let reply = client.call(ops::PreviewMember(member))?;
     let (preview, json) = match action {
         Action::Drain => (&reply.drain, &reply.json["drain"]),
         Action::Remove => (&reply.remove, &reply.json["remove"]),
