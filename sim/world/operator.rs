@@ -459,7 +459,7 @@ impl Operator {
         let fact =
             Fact::Queued { node, device, payload: payload_copy, confirmed, since, outcome: answer };
         self.record.fact("oper", &text, fact);
-        if let (true, Ok(Outcome::Created(made))) = (repents, result) {
+        if let (true, Ok(Outcome::Enqueued(made))) = (repents, result) {
             sleep_virtual(pause).await;
             let cancel =
                 Operation::from(ops::CancelItem { device: dev_eui.to_string(), item: made.id });

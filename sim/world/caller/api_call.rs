@@ -282,7 +282,7 @@ fn queue_response(input: &QueueInput, reply: CallResult) -> Option<QueueOutput> 
         }
     };
     let reads = *input == QueueInput::List;
-    if let (false, Outcome::Empty(_) | Outcome::Created(_)) = (reads, &outcome) {
+    if let (false, Outcome::Empty(_) | Outcome::Enqueued(_)) = (reads, &outcome) {
         return Some(O::Done);
     }
     if let (true, Outcome::Queue(queue)) = (reads, &outcome)

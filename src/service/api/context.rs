@@ -332,7 +332,7 @@ pub(super) fn only<'a, T>(
 
 /// Builds the response that returns a newly created object's ID.
 pub(super) fn created(id: Id) -> Created {
-    Created { id: id.to_string(), local: None }
+    Created { id: id.to_string() }
 }
 
 /// The error for an object that does not exist or that the caller is not allowed to see.

@@ -94,8 +94,7 @@ impl<'t> Bodies<'t> {
         fill(&mut value, super::tag(route.path));
         assert_eq!(self.described.misfit(schema, &value), None, "{}", title(route));
         let tree = Tree::of_value(&value, &|fields| self.sort(fields));
-        let is_id = value.as_object().is_some_and(|fields| fields.keys().eq(["id"]));
-        self.add(title(route), "answers", tree, if is_id { &Value::Null } else { &sample });
+        self.add(title(route), "answers", tree, &sample);
     }
 
     fn sort(&self, fields: &mut [(String, Tree)]) {
@@ -220,10 +219,6 @@ fn fill(value: &mut Value, of: &str) {
             *value = events::item();
         }
         Value::Object(fields) => {
-            // With a quorum, a new object is answered with its id alone.
-            if fields.keys().eq(["id", "local"]) {
-                fields.remove("local");
-            }
             for (name, value) in fields {
                 let exact = RESPONSES.iter().find(|(known, _)| *known == format!("{of}.{name}"));
                 let found = exact.or_else(|| RESPONSES.iter().find(|(known, _)| known == name));

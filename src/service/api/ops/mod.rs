@@ -162,6 +162,7 @@ outcomes! {
         Activation(wire::ActivationDetails),
         DevAddr(wire::RandomDevAddr),
         NextFCntDown(wire::NextFCntDown),
+        Enqueued(wire::Enqueued),
         Queue(wire::QueueItems),
         MulticastGroups(List<wire::MulticastGroupListItem>),
         MulticastEnqueued(wire::MulticastEnqueued),

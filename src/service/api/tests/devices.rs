@@ -212,7 +212,7 @@ fn a_queue_holds_what_was_asked_and_refuses_what_no_frame_carries() {
     let first = world.ok(ops::Enqueue { item: empty_object, flush: false });
     let queue = world.ok(ops::GetQueue { device: EUI.into(), count_only: false });
     assert_eq!(queue["totalCount"], 1);
-    assert_eq!(queue["result"][0]["id"], first["id"]);
+    assert_eq!(first, json!({"id": queue["result"][0]["id"]}));
     assert_eq!(queue["result"][0]["data"], "AQI=");
     world.ok(ops::Enqueue { item: item(11, ""), flush: true });
     let queue = world.ok(ops::GetQueue { device: EUI.into(), count_only: false });

@@ -252,6 +252,18 @@ pub struct QueueItem {
     pub local: Option<String>,
 }
 
+/// The response to a request that queues a downlink.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Enqueued {
+    /// UUID of the downlink.
+    pub id: String,
+    /// Only for a downlink that a node without a quorum has taken, and that the cluster does not
+    /// know yet: `SENDABLE` if the node can send it, and otherwise `WAITS_FOR_QUORUM`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local: Option<String>,
+}
+
 /// The downlink queue of a device. The first downlink in the queue is sent first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]

@@ -75,7 +75,7 @@ pub use choices::{DeviceTag, DeviceTags, IdAndName, ProfilesInUse, RegionInfo, R
 pub use codec::{CodecResult, CodecSubject, CodecTrial, Redecode, RedecodeReport};
 pub use device::{
     ActivationDetails, Device, DeviceActivation, DeviceDetails, DeviceKeys, DeviceKeysDetails,
-    DeviceListItem, DeviceStatus, NextFCntDown, QueueItem, QueueItems, RandomDevAddr,
+    DeviceListItem, DeviceStatus, Enqueued, NextFCntDown, QueueItem, QueueItems, RandomDevAddr,
     RejoinRequest,
 };
 pub use device_batch::{BatchReport, DevicesDelete, DevicesMove, RefusedDevice};
@@ -140,10 +140,6 @@ pub struct Empty {}
 pub struct Created {
     /// UUID of the new object.
     pub id: String,
-    /// Only for a downlink that a node without a quorum has taken, and that the cluster does not
-    /// know yet: `SENDABLE` if the node can send it, and otherwise `WAITS_FOR_QUORUM`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub local: Option<String>,
 }
 
 /// One page of a list.

@@ -10,11 +10,11 @@ use store::model::{ItemState, QueueItem};
 use store::{Command, Feature, Id, Lifetime, Reply};
 
 use crate::ApiError;
-use crate::context::{RequestContext, created, missing};
+use crate::context::{RequestContext, missing};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
 use crate::ops::profiles::codecs::object_of_wire;
-use crate::wire::{self, Created, Empty, QueueItems};
+use crate::wire::{self, Empty, Enqueued, QueueItems};
 
 /// Maximum length of the application payload of a downlink in bytes. This limit is called `N` in
 /// the LoRaWAN Regional Parameters. N never exceeds 242 bytes, in any region or at any data rate.
@@ -40,20 +40,20 @@ pub struct Enqueue {
         Ok(Self { item, flush: params.part("flushQueue")? })
     },
 })]
-async fn enqueue(cx: RequestContext, call: Enqueue) -> ApiResult<Created> {
+async fn enqueue(cx: RequestContext, call: Enqueue) -> ApiResult<Enqueued> {
     let Enqueue { mut item, flush } = call;
     let device = cx.device_to_change(&item.dev_eui)?;
     let item = match object_of_wire(item.object.take())? {
         Some(object) => cx.encoded_item(device, item, object).await?,
         None => cx.item_of_wire(item)?,
     };
-    let (dev_eui, id) = (device.dev_eui, item.id);
+    let (dev_eui, id) = (device.dev_eui, item.id.to_string());
     let mut commands = Vec::from_iter(flush.then_some(Command::FlushQueue(dev_eui)));
     commands.push(Command::Enqueue { dev_eui, item });
     let Reply::Local(can_send) = cx.commit_with_reply(commands).await? else {
-        return Ok(created(id));
+        return Ok(Enqueued { id, local: None });
     };
-    Ok(Created { local: Some(local_text(can_send)), ..created(id) })
+    Ok(Enqueued { id, local: Some(local_text(can_send)) })
 }
 
 fn local_text(can_send: bool) -> String {

@@ -36,7 +36,7 @@ async fn create_channel_plan(
         return Err(ApiError::AlreadyExists(format!("there is a plan `{}` already", other.name)));
     }
     let value = plan_of_wire(*plan)?;
-    let created = Created { id: value.name.clone(), local: None };
+    let created = Created { id: value.name.clone() };
     let put = Put { must_exist: Some(false), value };
     cx.commit([Command::PutChannelPlan(Box::new(put))]).await?;
     Ok(created)
