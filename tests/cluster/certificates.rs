@@ -83,6 +83,8 @@ fn a_node_joins_only_with_a_good_certificate_and_needs_no_restart_for_it() {
         let said = refused(node, &["cluster", "join", other]);
         assert!(said.contains("n2@127.0.0.1 shows none"), "{said}");
     }
+    let said = refused(&n2, &["cluster", "join", &first]);
+    assert!(said.contains("cert.pem has expired on 2021-01-01"), "{said}");
     eventually("the expiry is reported", SOON, || {
         let (_, members) = n2.call("GET", "/api/v1/cluster/members", "");
         members.to_string().contains(r#""certificateExpiresAt":"2021-01-01"#).then_some(())

@@ -348,6 +348,10 @@ impl World for RealWorld {
         self.peer_tls().map(PeerTls::name)
     }
 
+    fn certificate_flaw(&self) -> Option<String> {
+        self.peer_policy.as_ref()?.tls().flaw()
+    }
+
     fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
         self.folder.as_ref().map_or(Ok(None), |folder| folder.read_state_file(what))
     }

@@ -186,6 +186,11 @@ pub trait World: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Returns why this process cannot use the certificate that its settings name.
+    fn certificate_flaw(&self) -> Option<String> {
+        None
+    }
+
     /// Reads one of the small files that [`World::write_state_file`] writes. Returns `None` if the
     /// file does not exist.
     ///

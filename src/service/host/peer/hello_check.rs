@@ -4,7 +4,7 @@ use cluster::identity::NodeKey;
 
 use super::processes::ProcessRejection;
 use super::{Peers, SAME_NODE};
-use crate::env::net::PeerClaim;
+use crate::env::net::{NO_CERTIFICATE, PeerClaim};
 use crate::env::world::World;
 use crate::peer::message::{Hello, HelloResponse};
 
@@ -50,6 +50,15 @@ impl<W: World> Peers<W> {
             });
         }
         Ok(())
+    }
+
+    /// Adds the cause to a peer's refusal for lack of a certificate. The peer cannot know it,
+    /// because this node does not show a certificate that it cannot use.
+    pub(crate) fn explain_refusal(&self, why: String) -> String {
+        match self.world().certificate_flaw().filter(|_| why.contains(NO_CERTIFICATE)) {
+            Some(flaw) => format!("this node cannot use its certificate: {flaw}. {why}"),
+            None => why,
+        }
     }
 
     /// Decides whether to accept a connecting node, and returns the response to that node's

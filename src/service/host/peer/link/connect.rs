@@ -202,7 +202,7 @@ impl<W: World> Shared<W> {
             Some(HelloResponse::Removed { raft_id }) if ours.raft_id == Some(raft_id) => {
                 Err(Failure::Removed)
             }
-            Some(HelloResponse::Refused(why)) => Err(refused(&why)),
+            Some(HelloResponse::Refused(why)) => Err(refused(&self.peers.explain_refusal(why))),
             Some(HelloResponse::RolledBack(why)) => {
                 self.peers.note_rolled_back(&why);
                 Err(text(&why))
