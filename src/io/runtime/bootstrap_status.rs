@@ -3,7 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use api::wire::DiscoveryAttempt;
+use api::wire::{DiscoveryAttempt, NodeState};
+use host::health::readiness;
 use host::membership::bootstrap::BootstrapMode;
 
 use crate::config::ClusterSettings;
@@ -31,6 +32,16 @@ pub(crate) fn why_waiting(settings: &ClusterSettings) -> Option<String> {
     })?;
     let named: String = attempts.iter().filter_map(advice).take(NAMED_MAX).collect();
     Some(format!("this node has no cluster yet: {general}{named}"))
+}
+
+/// Returns why a node that has not tried any address is not ready.
+pub(crate) fn why_starting(mode: &BootstrapMode) -> &'static str {
+    match mode {
+        BootstrapMode::Alone => "this node is starting: it opens its data folder",
+        BootstrapMode::Seeds(_) | BootstrapMode::Join(_) | BootstrapMode::Discover { .. } => {
+            readiness::reason(NodeState::Forming)
+        }
+    }
 }
 
 /// Returns a sentence about an address that keeps the node waiting.
@@ -63,5 +74,16 @@ pub(crate) async fn log_waiting(settings: &ClusterSettings) -> Infallible {
             tracing::warn!(reason, "not ready yet");
         }
         pause = pause.saturating_mul(2);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_single_server_does_not_say_that_it_waits_for_other_nodes() {
+        assert!(!why_starting(&BootstrapMode::Alone).contains("cluster.join"));
+        assert!(why_starting(&BootstrapMode::Join(Vec::new())).contains("cluster.join"));
     }
 }

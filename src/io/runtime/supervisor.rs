@@ -12,14 +12,13 @@ use api::wire::{Health, MembershipResponse, NodeState};
 use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture, join};
-use host::health::readiness;
 use host::service::{self, StartError, StopReason};
 use reports::metrics::catalog::READY;
 use secrets::Secret;
 
 use crate::backup::history::take_waiting;
 use crate::backup::take::{BackupOptions, Chunks, take};
-use crate::bootstrap_status::{log_waiting, why_waiting};
+use crate::bootstrap_status::{log_waiting, why_starting, why_waiting};
 use crate::config::ServeSettings;
 use crate::data_folder::DataFolder;
 use crate::last_seen::LastSeen;
@@ -90,7 +89,7 @@ impl Supervisor {
             let state = NodeState::Forming;
             let usual = || {
                 let why = why_waiting(&self.settings.cluster);
-                why.unwrap_or_else(|| readiness::reason(state).to_owned())
+                why.unwrap_or_else(|| why_starting(&self.settings.cluster.beginning).to_owned())
             };
             let reason = Some(waits).filter(|why| !why.is_empty()).unwrap_or_else(usual);
             return Ok(Outcome::Health(Health { state, reason, ..Health::default() }));

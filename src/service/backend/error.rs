@@ -72,8 +72,8 @@ pub enum Unavailable {
     Starting,
     /// The node is not a member of a cluster yet.
     #[error(
-        "the node is starting and waits for the nodes that cluster.join or cluster.static.seeds \
-         names, or that discovery finds: `tern discovery status` shows who does not answer"
+        "the node is starting: try again in a moment. If it is to join other nodes, `tern \
+         discovery status` shows who does not answer"
     )]
     Bootstrapping,
     /// The node has detected that its data folder is a copy or is out of date. The node stays out
