@@ -167,8 +167,12 @@ impl Broker {
         let origin = (stored.publisher.as_str(), stored.topic.as_str());
         let is_outdated = stored.qos == 0
             && self.retained.unstored.overtake(view.now.instant, origin, view.state.time());
-        if self.retained.committed(view.state.applied_index(), request, stored) && !is_outdated {
-            self.deliver_stored(view, stored);
+        if self.retained.committed(view.state.applied_index(), request, stored) {
+            if is_outdated {
+                self.count_dropped(1);
+            } else {
+                self.deliver_stored(view, stored);
+            }
         }
         self.forward_copy(view, request, stored);
         self.release_queued(view, request, &stored.topic);
