@@ -110,7 +110,7 @@ fn a_local_item_may_use_the_id_of_one_that_was_sent_long_before() {
         log.done(enqueue(item(1, false, 1)));
         log.propose(accept(uplink(8)));
         frames::plan(&mut log);
-        log.done(Command::FlushQueue(DEVICE));
+        log.done(frames::tx_ack(5, 1, Some(lorawan::TxStatus::Ok)));
         log.pass(seconds);
         let items = vec![local(&log, 1, LocalState::Queued)];
         log.done(hand_over(log.device().created_at, items));

@@ -188,7 +188,7 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
     ("node.events", "[4200, 4712]"),
     ("expiresAt", r#""2026-11-21T12:00:00Z""#),
     ("expiresInSeconds", "null"),
-    ("local", "null"),
+    ("local", r#""SENDABLE""#),
     ("fCntDown", "12"),
     ("fCntUp", "11"),
     ("fNwkSIntKey", r#""00112233445566778899aabbccddeeff""#),
