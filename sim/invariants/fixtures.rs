@@ -310,6 +310,7 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
         repeats: None,
         decoded: None,
         awaits_codec: false,
+        acked_item: None,
     }))
 }
 

@@ -104,6 +104,7 @@ pub(crate) fn uplink(f_cnt: u32, digest: u8) -> AcceptUplink {
         repeats: None,
         decoded: None,
         awaits_codec: false,
+        acked_item: None,
     }
 }
 

@@ -65,8 +65,8 @@ pub use machine::{
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;
 pub use proposal::{
-    AcceptJoin, AcceptUplink, AssignedItem, Decoded, JoinReply, MissingMetadata, PlanDownlink,
-    PlanReply, Reception, RecordTxAck, Rejoin, RequestId, UplinkReply,
+    AcceptJoin, AcceptUplink, AckedItem, AssignedItem, Decoded, JoinReply, MissingMetadata,
+    PlanDownlink, PlanReply, Reception, RecordTxAck, Rejoin, RequestId, UplinkReply,
 };
 pub use radio_settings::{
     AdrBackOff, AdrSettings, ClassBSettings, PlanName, RadioSettings, RejoinParams, TxParams,

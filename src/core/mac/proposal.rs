@@ -218,6 +218,21 @@ pub struct AcceptUplink {
     #[n(24)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub awaits_codec: bool,
+    /// With local downlinks, the item of the log that this uplink or an earlier buffered one has
+    /// acknowledged. The ACK bit is of no use if uplinks are committed late or out of order.
+    #[n(25)]
+    pub acked_item: Option<AckedItem>,
+}
+
+/// A confirmed downlink that a node has heard the device acknowledge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AckedItem {
+    /// Identifies the queue item.
+    #[n(0)]
+    pub item_id: [u8; 16],
+    /// The counter of its frame.
+    #[n(1)]
+    pub f_cnt_down: u32,
 }
 
 /// What a payload codec has made of an uplink. It goes through the log, because a script need not

@@ -148,6 +148,7 @@ impl Script<'_> {
             repeats: None,
             decoded: None,
             awaits_codec: false,
+            acked_item: None,
         }))
     }
 

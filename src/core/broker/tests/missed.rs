@@ -145,6 +145,7 @@ fn uplink(f_cnt: u32) -> Command {
         repeats: None,
         decoded: None,
         awaits_codec: false,
+        acked_item: None,
     }))
 }
 

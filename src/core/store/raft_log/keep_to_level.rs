@@ -24,6 +24,7 @@ impl Command {
                 uplink.repeats.take_if(|_| lacks(Feature::ChannelPlans));
                 uplink.decoded.take_if(|_| lacks(Feature::Codecs));
                 uplink.awaits_codec &= !lacks(Feature::HeldEvents);
+                uplink.acked_item.take_if(|_| lacks(Feature::LocalDownlinks));
                 uplink.f_cnt_reset &= !lacks(Feature::FCntResetDetection);
                 strip(&mut uplink.receptions);
             }

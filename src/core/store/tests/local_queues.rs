@@ -117,3 +117,17 @@ fn a_local_item_may_use_the_id_of_one_that_was_sent_long_before() {
         assert_eq!(log.device().queue.len(), waiting, "after {seconds} s");
     }
 }
+
+#[test]
+fn an_uplink_that_overtakes_a_buffered_ack_reports_the_item_as_acknowledged() {
+    let mut log = with_local_downlinks();
+    log.done(enqueue(item(1, true, 1)));
+    log.propose(accept(uplink(8)));
+    frames::plan(&mut log);
+    let acked_item = Some(mac::AckedItem { item_id: id(1).0, f_cnt_down: 5 });
+    let (_, newer) = log.propose(accept(AcceptUplink { acked_item, ..uplink(10) }));
+    assert_eq!(frames::kinds(&newer), ["ack", "up"]);
+    assert!(matches!(newer.events[0].event, crate::Event::Ack { acknowledged: true, .. }));
+    let late = AcceptUplink { acked_item, ack: true, late: true, ..uplink(9) };
+    assert_eq!(frames::kinds(&log.propose(accept(late)).1), ["up"]);
+}

@@ -382,6 +382,7 @@ fn uplink(f_cnt: u32) -> AcceptUplink {
         repeats: None,
         decoded: None,
         awaits_codec: false,
+        acked_item: None,
     }
 }
 

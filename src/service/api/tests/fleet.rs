@@ -87,6 +87,7 @@ impl Fixture {
             repeats: None,
             decoded: None,
             awaits_codec: false,
+            acked_item: None,
         })));
     }
 

@@ -7,7 +7,7 @@ use lorawan::{DevEui, GatewayEui, MacCommand as _, UplinkMacCommand};
 
 use crate::machine::views::{Devices, SessionView};
 use crate::transition::{GATEWAYS_MAX, is_class_c, note_device_mode};
-use crate::{AcceptUplink, ClassBCState, DeviceSession, SessionEpoch};
+use crate::{AcceptUplink, AckedItem, ClassBCState, DeviceSession, SessionEpoch};
 
 /// Beyond this number one device is forgotten until its next uplink.
 const DEVICES_MAX: usize = 131_072;
@@ -20,6 +20,7 @@ struct LastUplink {
     gateways: Vec<GatewayEui>,
     /// The latest DeviceModeInd of the session, with the counter of its uplink.
     mode: Option<(u32, UplinkMacCommand)>,
+    acked_item: Option<AckedItem>,
 }
 
 /// The last buffered uplink of each device. A restart rebuilds it from the buffer.
@@ -48,7 +49,12 @@ impl LastUplinks {
                 gateways.push(reception.gateway);
             }
         }
-        self.0.insert(dev_eui, LastUplink { epoch, f_cnt, at, gateways, mode });
+        let acked_item = uplink.acked_item;
+        self.0.insert(dev_eui, LastUplink { epoch, f_cnt, at, gateways, mode, acked_item });
+    }
+
+    pub(super) fn acked_item(&self, dev_eui: DevEui) -> Option<AckedItem> {
+        self.0.get(&dev_eui)?.acked_item
     }
 
     /// Returns the session that a device has, and a copy that follows its buffered uplinks.

@@ -10,10 +10,10 @@ use crate::machine::effect::Effect;
 use crate::machine::flow::{Body, Flow, Stage};
 use crate::machine::send::outgoing::Outgoing;
 use crate::machine::views::{Devices, SessionView};
-use crate::transition::{ItemState, windows_last};
+use crate::transition::{ItemState, QueueItem, windows_last};
 use crate::{
-    AcceptUplink, AssignedItem, DeviceClass, DeviceSession, LocalAttempt, LocalItem, LocalQueue,
-    LocalState, NodeId, QueueKey, RecordTxAck,
+    AcceptUplink, AckedItem, AssignedItem, DeviceClass, DeviceSession, LocalAttempt, LocalItem,
+    LocalQueue, LocalState, NodeId, QueueKey, RecordTxAck,
 };
 
 /// How long an uplink with an acknowledgement waits for the hand-over of its item.
@@ -97,8 +97,9 @@ impl Mac {
     /// Returns whether the log can take over a queue now. With an item in flight it must have the
     /// buffered uplinks first, or it would take an older one for the answer to that item.
     pub fn may_freeze(&self, now: WallTime, devices: &impl Devices, queue: &LocalQueue) -> bool {
+        let was_sent = |item: &QueueItem<'_>| item.state != ItemState::Queued || item.timeouts > 0;
         let is_in_flight = queue.items.iter().any(|item| item.state == LocalState::InFlight)
-            || devices.queue(queue.dev_eui).iter().any(|item| item.state != ItemState::Queued);
+            || devices.queue(queue.dev_eui).iter().any(was_sent);
         let lacks_uplinks = is_in_flight && self.buffer.has_device(queue.dev_eui);
         !lacks_uplinks && !queue.items.iter().any(|item| item.awaits_report(now))
     }
@@ -203,21 +204,56 @@ impl Mac {
         waits
     }
 
-    /// Lets an uplink settle the last confirmed local item. It then loses its ACK bit, which the
-    /// log would apply to an item of its own.
+    /// Decides what an uplink acknowledges, if its device has local downlinks.
     pub(crate) fn note_local_uplink(
         &mut self,
         now: Now,
         devices: &impl Devices,
         uplink: &mut AcceptUplink,
     ) {
-        let AcceptUplink { dev_eui, session_epoch: epoch, f_cnt, .. } = *uplink;
+        let AcceptUplink { dev_eui, session_epoch: epoch, .. } = *uplink;
         if !self.local.has(dev_eui) && !devices.has_local_downlinks(dev_eui) {
             return;
         }
         let Some(view) = devices.session(dev_eui, epoch) else { return };
         self.track_ahead(dev_eui, view.session);
         self.class_b_c.hold(now.instant, dev_eui, windows_last(view.session));
+        self.settle_local_item(now, devices, &view, uplink);
+        uplink.acked_item = self.acked_item(devices, &view, uplink);
+    }
+
+    /// See [`AcceptUplink::acked_item`].
+    fn acked_item(
+        &self,
+        devices: &impl Devices,
+        view: &SessionView<'_>,
+        uplink: &AcceptUplink,
+    ) -> Option<AckedItem> {
+        let AcceptUplink { dev_eui, f_cnt, ack, .. } = *uplink;
+        let is_current = devices
+            .current_session(dev_eui)
+            .is_some_and(|one| one.session.epoch == view.session.epoch);
+        let acks = ack && is_current && view.session.uplink.last < Some(f_cnt);
+        let earlier =
+            self.last_uplinks.acked_item(dev_eui).filter(|_| self.buffer.has_device(dev_eui));
+        devices.queue(dev_eui).iter().find_map(|item| {
+            if acks && let ItemState::AwaitsAck { f_cnt_down, .. } = item.state {
+                return Some(AckedItem { item_id: item.id, f_cnt_down });
+            }
+            earlier.filter(|one| one.item_id == item.id)
+        })
+    }
+
+    /// Lets an uplink settle the last confirmed local item. It then loses its ACK bit, which the
+    /// log would apply to an item of its own.
+    fn settle_local_item(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        view: &SessionView<'_>,
+        uplink: &mut AcceptUplink,
+    ) {
+        let AcceptUplink { dev_eui, session_epoch: epoch, f_cnt, .. } = *uplink;
         // A frozen queue counts, too. The log takes whichever version reaches it first.
         let is_sent = |item: &LocalItem| item.content.confirmed && !item.attempts.is_empty();
         let mut queues = self.local.0.range_mut((dev_eui, 0)..=(dev_eui, u64::MAX));

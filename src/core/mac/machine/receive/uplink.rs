@@ -317,6 +317,7 @@ impl Mac {
             repeats: None,
             decoded: None,
             awaits_codec: false,
+            acked_item: None,
         };
         await_codec(devices, &mut accept);
         let VerifiedUplink { repeat, resets, .. } = verified;

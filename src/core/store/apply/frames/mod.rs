@@ -4,6 +4,7 @@ mod class_b_c;
 mod downlink;
 mod dropped_items;
 mod join;
+mod late_ack;
 mod late_device_mode;
 mod late_uplink;
 mod local_join;

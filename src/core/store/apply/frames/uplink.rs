@@ -105,16 +105,8 @@ impl State {
         if personalised && (device.pending_session.is_some() || !device.candidates().is_empty()) {
             self.retire_sessions(uplink.dev_eui);
         }
-        let time = FrameTime {
-            now: self.time(),
-            ticks: self.frame_ticks(),
-            horizon: self.gap_horizon().filter(|_| !planted_bugs::planted(Bug::GapsForgotten)),
-            eager_ranges: self.supports(Feature::EagerFCntRanges),
-            flushes_at_join: self.supports(Feature::FlushAtJoin),
-            follows_restarts: self.supports(Feature::AbpRestart),
-            serves_1_1: self.supports(Feature::LoRaWan1_1),
-            has_dialogue: self.supports(Feature::MacDialogue),
-        };
+        let time = self.frame_time();
+        self.follow_late_ack(uplink, applied);
         let queue = self.queue_of(uplink.dev_eui);
         let may_send =
             |gateway| self.gateway_access(gateway, uplink.dev_eui) == mac::GatewayAccess::Both;
@@ -157,6 +149,19 @@ impl State {
             None => {}
         }
         reply
+    }
+
+    fn frame_time(&self) -> FrameTime {
+        FrameTime {
+            now: self.time(),
+            ticks: self.frame_ticks(),
+            horizon: self.gap_horizon().filter(|_| !planted_bugs::planted(Bug::GapsForgotten)),
+            eager_ranges: self.supports(Feature::EagerFCntRanges),
+            flushes_at_join: self.supports(Feature::FlushAtJoin),
+            follows_restarts: self.supports(Feature::AbpRestart),
+            serves_1_1: self.supports(Feature::LoRaWan1_1),
+            has_dialogue: self.supports(Feature::MacDialogue),
+        }
     }
 
     fn write_uplink(&mut self, uplink: &AcceptUplink, accepted: &Accepted, applied: &mut Applied) {
