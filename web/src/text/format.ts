@@ -1,7 +1,11 @@
 // Numbers, sizes, times and bytes as people read them.
+import { leftToRight } from './direction.ts';
 
 const numbers = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 const fractions = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 });
+
+/** Compares names so that "Room 2" comes before "room 10". */
+export const naturalOrder = new Intl.Collator('en', { numeric: true }).compare;
 
 export function number(value: number): string {
   return numbers.format(value);
@@ -61,11 +65,15 @@ export function dateAndTime(time: string | number): string {
   return `${day} ${timeOfDay(time)}`;
 }
 
-/** The server's messages begin in lower case and have no full stop. */
-export function sentence(text: string): string {
+/** A time in running text. The value of an option like `--since` must stay as it is. */
+const UTC_TIME = /(?<= (?:since|until|at) )\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g;
+
+/** The server's messages begin in lower case, have no full stop, and tell the time in UTC. */
+export function sentence(message: string): string {
+  const text = message.replace(UTC_TIME, (time) => (Date.parse(time) ? dateAndTime(time) : time));
   const isName = /^[a-z][a-z\d]*[A-Z.:@_]/.test(text);
   const start = isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
-  return /[.!?]$/.test(start) ? start : `${start}.`;
+  return leftToRight(/[.!?]$/.test(start) ? start : `${start}.`);
 }
 
 export const lowerCase = <T extends string>(text: T) => text.toLowerCase() as Lowercase<T>;

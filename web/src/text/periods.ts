@@ -13,9 +13,12 @@ export function utcDay(seconds: number): string {
 
 /** The period that begins at `seconds`: "2026-03-01 14:00–15:00". Without `period`, that moment. */
 export function periodText(seconds: number, period?: Period): string {
-  if (period === 'day') return `${utcDay(seconds)} UTC`;
   const start = dateAndTime(seconds * 1_000);
   if (!period) return start;
+  if (period === 'day') {
+    // The server's days begin at local midnight only in UTC.
+    return start.endsWith('00:00:00') ? start.slice(0, 10) : `24 h from ${start.slice(0, 16)}`;
+  }
   const end = period === 'hour' ? `–${timeOfDay((seconds + 3_600) * 1_000).slice(0, 5)}` : '';
   return start.slice(0, 16) + end;
 }

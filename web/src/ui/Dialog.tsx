@@ -2,6 +2,7 @@
 import { X } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { withoutOverrides } from '../text/direction.ts';
 import { Button } from './Button.tsx';
 import { Form } from './Form.tsx';
 import { TextField } from './fields.tsx';
@@ -33,9 +34,7 @@ export function Dialog({ title, onClose, isWide, children }: Props) {
   return (
     <dialog ref={dialog} class={isWide ? 'wide' : undefined} aria-labelledby={id} onClose={closed}>
       <div class="dialog-body stack">
-        <h2 id={id}>
-          <bdi>{title}</bdi>
-        </h2>
+        <h2 id={id}>{title}</h2>
         {children}
       </div>
       {onClose && (
@@ -63,6 +62,8 @@ interface ConfirmProps {
   children: ComponentChildren;
 }
 
+const asShown = (text: string) => withoutOverrides(text).trim();
+
 export function ConfirmDialog(props: ConfirmProps) {
   const { title, typed, isDangerous = true, onClose } = props;
   const [text, setText] = useState('');
@@ -72,7 +73,7 @@ export function ConfirmDialog(props: ConfirmProps) {
         submit={props.confirm}
         command={props.command}
         isDangerous={isDangerous}
-        isDisabled={props.isDisabled || (typed !== undefined && text.trim() !== typed.trim())}
+        isDisabled={props.isDisabled || (typed !== undefined && asShown(text) !== asShown(typed))}
         onSubmit={() => props.onConfirm().then(onClose)}
         onCancel={onClose}
       >

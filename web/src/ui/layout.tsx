@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { queryParam } from '../app/router.ts';
+import { leftToRight, withoutOverrides } from '../text/direction.ts';
 import type { Tone } from './feedback.tsx';
 
 interface PageProps {
@@ -18,7 +19,7 @@ interface PageProps {
 
 export function Page({ title, status, subtitle, parent, actions, isNarrow, children }: PageProps) {
   useEffect(() => {
-    document.title = `${title} · Tern`;
+    document.title = leftToRight(withoutOverrides(`${title} · Tern`));
   }, [title]);
   return (
     <div class={isNarrow ? 'page narrow stack' : 'page stack'}>
