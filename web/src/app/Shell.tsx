@@ -26,6 +26,7 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { AlertCount, type AlertCounts, useAlertCounts } from '../alerts/AlertCount.tsx';
 import { toApiError } from '../api/client.ts';
+import { SearchButton } from '../search/SearchButton.tsx';
 import { Button, type Icon, Name, Select, toast } from '../ui/index.ts';
 import { Banner } from './Banner.tsx';
 import { Logo } from './Logo.tsx';
@@ -133,6 +134,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
       main.current?.focus({ preventScroll: true });
   }, [path]);
   const alerts = useAlertCounts();
+  const pages = sections().flatMap(([, entries]) => entries);
   const choices = tenants.value.map((tenant) => [tenant.id, tenant.name] as const);
   return (
     <div class="shell">
@@ -144,6 +146,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
           <a href="#/">
             <Logo />
           </a>
+          <SearchButton navigation={pages.map(([to, label, , isShown]) => [to, label, isShown])} />
           {alerts && <AlertBell alerts={alerts} />}
           <button
             type="button"

@@ -1,0 +1,31 @@
+// Finds pages by their titles: those of the navigation, and those below them.
+import { isAdmin, may } from '../app/session.ts';
+import type { Group } from './find.ts';
+
+export type PageEntry = readonly [path: string, label: string, isShown?: boolean];
+
+function subpages(): PageEntry[] {
+  return [
+    ['/devices/new', 'Add a device', may('devices')],
+    ['/devices/import', 'Import devices', may('devices')],
+    ['/devices/export', 'Export devices', may('devices')],
+    ['/gateways/new', 'Add a gateway', may('gateways')],
+    ['/frames?tab=past', 'Past frames'],
+    ['/alerts?tab=channels', 'Notifications', isAdmin.value],
+    ['/cluster/settings', 'Cluster settings', isAdmin.value],
+    ['/mqtt/clients', 'MQTT clients', isAdmin.value],
+    ['/mqtt/sessions', 'MQTT sessions', isAdmin.value],
+    ['/mqtt/routes', 'MQTT routes', isAdmin.value],
+    ['/account', 'Your account and password'],
+  ];
+}
+
+/** Each word of `text` must begin a word of the title. */
+export function findPages(text: string, navigation: readonly PageEntry[]): Group {
+  const words = text.toLowerCase().split(/\s+/);
+  const hits = [...navigation, ...subpages()]
+    .filter(([, , isShown = true]) => isShown)
+    .filter(([, label]) => words.every((word) => ` ${label.toLowerCase()}`.includes(` ${word}`)))
+    .map(([path, name]) => ({ name, href: `#${path}` }));
+  return { title: 'Pages', hits };
+}
