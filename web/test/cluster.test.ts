@@ -1,16 +1,17 @@
 // Running the cluster: its picture through a split, a member's page, drain, and the backup.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { hasCommand } from './shown.ts';
 import { assertAccessible, test, testAlone, until } from './support/index.ts';
 
 testAlone.firstTier('another member is drained, shows its log, and serves again', async (world) => {
   const [, second] = world.cluster.nodes;
   const page = await world.open('/cluster');
   await page.getByText('Survives one more failure').waitFor();
-  await page.getByRole('img', { name: 'All members hear each other.' }).waitFor();
+  await page.getByRole('img', { name: 'All nodes reach each other.' }).waitFor();
   await assertAccessible(page);
 
-  const members = page.getByRole('table', { name: 'Members' });
+  const members = page.getByRole('table', { name: 'Nodes' });
   // Version, free memory and free disk, as in lorawan-server's list of servers.
   const figures = /Ready.*\d+\.\d+\.\d+.*B of .*B.*B of .*B/;
   await members.getByRole('row', { name: second.name }).filter({ hasText: figures }).waitFor();
@@ -18,11 +19,11 @@ testAlone.firstTier('another member is drained, shows its log, and serves again'
   await page.getByRole('img', { name: 'Load and memory of the process' }).waitFor();
   await page.getByText(second.data).first().waitFor();
   await page.getByRole('button', { name: 'Ping' }).click();
-  await page.getByText(`Pong from ${second.name}`).waitFor();
+  await page.getByText(`${second.name} answered in`).waitFor();
 
   await page.getByRole('button', { name: 'Drain', exact: true }).click();
   await page.getByRole('dialog').getByText('the drain can be undone').waitFor();
-  await page.getByRole('dialog').getByText(`tern cluster drain ${second.name}`).waitFor();
+  await hasCommand(page.getByRole('dialog'), `tern cluster drain ${second.name}`);
   await page.getByRole('button', { name: 'Drain the node' }).click();
   await page.getByRole('log').getByText('this node drains').last().waitFor();
   await page.getByRole('button', { name: 'Serve again' }).waitFor();
@@ -43,15 +44,15 @@ testAlone('both sides show a split, and the smaller one what waits on it', async
   ];
   const shown = (name: string) =>
     Promise.all([page, majority].map((one) => one.getByRole('img', { name }).waitFor()));
-  await shown('All members hear each other.');
+  await shown('All nodes reach each other.');
 
   world.cluster.cut(n1, [n2]);
   await shown('No contact between n1 and n2.');
-  await majority.getByText(`${n1.name} does not hear ${n2.name}`).waitFor();
+  await majority.getByText(`${n1.name} cannot reach ${n2.name}`).waitFor();
 
   world.cluster.isolate(n1);
   await shown('No contact between n1 and n2, n1 and n3.');
-  await page.getByText('This node reaches 1 of 3 voters, and a change needs 2.').waitFor();
+  await page.getByText('This node reaches 1 of 3 nodes. The cluster needs 2 of them').waitFor();
   const sent = radio.send(device, { hex: 'c0ffee' });
   await page.getByText(`1 frame waits on ${n1.name}`).waitFor();
   const works = page.getByRole('list', { name: 'Works on this node' });

@@ -35,7 +35,7 @@ test('copies and factor are changed or refused, and the web hook is tested', asy
   await button(page, 'Submit').waitFor({ state: 'detached' });
 
   await page.goto(`${node.url}#/db/cluster`);
-  await page.getByRole('table', { name: 'History by member' }).getByText('Level').waitFor();
+  await page.getByRole('table', { name: 'History by member' }).getByText('In sync').waitFor();
   await openDialog(page, 'Change the replication factor');
   await field(dialog, 'Replication factor').fill('3');
   await button(dialog, 'Change the factor').click();

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Page } from 'playwright-core';
 import type { Schema } from '../src/api/client.ts';
+import { hasCommand } from './shown.ts';
 import { assertAccessible, HOSTILE_NAME, test } from './support/index.ts';
 
 const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
@@ -62,7 +63,7 @@ test('devices are filtered, and more than a batch are moved and deleted', async 
 
   await page.getByLabel(`Select ${kept.devEui}`).check();
   await button(page, 'Delete').click();
-  await dialog.getByText(`tern device delete ${kept.devEui}`).waitFor();
+  await hasCommand(dialog, `tern device delete ${kept.devEui}`);
   await button(page, 'Delete 1 device').click();
   await page.getByText('No devices yet').waitFor();
 });

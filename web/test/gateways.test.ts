@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test as unitTest } from 'node:test';
 import type { Schema } from '../src/api/client.ts';
 import { parsePosition, positionText } from '../src/gateways/location.ts';
+import { hasCommand } from './shown.ts';
 import {
   assertAccessible,
   HOSTILE_NAME,
@@ -90,7 +91,7 @@ test.firstTier('a gateway is added, connects, shows its frames and is deleted', 
   await assertAccessible(page);
 
   await page.getByRole('button', { name: 'Delete', exact: true }).click();
-  await page.getByRole('dialog').getByText(`tern gateway delete ${gateway.gatewayId}`).waitFor();
+  await hasCommand(page.getByRole('dialog'), `tern gateway delete ${gateway.gatewayId}`);
   await page.getByRole('button', { name: 'Delete gateway' }).click();
   await page.getByText('No gateways yet').waitFor();
   // It sends to another node than the page's.
@@ -105,7 +106,7 @@ test('an edit of a gateway keeps what somebody else has saved meanwhile', async 
   const page = await world.open(`/gateways/${gatewayId}`);
   await page.getByRole('link', { name: 'Edit', exact: true }).click();
   await page.getByLabel('Name', { exact: true }).fill('town hall');
-  await page.getByText(`tern gateway update ${gatewayId} --rename 'town hall'`).waitFor();
+  await hasCommand(page, `tern gateway update ${gatewayId} --rename 'town hall'`);
   await world.node.run('gateway', 'update', gatewayId, '--antenna-gain', '5.5');
   await page.getByRole('button', { name: 'Save' }).click();
   await page.getByRole('alert').getByText('5.5').waitFor();
@@ -132,7 +133,7 @@ test('a gateway shows its duty cycle, and is exempted from it', async (world) =>
   await assertAccessible(page);
   await page.getByRole('link', { name: 'Edit', exact: true }).click();
   await page.getByLabel('Keep it within its duty cycle').uncheck();
-  await page.getByText('--enforce-duty-cycle false').waitFor();
+  await hasCommand(page, '--enforce-duty-cycle false');
   await page.getByRole('button', { name: 'Save' }).click();
   await page.getByText('Not enforced').waitFor();
 });
@@ -191,5 +192,5 @@ test('a gateway gets a token, which is shown once and can be revoked', async (wo
   await page.getByText('password = "TOKEN"').waitFor();
   await page.getByRole('button', { name: 'Revoke', exact: true }).click();
   await page.getByRole('button', { name: 'Revoke credentials' }).click();
-  await page.getByText('nobody can speak for it').waitFor();
+  await page.getByText('nobody can connect as this gateway').waitFor();
 });

@@ -18,7 +18,7 @@ test('lorawan-server: the web admin adds a node, and removes it', async (world) 
 
   await page.getByRole('button', { name: 'Add a node' }).click();
   await page.getByText('The data on that node is set aside').waitFor();
-  await page.getByText('Two voters need each other').waitFor();
+  await page.getByText('Two nodes need each other').waitFor();
   await page.getByLabel('Name of the node').fill(`${other.name}:${other.ports.peers}`);
   await page.getByRole('button', { name: 'Add the node' }).click();
   await page.getByText(/holds .*1 device/).waitFor();

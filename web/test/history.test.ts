@@ -43,6 +43,7 @@ test.firstTier(
     });
     const [node, user] = [world.cluster.nodes[2], await site.user('reader')];
     const page = await world.open(`/devices/${devEui}?tab=graphs`, { node, user });
+    await page.getByRole('radio', { name: 'Week' }).check();
     await page.getByRole('radio', { name: 'Hour' }).check();
     await page.getByRole('img', { name: 'Uplinks by the minute' }).waitFor();
     await page.reload();

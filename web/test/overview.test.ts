@@ -135,7 +135,7 @@ testAlone('the overview tells an administrator of a lost node first', async (wor
   const page = await world.open('/');
   await problem(page, /gateways? ha(s|ve) not connected/).waitFor();
   const first = page.getByRole('list', { name: 'Problems' }).getByRole('listitem').first();
-  await first.getByRole('heading', { name: `${lost.name} is not reached` }).waitFor();
+  await first.getByRole('heading', { name: `${lost.name} is unreachable` }).waitFor();
   await page.getByText('Survives no further failure').waitFor();
   await first.getByRole('link', { name: 'See the node' }).click();
   await page.getByRole('heading', { name: lost.name, level: 1 }).waitFor();

@@ -24,15 +24,17 @@ export function heading(page: Page, name: string): Promise<void> {
   return page.getByRole('heading', { name, exact: true, level: 1 }).waitFor();
 }
 
-/** Opens the dialog of an action, which must show its command line. */
+/** Opens the dialog of an action, which must have its command line. */
 export async function openDialog(page: Page, name: string): Promise<Locator> {
   await button(page, name).click();
   const dialog = page.getByRole('dialog');
-  await dialog
-    .locator('.command pre')
-    .filter({ hasText: /\b(tern|curl) / })
-    .waitFor();
+  await hasCommand(dialog, /\b(tern|curl) /);
   return dialog;
+}
+
+/** Waits for a command line, which may be folded away. */
+export function hasCommand(within: Page | Locator, hasText: string | RegExp): Promise<void> {
+  return within.locator('.command pre').filter({ hasText }).waitFor({ state: 'attached' });
 }
 
 /** Presses a dialog's button, and waits until the dialog has closed. */

@@ -10,7 +10,7 @@ const STATES: Record<Schema<'NodeState'>, [title: string, effect: string] | unde
     'This node has lost its majority',
     'It stores the frames that it hears, but takes no changes. Figures may be out of date.',
   ],
-  forming: ['This node waits for other nodes', 'It is not yet a member of a cluster.'],
+  forming: ['This node waits for other nodes', 'It has not joined a cluster yet.'],
   starting: ['This node is starting', 'Figures may be out of date until it has caught up.'],
   diskfull: ['The disk of this node is nearly full', 'Free some space on it.'],
   draining: ['This node is drained', 'Gateways and MQTT clients use the other nodes.'],

@@ -14,7 +14,7 @@ export function AddDialog({ voters, onClose }: { voters: number; onClose: () => 
   const add = async () => {
     const pong = await call(api.POST('/api/v1/cluster/ping', { body: { node: body.sname } }));
     if (!pong.answered) throw new Error(`The node does not answer: ${pong.error}`);
-    if (pong.isMember) throw new Error(`${pong.name} is a member already`);
+    if (pong.isMember) throw new Error(`${pong.name} is already in this cluster`);
     const holds = pong.holds ?? 'data that it does not list';
     if (holds && !isConfirmed) return setFound({ name: pong.name, holds });
     const answer = await call(api.POST('/api/servers', { body }));
@@ -59,7 +59,7 @@ export function AddDialog({ voters, onClose }: { voters: number; onClose: () => 
           its data folder, and is no longer served.
         </Notice>
         {voters === 1 && (
-          <Notice tone="warning" title="Two voters need each other">
+          <Notice tone="warning" title="Two nodes need each other">
             While either is away, the other serves devices but refuses changes. Add a third node,
             which can be a witness: a small machine that only votes.
           </Notice>

@@ -1,7 +1,7 @@
 // The cluster: what it survives, what is wrong, who hears whom, and its members.
 import { Download, Plus } from 'lucide-preact';
 import { useState } from 'preact/hooks';
-import { count, number, sentence } from '../text/format.ts';
+import { count, naturalOrder, number, sentence } from '../text/format.ts';
 import {
   Ago,
   Badge,
@@ -21,6 +21,7 @@ import { ClusterTabs } from './ClusterTabs.tsx';
 import { Picture } from './Picture.tsx';
 import { Services } from './Services.tsx';
 import { FreeDisk, FreeMemory, MemberName, role, StateBadge, UNKNOWN } from './status.tsx';
+import { Upgrade } from './Upgrade.tsx';
 import { useCluster } from './useCluster.ts';
 import { type Cluster, type Member, memberProblems, verdict } from './verdict.ts';
 import { Waiting } from './Waiting.tsx';
@@ -46,13 +47,13 @@ function Members({ cluster }: { cluster: Cluster }) {
     },
   ];
   return (
-    <Card title="Members" isFlush>
+    <Card title="Nodes" isFlush>
       <Table
-        label="Members"
+        label="Nodes"
         columns={columns}
         rows={cluster.members}
         rowKey={(member) => String(member.nodeId)}
-        empty={<p class="card-body muted">This node has not read its list of members yet.</p>}
+        empty={<p class="card-body muted">This node has not read its list of nodes yet.</p>}
       />
     </Card>
   );
@@ -60,7 +61,9 @@ function Members({ cluster }: { cluster: Cluster }) {
 
 /** Says how many members of each site this node reaches. */
 function sitesText(members: readonly Member[]): string {
-  const names = [...new Set(members.map((member) => member.site))].filter(Boolean).sort();
+  const names = [...new Set(members.map((member) => member.site))]
+    .filter(Boolean)
+    .sort(naturalOrder);
   const texts = names.map((name) => {
     const there = members.filter((member) => member.site === name);
     return `${name} (${there.filter((member) => member.running).length} of ${there.length})`;
@@ -78,7 +81,7 @@ function Summary({ cluster }: { cluster: Cluster }) {
       <Facts
         facts={[
           ['Cluster', <Name key="name" value={cluster.clusterName} />],
-          ['Running', `${running} of ${count(cluster.members.length, 'member')}`],
+          ['Running', `${running} of ${count(cluster.members.length, 'node')}`],
           ['Sites', sitesText(cluster.members)],
           ['Leader', leader ? <Name key="leader" value={leader.name} /> : 'none'],
           ['Majority lost', cluster.noQuorumSince && <Ago time={cluster.noQuorumSince} />],
@@ -110,9 +113,10 @@ function Status({ cluster }: { cluster: Cluster }) {
           {text}
         </Notice>
       </div>
+      <Upgrade />
       <Services cluster={cluster} />
       <div class="columns">
-        <Card title="Who hears whom">
+        <Card title="Connections between nodes">
           <Picture cluster={cluster} />
         </Card>
         <div class="stack">

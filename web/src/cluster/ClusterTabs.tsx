@@ -1,9 +1,10 @@
-// Links between the cluster's own view and the two that users of other servers know.
+// Links between the cluster's own views and the two that users of other servers know.
 import { address } from '../app/router.ts';
 import { Tabs } from '../ui/index.ts';
 
 const VIEWS = [
   ['Status', '/cluster'],
+  ['Settings', '/cluster/settings'],
   ['Nodes', '/admin/nodes'],
   ['Terminal', '/db/cluster'],
 ] as const;

@@ -106,7 +106,8 @@ function Details({ member }: { member: Member }) {
     <Card title="Details">
       <Facts
         facts={[
-          ['Role', `${role(member)}, raft id ${member.nodeId}`],
+          ['Role', role(member)],
+          ['Node ID', String(member.nodeId)],
           ['Site', member.site],
           ['Version', report?.version],
           ['Address', member.address],
@@ -114,7 +115,7 @@ function Details({ member }: { member: Member }) {
           ['Process', report?.memory && size(report.memory.processBytes)],
           ['Free disk', report?.disk && <FreeDisk member={member} />],
           ['Data folder', report?.disk && <Name value={report.disk.path} />],
-          ['Certificate ends', expiresAt && dateAndTime(expiresAt)],
+          ['Certificate expires', expiresAt && dateAndTime(expiresAt)],
           ['History', report?.history && size(report.history.bytes)],
           ['Lag', lag !== null && count(lag, 'log entry', 'log entries')],
           ['Clock offset', clockOffset !== null && `${number(Math.round(clockOffset * 1e3))} ms`],
@@ -169,8 +170,8 @@ function Actions({ member, ask }: { member: Member; ask: (action: MemberAction) 
     call(api.POST('/api/v1/cluster/ping', { body: { node: String(member.nodeId) } })).then(
       ({ answered, roundTripMs, error }) =>
         answered
-          ? toast(`Pong from ${member.name} in ${number(roundTripMs ?? 0)} ms.`)
-          : toast(`No pong from ${member.name}: ${error}`, 'bad'),
+          ? toast(`${member.name} answered in ${number(roundTripMs ?? 0)} ms.`)
+          : toast(`${member.name} did not answer: ${error}`, 'bad'),
       tell,
     ),
   );
@@ -222,8 +223,8 @@ export function MemberPage({ name }: { name: string }) {
           ) : (
             <Empty
               icon={SearchX}
-              title="The cluster has no member of this name"
-              action={<Button href="#/cluster">See the members</Button>}
+              title="The cluster has no node of this name"
+              action={<Button href="#/cluster">See the nodes</Button>}
             />
           )
         }

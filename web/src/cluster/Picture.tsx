@@ -14,7 +14,7 @@ import {
 import type { Cluster } from './verdict.ts';
 
 const LEGEND: [LinkState, string][] = [
-  ['up', 'Hear each other'],
+  ['up', 'Connected'],
   ['half', 'One way only'],
   ['down', 'No contact'],
   ['unknown', 'Not known from here'],

@@ -42,7 +42,7 @@ function FactorDialog(props: { factor: number; members: number; onClose: () => v
       <NumberField
         label="Replication factor"
         name="factor"
-        hint={`On how many of the ${count(props.members, 'member')} each row of the history lies.`}
+        hint={`How many members store each row of the history. The cluster has ${props.members}.`}
         min={0}
         max={255}
         value={factor}
@@ -83,7 +83,7 @@ function Transfers({ report, members }: { report: Report; members: readonly Memb
 
 function State({ report }: { report: Report }) {
   if (report.diskFull) return <Badge tone="bad">Disk full</Badge>;
-  return report.level ? <Badge tone="good">Level</Badge> : <Badge tone="info">Fetching</Badge>;
+  return report.level ? <Badge tone="good">In sync</Badge> : <Badge tone="info">Catching up</Badge>;
 }
 
 function columnsOf(members: readonly Member[]): Column<Member>[] {

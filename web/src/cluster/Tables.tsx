@@ -100,7 +100,7 @@ function columnsOf(draft: Draft, choose: (table: string, kind: Kind) => void): C
 function Followers({ rows }: { rows: readonly Row[] }) {
   return (
     <div class="card-body stack tight cluster-followers">
-      <p class="muted">Every member has all rows of these tables, where it has its schema:</p>
+      <p class="muted">Every node has all rows of these tables, and stores them like its schema:</p>
       <div class="row tight">
         {rows.map((row) => (
           <span key={row.table} class="tag">
@@ -203,7 +203,7 @@ export function Tables({ member }: { member: Member }) {
               title="History"
               actions={
                 <span class="muted small">
-                  Each row lies on {count(replicationFactor, 'member')}
+                  Each row is stored on {count(replicationFactor, 'node')}
                 </span>
               }
               isFlush

@@ -4,10 +4,12 @@ import type { Route } from '../app/router.ts';
 import { ClusterPage } from './ClusterPage.tsx';
 import { MemberPage } from './MemberPage.tsx';
 import { NodesPage } from './NodesPage.tsx';
+import { SettingsPage } from './SettingsPage.tsx';
 import { TerminalPage } from './TerminalPage.tsx';
 
 export const routes: Route[] = [
   { path: '/cluster', view: () => <ClusterPage />, isForAdmins: true },
+  { path: '/cluster/settings', view: () => <SettingsPage />, isForAdmins: true },
   {
     path: '/cluster/:name',
     view: (param) => <MemberPage name={param('name')} />,

@@ -25,7 +25,7 @@ export function role(member: Schema<'MemberInfo'>): string {
 export function state(member: Member): [Tone, string] {
   if (member.status === 'leaving') return ['neutral', 'Leaving'];
   if (member.status === 'joining') return ['info', 'Joining'];
-  if (!member.running) return ['bad', 'Not reached'];
+  if (!member.running) return ['bad', 'Unreachable'];
   if (member.status === 'healing') return ['info', 'Catching up'];
   if (member.report) return STATES[member.report.state];
   return member.contact === 'too_old' ? ['neutral', 'Older version'] : ['warning', 'No answer'];

@@ -91,5 +91,5 @@ export function describe(links: readonly Link[]): string {
     return `No contact between ${pairs.join(', ')}.`;
   }
   const isComplete = links.every(({ state }) => state === 'up');
-  return isComplete ? 'All members hear each other.' : 'No link is known to be broken.';
+  return isComplete ? 'All nodes reach each other.' : 'No link is known to be broken.';
 }

@@ -2,6 +2,7 @@
 import { api, type Schema } from '../api/client.ts';
 import { serverNow } from '../api/connection.ts';
 import { type QueryState, useQuery } from '../api/useQuery.ts';
+import { naturalOrder } from '../text/format.ts';
 import type { Cluster, Member } from './verdict.ts';
 
 export const EVERY_MS = 1_000;
@@ -29,7 +30,7 @@ function remember(cluster: Cluster): void {
 
 function sortedByName(cluster: Cluster): Cluster {
   const members = [...cluster.members];
-  members.sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
+  members.sort((one, other) => naturalOrder(one.name, other.name));
   return { ...cluster, members };
 }
 

@@ -25,20 +25,22 @@ export function memberLink(member: Pick<Member, 'name'>): string {
 }
 
 const TWO_WAYS_OUT =
-  'Bring the missing voter back and then add a witness. If it is lost for good, give it up: ' +
-  'run “tern cluster recover” on the voter that is left.';
+  'Bring the missing node back and then add a witness. If it is lost for good, give it up: ' +
+  'run “tern cluster recover” on the node that is left.';
 
 /** How many more failures the cluster survives, and why. */
 export function verdict(cluster: Cluster): Verdict {
   const voters = cluster.members.filter((member) => member.votes);
   const running = voters.filter((member) => member.running).length;
   const needed = Math.floor(voters.length / 2) + 1;
-  const votes = `${running} of ${count(voters.length, 'voter')}`;
+  const noun = voters.length < cluster.members.length ? 'voting node' : 'node';
+  const votes = `${running} of ${count(voters.length, noun)}`;
+  const rule = `The cluster needs ${needed} of them to save changes.`;
   if (!cluster.quorum) {
     const text =
       running >= needed
         ? `This node reaches ${votes}, but they have no leader yet.`
-        : `This node reaches ${votes}, and a change needs ${needed}.`;
+        : `This node reaches ${votes}. ${rule}`;
     const remedy = voters.length === 2 && running < needed ? ` ${TWO_WAYS_OUT}` : '';
     return { tone: 'bad', title: 'No majority', text: text + remedy };
   }
@@ -46,7 +48,7 @@ export function verdict(cluster: Cluster): Verdict {
     const text = 'With three nodes, the network goes on when one of them fails.';
     return { tone: 'info', title: 'One node, which survives no failure', text };
   }
-  const text = `${votes} are running, and a change needs ${needed}.`;
+  const text = `${votes} ${running === 1 ? 'is' : 'are'} running. ${rule}`;
   if (cluster.failureTolerance === 0) {
     const remedy = running < voters.length ? 'Bring the missing nodes back.' : 'Add a third node.';
     return { tone: 'warning', title: 'Survives no further failure', text: `${text} ${remedy}` };
@@ -65,7 +67,7 @@ function explain(member: Member, alert: Schema<'MemberAlert'>, cluster: Cluster)
     case 'disconnected': {
       const remedy = 'Start it, or check the network between the nodes.';
       const text = `${sentence(member.error || 'it is silent')} ${remedy}`;
-      return { tone: 'bad', title: `${name} is not reached`, text };
+      return { tone: 'bad', title: `${name} is unreachable`, text };
     }
     case 'system_memory_high_watermark':
       return warning(`${name} is short of memory`, 'Its machine uses more than 80 % of it.');
@@ -74,7 +76,7 @@ function explain(member: Member, alert: Schema<'MemberAlert'>, cluster: Cluster)
         ? { tone: 'bad', title: `The disk of ${name} is full`, text: 'Free some space on it.' }
         : warning(`The disk of ${name} is almost full`, 'More than 80 % of it is in use.');
     case 'raft_no_leader':
-      return warning(`${name} knows no leader`, 'It keeps its frames until it finds one.');
+      return warning(`${name} has no leader`, 'It keeps its frames until it finds one.');
     case 'replication_lag':
       return warning(`${name} lags behind`, `It lacks ${number(member.lag ?? 0)} log entries.`);
     case 'clock_skew':
@@ -82,7 +84,7 @@ function explain(member: Member, alert: Schema<'MemberAlert'>, cluster: Cluster)
     case 'cert_expiring': {
       const end = report?.certificateExpiresAt ?? '';
       const title = `The TLS certificate of ${name}`;
-      const text = `Its end is ${dateAndTime(end)}. Renew it; no restart is needed.`;
+      const text = `It is valid until ${dateAndTime(end)}. Renew it; no restart is needed.`;
       return Date.parse(end) < serverNow()
         ? { tone: 'bad', title: `${title} has expired`, text }
         : warning(`${title} expires soon`, text);
@@ -90,7 +92,7 @@ function explain(member: Member, alert: Schema<'MemberAlert'>, cluster: Cluster)
     case 'partitioned': {
       const unheard = cluster.members.filter((other) => !report?.hears.includes(other.name));
       const names = unheard.map((other) => other.name).join(', ');
-      return warning(`${name} does not hear ${names}`, 'Check the firewalls between them.');
+      return warning(`${name} cannot reach ${names}`, 'Check the firewalls between them.');
     }
   }
 }

@@ -96,6 +96,7 @@ export function ActivateDialog({ details, is11, onClose }: Props) {
             isCode
             isRequired
             placeholder="32 digits"
+            generates="key"
             {...bind(name)}
           />
         ))}

@@ -95,6 +95,7 @@ function Fields({ device, opened, onClose }: Props & { opened: Schema<'DeviceDet
       <TextField
         label={LABELS.joinEui}
         isCode
+        generates="eui"
         hint="Empty or all zeros accepts any JoinEUI."
         {...bind('joinEui')}
       />

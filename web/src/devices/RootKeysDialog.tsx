@@ -74,6 +74,7 @@ export function RootKeysDialog({
             hint={hint}
             placeholder={hasRootKeys ? 'Unchanged' : undefined}
             isCode
+            generates="key"
             isRequired={at === 0 && !hasRootKeys}
             hasFocus={at === 0}
             {...bind(name)}

@@ -57,6 +57,7 @@ export function AddGatewayForm({ initialEui = '', isBrief, onAdded, onCancel }: 
           value={euiText}
           onChange={setEuiText}
           isCode
+          generates="eui"
           isRequired
           hasFocus={!isBrief && !initialEui}
         />

@@ -19,6 +19,7 @@ import {
   Notice,
 } from '../ui/index.ts';
 import { ForwarderSettings } from './ForwarderSettings.tsx';
+import { useReports } from './queries.ts';
 
 type Config = Schema<'GatewayConfig'>;
 type Protocol = Schema<'GatewayProtocol'>;
@@ -30,10 +31,10 @@ export const PROTOCOLS: Record<Protocol, string> = {
 };
 
 const CREDENTIALS: Record<Config['credential'], string> = {
-  NONE: 'None: whoever knows its EUI can speak for it.',
+  NONE: 'None: whoever knows its EUI can connect as this gateway.',
   TOKEN: 'A token',
   CERTIFICATE: 'A client certificate',
-  REVOKED: 'Revoked: nobody can speak for it.',
+  REVOKED: 'Revoked: nobody can connect as this gateway.',
 };
 
 /** A copy from the page would lose the CR LF of a token's file. */
@@ -146,7 +147,7 @@ function RevokeDialog({ gatewayId, onDone, onClose }: DialogProps) {
     >
       <p>
         {open
-          ? 'Whoever knows its EUI can then speak for it.'
+          ? 'Whoever knows its EUI can then connect as this gateway.'
           : 'It is disconnected, and stays shut out until it has new ones.'}
       </p>
       <CheckField label="Ask for no credentials from now on" value={open} onChange={setOpen} />
@@ -161,9 +162,14 @@ function Body({
   gateway: Schema<'Gateway'>;
   config: Config;
 }) {
-  const [protocol, setProtocol] = useState<Protocol>('STATION');
+  const reports = useReports(gatewayId);
+  const [chosen, setProtocol] = useState<Protocol>();
   const [dialog, setDialog] = useState<'make' | 'revoke'>();
   const [made, setMade] = useState<Config>();
+  // The node that heard it last comes first. UDP cannot carry credentials.
+  const takesUdp = (made ?? config).credential === 'NONE';
+  const heard = reports.data?.nodes.find((one) => takesUdp || one.protocol !== 'UDP');
+  const protocol = chosen ?? heard?.protocol ?? 'STATION';
   const setup = (made ?? config).setups.find((one) => one.protocol === protocol);
   const props = { gatewayId, config, onDone: setMade, onClose: () => setDialog(undefined) };
   const actions = may('gateways', tenantId) && (
@@ -194,13 +200,19 @@ function Body({
         {made?.token && <Code text={made.token} what="the token" />}
       </Card>
       <Card title="Set-up">
-        <Choice
-          label="Protocol"
-          options={Object.entries(PROTOCOLS) as [Protocol, string][]}
-          value={protocol}
-          onChange={setProtocol}
-        />
-        {setup && <Setup setup={setup} gatewayId={gatewayId} />}
+        {reports.isLoading ? (
+          <div class="skeleton" role="status" aria-label="Loading" />
+        ) : (
+          <>
+            <Choice
+              label="Protocol"
+              options={Object.entries(PROTOCOLS) as [Protocol, string][]}
+              value={protocol}
+              onChange={setProtocol}
+            />
+            {setup && <Setup setup={setup} gatewayId={gatewayId} />}
+          </>
+        )}
       </Card>
       {dialog === 'make' && <MakeDialog {...props} />}
       {dialog === 'revoke' && <RevokeDialog {...props} />}

@@ -12,7 +12,7 @@ import { gatewayPanels } from '../history/panels.ts';
 import { gatewaySource } from '../history/sources.ts';
 import { PlanLink, ProposedPlan } from '../manage/plans.tsx';
 import { tern } from '../text/command.ts';
-import { dateAndTime, number } from '../text/format.ts';
+import { dateAndTime, naturalOrder, number } from '../text/format.ts';
 import {
   Ago,
   Badge,
@@ -101,7 +101,7 @@ function Failures({ failures = [] }: { failures?: Schema<'GatewayFailure'>[] | u
   return failures.slice(0, 3).map(({ time, address, cause, remedy }) => (
     <Notice key={time} tone="warning" title={`A connection has failed: ${cause}`}>
       From {address || 'a station that has not named itself'}, <Ago time={time} />.{' '}
-      {remedy && `To mend it: ${remedy}.`}
+      {remedy && `To fix it: ${remedy}.`}
     </Notice>
   ));
 }
@@ -135,7 +135,7 @@ function Nodes({ query }: { query: QueryState<Schema<'GatewayStats'>> }) {
           <Table
             label="Nodes that hear it"
             columns={columns}
-            rows={[...nodes].sort((a, b) => a.node.localeCompare(b.node))}
+            rows={[...nodes].sort((a, b) => naturalOrder(a.node, b.node))}
             rowKey={(one) => one.node}
             empty={null}
           />

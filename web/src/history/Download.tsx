@@ -23,7 +23,7 @@ async function download({ name, read, rowsMax }: Props): Promise<void> {
   const rows = (await content.text()).trimEnd().split('\n').length - 1;
   const isCut = rows === rowsMax;
   const has = isCut ? `only the newest ${number(rows)} rows` : count(rows, 'row');
-  const doubt = response.headers.has('x-stale') ? ' A member has not answered.' : '';
+  const doubt = response.headers.has('x-stale') ? ' A node has not answered.' : '';
   toast(`The file ${file} has ${has}.${doubt}`, isCut || doubt ? 'bad' : 'good');
 }
 

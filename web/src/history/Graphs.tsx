@@ -6,15 +6,9 @@ import { setQuery } from '../app/router.ts';
 import { amount, dateAndTime } from '../text/format.ts';
 import { Button, Card, Chart, Choice, Empty, Loaded, Meter } from '../ui/index.ts';
 import { Download } from './Download.tsx';
+import { useRangeName } from './opening.ts';
 import { type Panel, sum } from './panels.ts';
-import {
-  RANGE_NAMES,
-  RANGES,
-  type Range,
-  rangeNameOfAddress,
-  rangeOfAddress,
-  rangeQuery,
-} from './range.ts';
+import { RANGE_NAMES, RANGES, type Range, rangeOfAddress, rangeQuery } from './range.ts';
 import { type Graph, type Source, useGraph } from './sources.ts';
 import { Warnings } from './Warnings.tsx';
 
@@ -119,7 +113,12 @@ function Cards({ graph, panels }: { graph: Graph; panels: Panels }) {
 }
 
 export function Graphs({ source, panels }: { source: Source; panels: Panels }) {
-  const range = rangeOfAddress(rangeNameOfAddress() ?? 'day');
+  const name = useRangeName(source);
+  if (!name) return <div class="skeleton" role="status" aria-label="Loading" />;
+  return <OfRange source={source} panels={panels} range={rangeOfAddress(name)} />;
+}
+
+function OfRange({ source, panels, range }: { source: Source; panels: Panels; range: Range }) {
   const query = useGraph(source, range);
   return (
     <>

@@ -126,8 +126,8 @@ function GroupFields({
           {...field('fCnt')}
         />
       </div>
-      <TextField {...hex} isRequired={hasKeys(values)} {...field('mcNwkSKey')} />
-      <TextField {...hex} isRequired={hasKeys(values)} {...field('mcAppSKey')} />
+      <TextField {...hex} generates="key" isRequired={hasKeys(values)} {...field('mcNwkSKey')} />
+      <TextField {...hex} generates="key" isRequired={hasKeys(values)} {...field('mcAppSKey')} />
     </>
   );
 }

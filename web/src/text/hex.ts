@@ -38,3 +38,8 @@ export function randomHex(bytes: number): string {
   const drawn = crypto.getRandomValues(new Uint8Array(bytes));
   return [...drawn].map((byte) => byte.toString(16).padStart(2, '0')).join('');
 }
+
+/** A locally administered unicast EUI-64, which cannot be one that the IEEE has given a vendor. */
+export function randomEui(): string {
+  return randomHex(8).replace(/^(.)./, (_, first) => `${first}2`);
+}

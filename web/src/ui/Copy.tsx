@@ -1,6 +1,7 @@
 // Text that is meant to be copied: command lines, settings, secrets.
 import { Check, Copy, Eye, EyeOff } from 'lucide-preact';
 import { useState } from 'preact/hooks';
+import { withoutOverrides } from '../text/direction.ts';
 import { Button } from './Button.tsx';
 import { toast } from './Toasts.tsx';
 
@@ -40,21 +41,23 @@ function word(text: string) {
 
 /** A block of text. `what` names it, like "the settings". */
 export function Code({ text, what }: { text: string; what: string }) {
+  // Without a mark for what is left out, a selected command could name another object.
+  const shown = withoutOverrides(text, '\ufffd');
   return (
     <div class="code">
-      <pre>{text.split(/(\S+)/).map(word)}</pre>
+      <pre>{shown.split(/(\S+)/).map(word)}</pre>
       <CopyButton text={text} what={what} />
     </div>
   );
 }
 
-/** The command line that does the same as a form or a button. */
+/** The command line that does the same as a form or a button, folded away. */
 export function Command({ text }: { text: string }) {
   return (
-    <div class="command">
-      <span class="muted small">On the command line</span>
+    <details class="command">
+      <summary class="muted small">On the command line</summary>
       <Code text={text} what="the command" />
-    </div>
+    </details>
   );
 }
 

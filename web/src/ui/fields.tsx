@@ -1,8 +1,9 @@
 // The inputs of forms and toolbars, each with its label, hint and error.
-import { Plus, Search, X } from 'lucide-preact';
+import { Dices, Plus, Search, X } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useId, useRef, useState } from 'preact/hooks';
 import { sentence } from '../text/format.ts';
+import { randomEui, randomHex } from '../text/hex.ts';
 import { Button } from './Button.tsx';
 import { useRefusal } from './Form.tsx';
 
@@ -55,6 +56,8 @@ interface TextProps extends FieldProps<string> {
   /** More than one makes a text area. */
   rows?: number;
   hasFocus?: boolean;
+  /** Adds a button that fills in a random key of 16 bytes, or a random EUI. */
+  generates?: 'key' | 'eui' | undefined;
 }
 
 export function TextField(props: TextProps) {
@@ -77,7 +80,23 @@ export function TextField(props: TextProps) {
   };
   if (rows > 1) return frame(<textarea {...shared} rows={rows} />);
   if (props.type === 'password') return frame(<input {...shared} type="password" />);
-  return frame(<input {...shared} type="text" />);
+  if (!props.generates) return frame(<input {...shared} type="text" />);
+  const generate = () => props.onChange(props.generates === 'eui' ? randomEui() : randomHex(16));
+  return frame(
+    <div class="input-row">
+      <input {...shared} type="text" />
+      <button
+        type="button"
+        class="button plain icon-only"
+        title="Generate"
+        disabled={props.isDisabled}
+        onClick={generate}
+      >
+        <Dices size={16} aria-hidden="true" />
+        <span class="visually-hidden">Generate {props.label}</span>
+      </button>
+    </div>,
+  );
 }
 
 interface NumberProps extends FieldProps<number> {

@@ -130,7 +130,7 @@ async function photographFailures(world: World, subjects: Subjects): Promise<voi
   await photographState(world, 'one-down-past', '/frames?tab=past', outdated);
   await photographState(world, 'one-down-alerts', '/alerts', shows(/n3@/));
   await photographState(world, 'one-down-terminal', '/db/cluster', shows(/^Failed$/));
-  await photographState(world, 'one-down-cluster', '/cluster', shows(/2 of 3 voters/));
+  await photographState(world, 'one-down-cluster', '/cluster', shows(/2 of 3 nodes are running/));
   await photographState(world, 'one-down-overview', '/', shows(/n3@/));
   const page = await world.open('/');
   await settle(page);

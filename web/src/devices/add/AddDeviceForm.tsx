@@ -103,6 +103,7 @@ function HexInput({ form: { values, bind }, field }: { form: Values; field: HexF
         hint={HINTS[field]}
         error={isShort ? undefined : hexProblem(field, text)}
         isRequired={field !== 'joinEui'}
+        generates={field === 'devAddr' ? undefined : BYTES[field] === 8 ? 'eui' : 'key'}
         isCode
       />
     </div>

@@ -4,6 +4,7 @@ import { ApiError, api, call, type Schema } from '../../api/client.ts';
 import { useQuery } from '../../api/useQuery.ts';
 import { may, tenantId, tenants } from '../../app/session.ts';
 import { tern } from '../../text/command.ts';
+import { naturalOrder } from '../../text/format.ts';
 import { ApplicationField, SelectField, TenantField, TextField } from '../../ui/index.ts';
 
 /** The most that a choice lists. */
@@ -83,7 +84,7 @@ function useApplication(first: string) {
 /** With profiles of makers, the maker is chosen first. */
 function useMaker(all: readonly Profile[], onChange: () => void) {
   const [maker, setMaker] = useState('');
-  const makers = [...new Set(all.map((one) => one.vendorName).filter(Boolean))].sort();
+  const makers = [...new Set(all.map((one) => one.vendorName).filter(Boolean))].sort(naturalOrder);
   const field = makers.length > 0 && (
     <SelectField
       label="Maker"

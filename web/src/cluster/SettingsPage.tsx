@@ -1,0 +1,121 @@
+// The settings of the whole cluster. Only changed fields are sent, so others' changes stay.
+import { useState } from 'preact/hooks';
+import { api, call, type Schema } from '../api/client.ts';
+import { useQuery } from '../api/useQuery.ts';
+import { type CommandOptions, tern } from '../text/command.ts';
+import { size } from '../text/format.ts';
+import {
+  Card,
+  Form,
+  Loaded,
+  NumberField,
+  type Options,
+  Page,
+  SelectField,
+  TextField,
+  toast,
+} from '../ui/index.ts';
+import { ClusterTabs } from './ClusterTabs.tsx';
+
+type Settings = Schema<'ClusterSettings'>;
+type Setting = keyof Settings;
+type TextSetting = 'autoclean' | 'lateMax' | 'sharedStrategy';
+
+const FIELDS: Record<Setting, [label: string, option: keyof CommandOptions<'cluster set'>]> = {
+  autoclean: ['Wait for an unreachable node', 'autoclean'],
+  minMembers: ['Smallest number of nodes', 'min-members'],
+  lateMax: ['Accept late uplinks for', 'late-max'],
+  sharedStrategy: ['A shared subscription delivers to', 'shared-strategy'],
+  maxSessions: ['Persistent sessions', 'max-sessions'],
+  maxSubscriptions: ['Persistent subscriptions', 'max-subscriptions'],
+  maxSessionSubscriptions: ['Subscriptions per session', 'max-session-subscriptions'],
+  maxQueuedMessages: ['Queued messages', 'max-queued-messages'],
+  maxQueuedBytes: ['Queued bytes', 'max-queued-bytes'],
+  maxSessionQueuedMessages: ['Messages per session', 'max-session-queued-messages'],
+  maxSessionQueuedBytes: ['Bytes per session', 'max-session-queued-bytes'],
+  maxRetainedMessages: ['Retained messages', 'max-retained-messages'],
+  maxRetainedBytes: ['Retained bytes', 'max-retained-bytes'],
+  maxWills: ['Wills', 'max-wills'],
+  maxWillBytes: ['Bytes of wills', 'max-will-bytes'],
+};
+const LIMITS = [
+  ['maxSessions', 'maxSubscriptions', 'maxSessionSubscriptions'],
+  ['maxQueuedMessages', 'maxQueuedBytes', 'maxSessionQueuedMessages', 'maxSessionQueuedBytes'],
+  ['maxRetainedMessages', 'maxRetainedBytes', 'maxWills', 'maxWillBytes'],
+] as const;
+const STRATEGIES: Options = [
+  ['round_robin', 'Each subscriber in turn'],
+  ['hash_topic', 'One subscriber per topic'],
+  ['hash_clientid', 'One subscriber per publisher or device'],
+  ['sticky', 'The subscriber with the oldest connection'],
+];
+
+function SettingsForm({ stored }: { stored: Settings }) {
+  const [draft, setDraft] = useState<Partial<Settings>>({});
+  const values = { ...stored, ...draft };
+  const changed = (Object.keys(draft) as Setting[]).filter((name) => draft[name] !== stored[name]);
+  const field = (name: Setting) => ({
+    name,
+    label: FIELDS[name][0],
+    isRequired: true,
+    onChange: (value: string | number) => setDraft((last) => ({ ...last, [name]: value })),
+  });
+  const text = (name: TextSetting) => ({ ...field(name), value: values[name] ?? '' });
+  const whole = (name: Exclude<Setting, TextSetting>) => {
+    const value = values[name] ?? 0;
+    return { ...field(name), value, min: 0, hint: name.endsWith('Bytes') && size(value) };
+  };
+  const save = async () => {
+    const body = Object.fromEntries(changed.map((name) => [name, draft[name]]));
+    await call(api.PUT('/api/v1/cluster/settings', { body }));
+    setDraft((last) => (last === draft ? {} : last));
+    toast('The settings are saved, and apply to all nodes.');
+  };
+  const options: CommandOptions<'cluster set'> = Object.fromEntries(
+    changed.map((name) => [FIELDS[name][1], draft[name]]),
+  );
+  return (
+    <Form
+      submit="Save settings"
+      command={tern('cluster set', [], options)}
+      isDisabled={changed.length === 0}
+      onSubmit={save}
+    >
+      <Card title="Nodes and gateways">
+        <div class="field-row">
+          <TextField {...text('autoclean')} hint="Like 5m. With 0, the cluster waits forever." />
+          <NumberField
+            {...whole('minMembers')}
+            hint="The cluster stops waiting only if this many remain."
+          />
+          <TextField
+            {...text('lateMax')}
+            hint="For gateways that were offline. Like 1d, up to 7d."
+          />
+        </div>
+      </Card>
+      <Card title="MQTT broker">
+        <SelectField {...text('sharedStrategy')} options={STRATEGIES} />
+        <h3>Limits</h3>
+        {LIMITS.map((row) => (
+          <div key={row[0]} class="field-row">
+            {row.map((name) => (
+              <NumberField key={name} {...whole(name)} />
+            ))}
+          </div>
+        ))}
+        <p class="muted small">Lowering a limit deletes nothing. It only stops growth.</p>
+      </Card>
+    </Form>
+  );
+}
+
+export function SettingsPage() {
+  const query = useQuery((signal) => api.GET('/api/v1/cluster/settings', { signal }), []);
+  return (
+    <Page title="Cluster settings">
+      <ClusterTabs />
+      <Loaded query={query}>{(stored) => <SettingsForm stored={stored} />}</Loaded>
+    </Page>
+  );
+}
