@@ -6,7 +6,7 @@ import { useAction } from '../api/useAction.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { tern } from '../text/command.ts';
 import { count, sentence } from '../text/format.ts';
-import { base64OfHex, hexOfBase64, parsePayload } from '../text/hex.ts';
+import { hexOfBase64 } from '../text/hex.ts';
 import { isSame } from '../text/merge.ts';
 import {
   Ago,
@@ -14,6 +14,7 @@ import {
   Button,
   Card,
   CheckField,
+  Choice,
   ConfirmDialog,
   Empty,
   Form,
@@ -29,9 +30,24 @@ import {
 import { type Delivery, deliveries, type Stage } from './delivery.ts';
 import { type Attempt, type Content, enqueue, newAttempt } from './enqueue.ts';
 import type { Events } from './events.ts';
+import { type Format, payloadOf } from './payload.ts';
 import type { Details } from './state.tsx';
 
 const CONTENTS_MAX = 1_000;
+
+const FORMATS = [
+  ['hex', 'Hex'],
+  ['text', 'Text'],
+  ['base64', 'Base64'],
+  ['object', 'Object'],
+] as const;
+
+const HELP: Record<Format, [example: string, hint: string]> = {
+  hex: ['01 ff', 'Bytes in hexadecimal.'],
+  text: ['open', 'Sent as UTF-8.'],
+  base64: ['Af8=', 'Bytes in base64.'],
+  object: ['{"open": true}', 'JSON for the device’s codec, which can also choose the port.'],
+};
 
 const STAGES: Record<Stage, [label: string, tone: Tone, meaning: string]> = {
   waiting: ['Queued', 'neutral', 'It waits for an uplink: the device listens only after one.'],
@@ -53,15 +69,29 @@ function remember(id: string, content: Content): void {
 }
 
 function QueueForm({ devEui }: { devEui: string }) {
-  const { values, bind } = useValues({ data: '', fPort: 1, confirmed: false });
-  const { fPort, confirmed } = values;
-  const hex = parsePayload(values.data);
-  const content = hex === undefined ? undefined : { fPort, confirmed, data: base64OfHex(hex) };
+  const { values, bind } = useValues({
+    format: 'hex' as Format,
+    data: '',
+    fPort: 1,
+    confirmed: false,
+  });
+  const { format, fPort, confirmed } = values;
+  const payload = payloadOf(format, values.data);
+  const content = payload instanceof Error ? undefined : { fPort, confirmed, ...payload };
+  const hex = content && hexOfBase64(content.data);
+  const typed = values.data;
+  const option = {
+    hex: { hex: hex ?? typed },
+    text: { hex },
+    base64: { base64: content?.data ?? typed },
+    object: { object: typed },
+  }[format];
+  const [example, hint] = HELP[format];
   const attempt = useRef<Attempt | undefined>(undefined);
   const [queued, setQueued] = useState<Content>();
   const isQueued = queued !== undefined && isSame(queued, content);
   const send = async () => {
-    if (!content) throw new Error('The payload must be whole bytes in hexadecimal, like 01 ff');
+    if (!content) throw payload;
     if (!attempt.current || !isSame(attempt.current.content, content)) {
       attempt.current = newAttempt(content);
     }
@@ -83,13 +113,15 @@ function QueueForm({ devEui }: { devEui: string }) {
       submit="Queue downlink"
       onSubmit={async () => (isQueued ? toast('This downlink has been queued already') : send())}
       actions={again}
-      command={tern('queue push', [devEui], { fport: fPort, hex: hex ?? values.data, confirmed })}
+      command={tern('queue push', [devEui], { fport: fPort, ...option, confirmed })}
     >
+      <Choice label="Format" options={FORMATS} {...bind('format')} />
       <TextField
         label="Payload"
         isCode
-        placeholder="01 ff"
-        hint={hex ? count(hex.length / 2, 'byte') : 'Bytes in hexadecimal.'}
+        placeholder={example}
+        rows={format === 'object' ? 3 : 1}
+        hint={hex ? count(hex.length / 2, 'byte') : hint}
         {...bind('data')}
       />
       <NumberField label="Port" min={1} max={223} isRequired {...bind('fPort')} />

@@ -3,7 +3,8 @@ import { api, call, type Schema, toApiError } from '../api/client.ts';
 import { deliveries } from './delivery.ts';
 import { EVENTS_MAX } from './events.ts';
 
-export type Content = Pick<Schema<'QueueItem'>, 'fPort' | 'data' | 'confirmed'>;
+export type Content = Pick<Schema<'QueueItem'>, 'fPort' | 'data' | 'confirmed'> &
+  Pick<Schema<'QueueItemInput'>, 'object'>;
 
 export interface Attempt {
   id: string;
