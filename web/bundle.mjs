@@ -33,6 +33,7 @@ export async function bundle({ minify }) {
     assetNames: '[name]-[hash]',
     loader: { '.svg': 'copy', '.png': 'dataurl' },
     bundle: true,
+    splitting: true,
     format: 'esm',
     target: ['chrome111', 'firefox115', 'safari16.4'],
     sourcemap: minify ? false : 'inline',
@@ -42,8 +43,13 @@ export async function bundle({ minify }) {
     logLevel: 'warning',
   });
   const files = new Map(outputFiles.map((file) => [relative(here, file.path), file.contents]));
-  const asset = (ending) => [...files.keys()].find((path) => path.endsWith(ending));
-  const assets = { script: asset('.js'), style: asset('.css'), icon: asset('.svg') };
+  const asset = (name, ending) =>
+    [...files.keys()].find((path) => path.startsWith(`assets/${name}-`) && path.endsWith(ending));
+  const assets = {
+    script: asset('tern', '.js'),
+    style: asset('tern', '.css'),
+    icon: asset('icon', '.svg'),
+  };
   const template = await readFile(new URL('src/index.html', import.meta.url), 'utf8');
   for (const { path, ...place } of DOCUMENTS) {
     const values = { ...assets, ...place };

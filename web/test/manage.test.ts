@@ -210,9 +210,8 @@ test.firstTier(
     await page.getByLabel('Payload', { exact: true }).fill('01 02 03');
     await page.getByRole('button', { name: 'Run' }).click();
     await page.getByText('Error in line 3').waitFor();
-    await page
-      .getByLabel('Script', { exact: true })
-      .fill(script('{room: {length: input.bytes.length}}'));
+    await field(page, 'Script').press('Control+a');
+    await page.keyboard.insertText(script('{room: {length: input.bytes.length}}'));
     await page.getByRole('button', { name: 'Run' }).click();
     await page.getByText('"length": 3').waitFor();
     await page.getByText('<b>seen', { exact: true }).waitFor();

@@ -11,6 +11,7 @@ import { WEB } from './support/env.ts';
 import { logInByClick, test, type World } from './support/index.ts';
 import { reservePorts } from './support/node.ts';
 import { Terminal } from './support/terminal.ts';
+import { settle } from './support/views.ts';
 
 const TUTORIAL = readFileSync(join(WEB, '../docs/start/tutorial.md'), 'utf8');
 const PICTURES = process.env.WEB_TEST_PICTURES;
@@ -99,6 +100,7 @@ async function addWebhook(page: Page, receiver: Terminal, port: string): Promise
   await writeFile(file, block('python').replace(RECEIVER_PORT, port));
   receiver.run(printed('`(python3 .*?)`'));
   await openFromList(page, 'Applications', 'demo');
+  await settle(page);
   const dialog = await openDialog(page, bold('Add integration'));
   for (const label of ['Name', 'URL', 'Events']) {
     await field(dialog, label).fill(entry(label).replace(RECEIVER_PORT, port));

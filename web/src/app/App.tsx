@@ -4,12 +4,14 @@ import { useErrorBoundary } from 'preact/hooks';
 import { routes as alerts } from '../alerts/routes.tsx';
 import { needsLogin } from '../api/connection.ts';
 import { routes as cluster } from '../cluster/routes.tsx';
+import { routes as codecs } from '../codecs/routes.tsx';
 import { routes as addDevice } from '../devices/add/routes.tsx';
 import { routes as devices } from '../devices/routes.tsx';
 import { routes as frames } from '../frames/routes.tsx';
 import { routes as fuota } from '../fuota/routes.tsx';
 import { routes as gateways } from '../gateways/routes.tsx';
 import { routes as files } from '../import/routes.tsx';
+import { routes as integrations } from '../integrations/routes.tsx';
 import { routes as manage } from '../manage/routes.tsx';
 import { routes as mqtt } from '../mqtt/routes.tsx';
 import { routes as multicast } from '../multicast/routes.tsx';
@@ -33,6 +35,8 @@ const ROUTES = [
   fuota,
   cluster,
   manage,
+  codecs,
+  integrations,
   mqtt,
 ].flat();
 

@@ -4,6 +4,7 @@ import {
   Bell,
   BookOpen,
   Boxes,
+  Braces,
   Building,
   Cpu,
   Gauge,
@@ -21,6 +22,7 @@ import {
   Sun,
   Users,
   Waves,
+  Webhook,
 } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -52,6 +54,8 @@ function sections(): [string, Entry[]][] {
   const setup: Entry[] = [
     ['/applications', 'Applications', Boxes],
     ['/profiles', 'Device profiles', SlidersHorizontal],
+    ['/codecs', 'Codecs', Braces],
+    ['/integrations', 'Integrations', Webhook],
     ['/channel-plans', 'Channel plans', Waves],
     ['/mqtt', 'MQTT', MessagesSquare, may('devices')],
   ];

@@ -4,6 +4,7 @@ import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
 import { may, tenantId, tenants } from '../app/session.ts';
+import { Integrations } from '../integrations/Integrations.tsx';
 import { AddAccount } from '../mqtt/AccountForms.tsx';
 import { ClientExamples } from '../mqtt/ClientExamples.tsx';
 import { tern } from '../text/command.ts';
@@ -24,7 +25,6 @@ import {
 } from '../ui/index.ts';
 import { AddApplication, EditApplication } from './ApplicationForms.tsx';
 import { DeleteDialog } from './DeleteDialog.tsx';
-import { Integrations } from './Integrations.tsx';
 import {
   chosenTenantName,
   ListCard,

@@ -4,7 +4,9 @@ import { api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { findRegion } from '../app/regions.ts';
 import { go, link } from '../app/router.ts';
-import { isAdmin, may, tenantId } from '../app/session.ts';
+import { may, tenantId } from '../app/session.ts';
+import { CodecEditor } from '../codecs/CodecEditor.tsx';
+import { mayChange, runtimeName } from '../codecs/codec.ts';
 import { tern } from '../text/command.ts';
 import { count, number } from '../text/format.ts';
 import { channelText, pingSlotText } from '../text/radio.ts';
@@ -25,7 +27,6 @@ import {
   Tags,
   toast,
 } from '../ui/index.ts';
-import { CodecEditor, runtimeName } from './Codec.tsx';
 import { AddProfile, EditProfile } from './ProfileForms.tsx';
 import { packagesText } from './packages.ts';
 import {
@@ -220,8 +221,6 @@ function Settings({ profile }: { profile: Profile }) {
   );
 }
 
-const mayChange = (one: Profile) => (one.tenantId ? may('devices', one.tenantId) : isAdmin.value);
-
 function Actions({ details, open }: { details: Details; open: Open }) {
   const profile = details.deviceProfile;
   if (!mayChange(profile)) return null;
@@ -257,9 +256,7 @@ export function ProfilePage({ id }: { id: string }) {
               <Settings profile={details.deviceProfile} />
               <About details={details} />
             </div>
-            {mayChange(details.deviceProfile) && (
-              <CodecEditor key={details.deviceProfile.id} details={details} />
-            )}
+            <CodecEditor details={details} />
             <Command text={tern('profile get', [details.deviceProfile.id])} />
           </>
         )}

@@ -79,13 +79,24 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
     const path = `/api/v1/frames?devEui=${devEui}&limit=1`;
     return (await node.call<Schema<'FramePage'>>('GET', path)).frames[0];
   });
+  const codec = { payloadCodecRuntime: 'JS', payloadCodecScript: 'function decodeUplink() {}' };
+  // It is paused, so nothing is sent to its address.
+  const integration = {
+    name: rename('dashboard'),
+    applicationId,
+    kind: 'HTTP',
+    url: node.url,
+    isPaused: true,
+  };
   return {
     applications: applicationId,
     cluster: cluster.nodes[1].name,
+    codecs: await site.profile({ name: rename('thermometer'), ...codec }),
     devices: devEui,
     frames: frame.id,
     fuota: await addUpdate(site, rename),
     gateways: gateways[0]?.gatewayId ?? '',
+    integrations: await site.post('/api/v1/integrations', { integration }),
     multicast: await addGroup(site, rename('all rooms'), [...devices, spare]),
     profiles: site.deviceProfileId,
     tenants: tenantId,

@@ -2,6 +2,7 @@
 import { api, call, type Schema } from '../api/client.ts';
 import { tern } from '../text/command.ts';
 import {
+  ApplicationField,
   CheckField,
   Dialog,
   Form,
@@ -191,11 +192,12 @@ export function write({ integration, updatedAt }: Details, changes: Partial<Inte
 
 /** Without `old`, it adds one. */
 export function IntegrationDialog(props: {
-  applicationId: string;
+  /** Without it, the dialog asks for the application. */
+  applicationId?: string;
   old?: Details;
   onClose: () => void;
 }) {
-  const { applicationId, old, onClose } = props;
+  const { applicationId = '', old, onClose } = props;
   const opened = old?.integration ?? { ...BLANK, applicationId };
   const { values, bind } = useValues<Values>({
     ...opened,
@@ -216,6 +218,7 @@ export function IntegrationDialog(props: {
     <Dialog title={old ? `Edit ${opened.name}` : 'Add integration'} onClose={onClose}>
       <Form submit="Save" command={command} onSubmit={save} onCancel={onClose}>
         <TextField label="Name" isRequired {...bind('name')} />
+        {!applicationId && <ApplicationField {...bind('applicationId')} />}
         <SelectField label="Kind" options={kinds} {...bind('kind')} />
         <TextField
           label="URL"
