@@ -1,5 +1,5 @@
 // Edits a codec as a draft, and saves it without overwriting what somebody else has saved.
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { api, call, type Schema } from '../api/client.ts';
 import { isSame } from '../text/merge.ts';
 import { type Codec, codecOf } from './codec.ts';
@@ -21,13 +21,17 @@ export function useCodecEdit({ deviceProfile, updatedAt }: Schema<'DeviceProfile
       writeDraft(id, undefined);
   }, [id, payloadCodecRuntime, payloadCodecScript]);
 
+  // An undo back to the stored codec leaves no draft, also during a save.
+  const lastTyped = useRef(codec);
   const change = (changes: Partial<Codec>) => {
     const next = { ...codec, ...changes };
+    lastTyped.current = next;
     writeDraft(id, isSame(next, stored) ? undefined : { name, base, codec: next });
   };
 
   /** Resolves to false if the user must first look at another person's codec. */
   const save = async (): Promise<boolean> => {
+    lastTyped.current = codec;
     const path = { id };
     const fresh = await call(api.GET('/api/device-profiles/{id}', { params: { path } }));
     const theirs = codecOf(fresh.deviceProfile);
@@ -41,7 +45,7 @@ export function useCodecEdit({ deviceProfile, updatedAt }: Schema<'DeviceProfile
     await call(api.PUT('/api/device-profiles/{id}', { params, body }));
     setNewer({ codec, than });
     // The user may have typed on while the request was under way.
-    const typed = readDraft(id)?.codec ?? codec;
+    const typed = readDraft(id)?.codec ?? lastTyped.current;
     writeDraft(id, isSame(typed, codec) ? undefined : { name, base: codec, codec: typed });
     return true;
   };
