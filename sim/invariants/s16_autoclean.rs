@@ -27,7 +27,7 @@ use scenario::FaultKind;
 use store::{Command, MemberStatus, Proposal};
 
 use super::{Cases, Invariant, Rule, Violation, violation};
-use crate::oracle::{Fact, Observation, RaftStep};
+use crate::oracle::{Fact, ListedMember, MemberStep, Observation, RaftStep};
 
 /// The time within which the leader notices that a member is reachable again, provided that no
 /// fault interferes.
@@ -51,9 +51,10 @@ pub struct Autoclean {
     reachable: BTreeMap<String, Duration>,
     /// The number of active faults that disrupt communication between nodes.
     disturbances: usize,
-    /// The members recorded in the Raft log. The value is true if the member was unreachable for so
-    /// long that the cluster declared it lost (status `cleaned`).
-    members: BTreeMap<u64, bool>,
+    /// The members that are `cleaned` in the replicated state.
+    cleaned: BTreeSet<u64>,
+    /// Index of the entry after which the checker has last seen the members.
+    listed: u64,
     /// Index of the last log entry that the checker has examined.
     last: u64,
     /// Index of the newest Raft log entry that at least one node has applied.
@@ -95,12 +96,7 @@ impl Autoclean {
     }
 
     fn clean(&mut self, at: Duration, id: u64) -> Option<String> {
-        self.members.insert(id, true);
         self.cases.judge(Rule::Cleanings);
-        let remain = self.members.values().filter(|is_cleaned| !**is_cleaned).count();
-        if remain < self.min_members {
-            return Some(format!("{id} is cleaned, and only {remain} members remain"));
-        }
         let node = self.ids.iter().find(|(_, own)| **own == id)?.0;
         let reachable = self.last_reachable(at, node)?;
         let away = at.saturating_sub(reachable);
@@ -110,27 +106,24 @@ impl Autoclean {
         })
     }
 
+    /// Counts the members of the replicated state, because a written entry may never be committed.
+    fn too_few(&mut self, members: &BTreeMap<u64, ListedMember>) -> Option<String> {
+        let with = |status| members.iter().filter(move |(_, one)| one.status == status);
+        let cleaned = with(MemberStatus::Cleaned).map(|(id, _)| *id).collect();
+        let before = std::mem::replace(&mut self.cleaned, cleaned);
+        let id = self.cleaned.difference(&before).next()?;
+        let remain = members.len() - self.cleaned.len() - with(MemberStatus::Leaving).count();
+        (remain < self.min_members)
+            .then(|| format!("{id} is cleaned, and only {remain} members remain"))
+    }
+
     fn logged(&mut self, at: Duration, proposals: &[Proposal]) -> Vec<String> {
         let mut wrong = Vec::new();
         let mut cleans = BTreeSet::new();
         for Proposal { command, .. } in proposals {
-            #[expect(clippy::wildcard_enum_match_arm, reason = "three commands concern members")]
-            match command {
-                Command::Boot { node, .. } => {
-                    self.members.entry(node.0).or_default();
-                }
-                Command::SetMemberStatus { node, status: MemberStatus::Cleaned } => {
-                    cleans.insert(node.0);
-                    wrong.extend(self.clean(at, node.0));
-                }
-                Command::SetMemberStatus {
-                    node,
-                    status: MemberStatus::Leaving | MemberStatus::Revoked,
-                } => drop(self.members.remove(&node.0)),
-                Command::SetMemberStatus { node, .. } => {
-                    self.members.insert(node.0, false);
-                }
-                _ => {}
+            if let Command::SetMemberStatus { node, status: MemberStatus::Cleaned } = command {
+                cleans.insert(node.0);
+                wrong.extend(self.clean(at, node.0));
             }
         }
         if cleans.len() > 1 {
@@ -173,6 +166,12 @@ impl Invariant for Autoclean {
                 self.running.remove(node);
             }
             Fact::Fault { kind, begins, .. } if disturbs(*kind) => self.fault(seen.at, *begins),
+            Fact::Members(MemberStep::ListedMember { index, members }) if *index > self.listed => {
+                self.listed = *index;
+                return Vec::from_iter(
+                    self.too_few(members).map(|text| violation("S16", seen, text)),
+                );
+            }
             Fact::Logged { index, proposals, .. } if *index > self.last => {
                 self.last = *index;
                 let wrong = self.logged(seen.at, proposals).into_iter();
@@ -207,7 +206,6 @@ mod tests {
             let node = format!("n{id}");
             facts.push(Fact::Raft { node: node.clone(), step: RaftStep::Started(id) });
             facts.push(Fact::Started { node });
-            facts.push(entry(id, &[(id, MemberStatus::Up)]));
         }
         facts.extend(wait(8));
         facts
@@ -220,6 +218,15 @@ mod tests {
         };
         let proposals = changes.iter().map(proposal).collect();
         Fact::Logged { node: "n1".to_owned(), index, proposals }
+    }
+
+    fn committed(index: u64, cleaned: &[u64]) -> Fact {
+        let member = |id| {
+            let status =
+                if cleaned.contains(&id) { MemberStatus::Cleaned } else { MemberStatus::Up };
+            (id, ListedMember { node: format!("n{id}"), status, boot: 1 })
+        };
+        Fact::Members(MemberStep::ListedMember { index, members: (1..=4).map(member).collect() })
     }
 
     fn down(id: u64) -> Fact {
@@ -269,11 +276,18 @@ mod tests {
     }
 
     #[test]
+    fn a_cleaning_that_is_never_committed_removes_no_member() {
+        let written = [2, 3, 4].map(|id| entry(id, &[(id, MemberStatus::Cleaned)]));
+        let facts = [2, 3, 4].map(down).into_iter().chain(wait(30)).chain(written);
+        assert!(found(facts.chain([committed(4, &[4])])).is_empty());
+    }
+
+    #[test]
     fn enough_members_remain_and_one_entry_cleans_one() {
         let gone = |ids: &[u64]| {
             let cleaned: Vec<_> = ids.iter().map(|id| (*id, MemberStatus::Cleaned)).collect();
             let facts = ids.iter().map(|id| down(*id)).chain(wait(30));
-            found(facts.chain([entry(9, &cleaned)]))
+            found(facts.chain([entry(9, &cleaned), committed(9, ids)]))
         };
         assert!(gone(&[4]).is_empty());
         let two = gone(&[3, 4]);
