@@ -156,7 +156,7 @@ impl RadioTraffic {
         let asked = frames.filter(|(at, _)| *at <= until);
         // While TCP repeats a lost acknowledgement, the node must keep the request's RX2 free.
         let slots = asked.filter_map(|(at, how)| {
-            let has_rx2 = self.loses_acks(*at) && how.over_tcp && how.gps.is_none();
+            let has_rx2 = self.loses_acks(*at) && how.over_tcp() && how.gps.is_none();
             let begin = how.tmst?;
             let rx2 = self.rx2.filter(|_| has_rx2).map(|modulation| {
                 (begin.wrapping_add(1_000_000), lorawan::airtime(modulation, how.len, false))

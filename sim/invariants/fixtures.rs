@@ -84,7 +84,7 @@ pub(super) fn transmission() -> Transmission {
         modulation: SF7,
         len: 12,
         airtime: Duration::from_millis(50),
-        over_tcp: false,
+        written_at: None,
     }
 }
 

@@ -38,7 +38,7 @@ impl GatewayQueues {
             Fact::Fault { kind: FaultKind::Noise, target, begins } if !target.contains("app") => {
                 self.all_unknown.switch(at, *begins);
             }
-            Fact::DownlinkSent { how, .. } | Fact::MulticastSent(how, _) if how.over_tcp => {
+            Fact::DownlinkSent { how, .. } | Fact::MulticastSent(how, _) if how.over_tcp() => {
                 self.on_tcp.insert(how.gateway);
             }
             Fact::Started { .. } => self.all_unknown.add(at, at),

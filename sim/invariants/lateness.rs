@@ -36,7 +36,7 @@ impl Lateness {
     pub(super) fn is_late(&self, at: Duration, how: &Transmission) -> bool {
         let Some((then, counter)) = self.counters.get(&how.gateway) else { return false };
         let Some(tmst) = how.tmst else {
-            return how.over_tcp && self.cut_ended_at.is_some_and(|end| at < end + TCP_RECOVERS);
+            return how.over_tcp() && self.cut_ended_at.is_some_and(|end| at < end + TCP_RECOVERS);
         };
         let now = i128::from(*counter) + micros(at) - micros(*then);
         // The gateway's counter wraps around, so it reaches the value `tmst` once in every cycle.

@@ -20,8 +20,8 @@
 //! The checker does not verify the order of downlinks that miss their receive window, because no
 //! device receives such downlinks. If a majority loses data from its disks, the sessions
 //! before that are excused.
-//! The simulator sees a downlink over TCP only on arrival. For 30 s after a cut, it does not verify
-//! the order of those that name no time.
+//! A downlink over TCP leaves when its node writes it. For 30 s after a cut, the checker does not
+//! verify the order of those that name no time.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
@@ -33,7 +33,6 @@ use lorawan::{DevAddr, DevEui};
 use mac::FCntRange;
 
 use super::f_cnt_ranges::{FCntRanges, Owner, SessionId, owner_of};
-use super::gateway_queues::GatewayQueues;
 use super::lateness::Lateness;
 use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
@@ -42,21 +41,14 @@ use crate::oracle::{Ciphertext, Fact, FramePart, Judgement, Observation, Transmi
 /// A device older than LoRaWAN 1.0.4 rejects a downlink whose frame counter is at least this far
 /// ahead of the last accepted counter.
 const GAP_MAX: u32 = 16_384;
-/// TCP repeats a lost segment three times within this time. The world sees a frame over TCP only
-/// when it arrives, so it may have left its node first.
-const RESENT_WITHIN: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Default)]
 struct SessionFCnts {
     reserved: FCntRanges,
     /// The downlink that was sent with each frame counter.
     left: BTreeMap<u32, Bytes>,
-    /// The highest frame counter used so far in each reserved range. The map key has two parts: the
-    /// Raft id of the node that owns the frame counters, and the sequence number of their
-    /// reservation.
-    highest: BTreeMap<Owner, u32>,
-    /// When the latest of those was sent.
-    highest_at: Duration,
+    /// When each frame counter of each reserved range has left its node.
+    left_at: BTreeMap<Owner, BTreeMap<u32, Duration>>,
     /// The highest frame counter that the device has accepted.
     taken: Option<u32>,
 }
@@ -68,7 +60,6 @@ pub struct FCntOnce {
     counters: BTreeMap<SessionId, SessionFCnts>,
     frames: BTreeMap<(DevEui, Bytes), (SessionId, u32)>,
     lateness: Lateness,
-    queues: GatewayQueues,
     rollbacks: Rollbacks<(DevEui, DevAddr)>,
     cases: Cases,
 }
@@ -94,24 +85,16 @@ impl FCntOnce {
         let Some(owner) = f_cnts.reserved.owner(f_cnt) else {
             return Some(format!("{f_cnt} of {of:?} left, and it was reserved for no node"));
         };
-        let is_held = how.over_tcp
-            && how.tmst.is_none()
-            && at < f_cnts.highest_at + RESENT_WITHIN
-            && self.queues.is_unknown(how.gateway, at)
-            && f_cnts.highest.get(&owner).is_some_and(|highest| *highest > f_cnt);
-        let exemption = Exemption::first([
-            (self.lateness.is_late(at, how), Exemption::MissedWindow),
-            (is_held, Exemption::HeldInStream),
-        ]);
+        let exemption = Exemption::MissedWindow.when(self.lateness.is_late(at, how));
         if !self.cases.applies(Rule::FCnts, exemption) {
             return None;
         }
-        let highest = f_cnts.highest.entry(owner).or_insert(f_cnt);
-        if *highest > f_cnt {
-            return Some(format!("{f_cnt} of {of:?} left after {highest}, both of {owner:?}"));
+        let (range, left_at) =
+            (f_cnts.left_at.entry(owner).or_default(), how.written_at.unwrap_or(at));
+        if let Some((higher, _)) = range.range(f_cnt..).rfind(|(_, then)| **then <= left_at) {
+            return Some(format!("{f_cnt} of {of:?} left after {higher}, both of {owner:?}"));
         }
-        *highest = f_cnt;
-        f_cnts.highest_at = at;
+        range.insert(f_cnt, left_at);
         let gap = f_cnt.saturating_sub(f_cnts.taken.unwrap_or(0));
         (gap >= GAP_MAX).then(|| format!("{f_cnt} of {of:?}: the device took {:?}", f_cnts.taken))
     }
@@ -144,7 +127,6 @@ impl Invariant for FCntOnce {
             return Vec::new();
         }
         self.lateness.observe(seen);
-        self.queues.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         let wrong = match &seen.fact {
             Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {

@@ -128,7 +128,7 @@ impl Invariant for BookedAirtime {
             Fact::DownlinkSent { how, .. }
             | Fact::JoinAcceptSent { how, .. }
             | Fact::MulticastSent(how, _) => {
-                self.on_udp.extend((!how.over_tcp).then_some(how.gateway));
+                self.on_udp.extend((!how.over_tcp()).then_some(how.gateway));
                 self.open.push((how.id(), how.clone()));
             }
             Fact::TxAcked { pull_resp, status } if *status == TxStatus::Ok || !self.loses_acks => {

@@ -56,14 +56,19 @@ pub struct Transmission {
     pub len: u8,
     /// Airtime of the frame.
     pub airtime: Duration,
-    /// Whether it came over TCP. The simulator then sees it on arrival, and only its first window.
-    pub over_tcp: bool,
+    /// When the node has written it to a TCP connection; `None` over UDP.
+    pub written_at: Option<Duration>,
 }
 
 /// Identifies a PULL_RESP by its node, its gateway and its token.
 pub type PullRespId = (String, GatewayEui, u16);
 
 impl Transmission {
+    /// Whether it came over TCP. The simulator then sees it on arrival, and only its first window.
+    pub const fn over_tcp(&self) -> bool {
+        self.written_at.is_some()
+    }
+
     /// Returns the node, the gateway and the token of this PULL_RESP.
     pub fn id(&self) -> PullRespId {
         (self.node.clone(), self.gateway, self.token)

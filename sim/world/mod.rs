@@ -372,7 +372,7 @@ impl World {
             }
         }));
         self.net.set_tap(Box::new(move |sent| match lanes.get(&sent.node) {
-            Some(lane) => record.datagram(lane, &sent, false),
+            Some(lane) => record.datagram(lane, &sent, None),
             None => {
                 if gateways.contains(&sent.to) {
                     record.pushed(&sent);

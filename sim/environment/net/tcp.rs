@@ -7,6 +7,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use madsim::plugin::node;
@@ -134,23 +135,25 @@ impl Owner {
         Poll::Pending
     }
 
-    fn poll_read(&self, cx: &Context<'_>, limit: usize) -> Poll<io::Result<Bytes>> {
+    fn poll_read(&self, cx: &Context<'_>, limit: usize) -> Poll<io::Result<(Bytes, Duration)>> {
         let mut inner = locked(&self.net.inner);
         let connection = self.usable(&mut inner)?;
         let pipe = &mut connection.pipes[other(self.side)];
         if let Some(first) = pipe.ready.front_mut() {
             let taken = first.split_to(first.len().min(limit));
+            let written_at = pipe.written_at.front().copied().unwrap_or_default();
             if first.is_empty() {
                 pipe.ready.pop_front();
+                pipe.written_at.pop_front();
             }
             pipe.outstanding -= taken.len();
             if let Some(writer) = connection.ends[other(self.side)].writer.take() {
                 writer.wake();
             }
-            return Poll::Ready(Ok(taken));
+            return Poll::Ready(Ok((taken, written_at)));
         }
         if pipe.complete {
-            return Poll::Ready(Ok(Bytes::new()));
+            return Poll::Ready(Ok((Bytes::new(), Duration::ZERO)));
         }
         connection.ends[self.side].reader = Some(cx.waker().clone());
         Poll::Pending
@@ -173,6 +176,7 @@ impl Owner {
             return Poll::Pending;
         }
         pipe.outstanding += len;
+        pipe.written_at.push_back(now);
         let number = pipe.next_number();
         if let Some(tap) = &mut inner.taps.streamed {
             tap(Sent { at: now, node, from, to, payload: &bytes[..len] });
@@ -238,6 +242,11 @@ impl TcpReader {
     /// Errors: returns `ConnectionReset` if the connection was reset. Returns `TimedOut` if data
     /// sent on this socket never reached the peer.
     pub async fn read(&mut self, limit: usize) -> io::Result<Bytes> {
+        Ok(self.read_with_time(limit).await?.0)
+    }
+
+    /// Like [`Self::read`], and tells when the other end has written the bytes.
+    pub async fn read_with_time(&mut self, limit: usize) -> io::Result<(Bytes, Duration)> {
         assert!(limit > 0, "a read without room cannot tell the end from nothing");
         poll_fn(|cx| self.0.poll_read(cx, limit)).await
     }

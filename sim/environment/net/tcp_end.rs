@@ -136,6 +136,8 @@ impl End {
 /// One direction of a TCP connection.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
+    /// When each segment was written that is not wholly read yet.
+    pub(super) written_at: VecDeque<Duration>,
     /// Sequence number of the next TCP segment that the writer will send.
     sent: u64,
     /// Sequence number of the next TCP segment that the receiver expects.

@@ -44,7 +44,7 @@ macro_rules! rules {
 rules! {
     Keystreams "S1" 100 "a data downlink" [];
     FCnts "S2" 90 "a downlink with a new frame counter"
-        [MissedWindow, HeldInStream, LostMajority];
+        [MissedWindow, LostMajority];
     DownlinkOrder "S3" 90 "a downlink whose counter a device has looked at"
         [MissedWindow, CounterJump, FormerOwner, CrossedUplink, HeldBack, HeldInStream, Twin,
          WipedCluster, JumpInPause];

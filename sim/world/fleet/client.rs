@@ -30,6 +30,8 @@ pub(crate) struct SimClient {
     server: (String, u32),
     /// Whether a connection has just opened. The node may have started since it was asked for.
     has_connected: bool,
+    /// When the node has written the last bytes that were read.
+    written_at: Duration,
     orders: UnboundedSender<Order>,
     /// For the task that runs the connection.
     pub(super) unread: Option<Orders>,
@@ -51,6 +53,7 @@ impl SimClient {
             is_on: true,
             server: (String::new(), 0),
             has_connected: false,
+            written_at: Duration::ZERO,
             orders,
             unread: Some(unread),
         })
@@ -93,7 +96,10 @@ impl SimClient {
                 self.has_connected = true;
                 self.program.handle_connected(now);
             }
-            News::Bytes(bytes) => self.program.handle_bytes(now, &bytes),
+            News::Bytes(bytes, written_at) => {
+                self.written_at = written_at;
+                self.program.handle_bytes(now, &bytes);
+            }
             News::Closed => self.program.handle_closed(now),
         }
     }
@@ -158,7 +164,11 @@ impl SimClient {
                 ClientEffect::Close => Order::Close,
                 ClientEffect::Datagram(socket, bytes) => {
                     if socket == Socket::Down {
-                        record.datagram(&self.server.0, &sent(backhaul, &bytes), true);
+                        record.datagram(
+                            &self.server.0,
+                            &sent(backhaul, &bytes),
+                            Some(self.written_at),
+                        );
                     }
                     radio.handle_datagram(now, socket, &bytes);
                     continue;

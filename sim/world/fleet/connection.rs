@@ -23,7 +23,8 @@ pub(crate) enum Order {
 /// What has happened on a gateway's connection.
 pub(crate) enum News {
     Connected,
-    Bytes(Bytes),
+    /// With the time at which the node has written them.
+    Bytes(Bytes, Duration),
     Closed,
 }
 
@@ -39,10 +40,12 @@ pub(super) async fn run(mut orders: Orders, tell: impl Fn(News)) {
             let (mut reader, mut writer) = stream.split();
             tell(News::Connected);
             loop {
-                match MadsimRuntime::select2(orders.next(), reader.read(16 << 10)).await {
+                match MadsimRuntime::select2(orders.next(), reader.read_with_time(16 << 10)).await {
                     Select2::First(Some(Order::Write(bytes)))
                         if writer.write_all(&bytes).await.is_ok() => {}
-                    Select2::Second(Ok(bytes)) if !bytes.is_empty() => tell(News::Bytes(bytes)),
+                    Select2::Second(Ok((bytes, at))) if !bytes.is_empty() => {
+                        tell(News::Bytes(bytes, at));
+                    }
                     Select2::First(_) | Select2::Second(_) => break,
                 }
             }

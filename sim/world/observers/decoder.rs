@@ -458,6 +458,6 @@ fn how(gateway: GatewayEui, (node, token): (&str, u16), txpk: &Txpk) -> Transmis
         modulation: txpk.modulation,
         len,
         airtime: emulator::airtime(txpk.modulation, len, !txpk.no_crc),
-        over_tcp: false,
+        written_at: None,
     }
 }

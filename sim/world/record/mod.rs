@@ -396,7 +396,9 @@ impl Record {
     }
 
     /// Records and checks a datagram that a node has sent, or what a gateway makes of a message.
-    pub fn datagram(&self, lane: &str, sent: &Sent<'_>, over_tcp: bool) {
+    ///
+    /// * `written_at`: see [`crate::oracle::Transmission::written_at`].
+    pub fn datagram(&self, lane: &str, sent: &Sent<'_>, written_at: Option<Duration>) {
         let mut inner = locked(&self.0);
         inner.trace.absorb(sent.at, lane, sent.payload);
         inner.last = sent.at;
@@ -418,7 +420,7 @@ impl Record {
                 | Fact::JoinAcceptSent { how, .. }
                 | Fact::MulticastSent(how, _) = &mut fact
                 {
-                    how.over_tcp = over_tcp;
+                    how.written_at = written_at;
                 }
                 inner.traced_fact(sent.at, lane, &text, fact);
             }
