@@ -163,12 +163,14 @@ impl Devices for StateView<'_> {
         })
     }
 
-    fn local_join(&self, dev_eui: DevEui) -> Option<LocalJoinView> {
+    fn is_on_this_side(&self, dev_eui: DevEui) -> bool {
         let has_path = |gateway| self.pull_age(gateway).is_some_and(|age| age <= PATH_AGE_MAX);
-        let heard_by = self.state.device(dev_eui)?.heard_by.as_ref();
-        let is_on_this_side =
-            heard_by.is_some_and(|all| all.iter().all(|one| has_path(one.gateway)));
-        self.local.view(self.state, self.peers.own(), dev_eui, is_on_this_side)
+        let heard_by = self.state.device(dev_eui).and_then(|device| device.heard_by.as_ref());
+        heard_by.is_some_and(|all| all.iter().all(|one| has_path(one.gateway)))
+    }
+
+    fn local_join(&self, dev_eui: DevEui) -> Option<LocalJoinView> {
+        self.local.view(self.state, self.peers.own(), dev_eui, self.is_on_this_side(dev_eui))
     }
 
     fn is_uncommitted(&self, dev_eui: DevEui, epoch: SessionEpoch) -> bool {

@@ -139,6 +139,8 @@ pub(crate) struct DataBody {
     /// Whether the device appears to have reset its frame counter. The replicated state machine
     /// makes the final decision on whether the counter was reset.
     pub(super) resets: bool,
+    /// See [`super::Mac::follows_pause`].
+    pub(super) follows_pause: bool,
     pub(super) accepted_at: Option<Instant>,
     pub(super) range: Option<FCntRange>,
     /// The answer that has made way for a bare one.

@@ -160,6 +160,9 @@ pub trait Devices {
     /// Finds the registered device with this DevEUI.
     fn join(&self, dev_eui: DevEui) -> Option<JoinView<'_>>;
 
+    /// Returns whether this node reaches all gateways that heard the device's last logged uplink.
+    fn is_on_this_side(&self, dev_eui: DevEui) -> bool;
+
     /// Returns `None` if this node answers no join of the device without a quorum.
     fn local_join(&self, dev_eui: DevEui) -> Option<LocalJoinView> {
         let _ = dev_eui;

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use planted_bugs::Bug;
 
+use super::class_c_items::can_follow_windows;
 use super::device_time::end_of_uplink;
 use super::downlink::{DownlinkContent, MacAnswers, Window, answers, build, data_windows};
 use super::obstacles::Withheld;
@@ -59,8 +60,8 @@ pub(crate) struct DownlinkContext<'a> {
     /// send.
     pub(crate) due: bool,
     pub(crate) latest: Instant,
-    /// Whether the log's items wait for the local queue of a peer.
-    awaits_queue: bool,
+    /// Whether the log's items wait: for the local queue of a peer, or for the end of the windows.
+    items_wait: bool,
 }
 
 impl DownlinkContext<'_> {
@@ -505,7 +506,8 @@ impl Mac {
             view.session.item_for != Some(accept.f_cnt)
                 && (holds_items_back(view.session) || devices.queue(accept.dev_eui).is_empty())
         });
-        let listener = (guess.as_ref().unwrap_or(view.session), view.profile);
+        let moved = self.last_uplinks.with_sticky_answers(&view, accept.f_cnt).or(guess);
+        let listener = (moved.as_ref().unwrap_or(view.session), view.profile);
         let mut windows = data_windows(region, listener, accept.frequency_hz, accept.dr);
         // A bare answer must not drown out the item.
         if let Some(withheld) = body.withheld.filter(|one| one.may_have_sent_item) {
@@ -517,8 +519,15 @@ impl Mac {
         let due =
             accept.confirmed || accept.adr_ack_req || answers.sticky || !answers.bytes.is_empty();
         let latest = latest(&flow.copies, &windows, self.config.gateway_delay);
-        let awaits_queue = devices.awaits_local_queue(view.dev_eui);
-        Some(DownlinkContext { view, windows, answers, due, latest, awaits_queue })
+        let goes_in_class_c = |item: &QueueItem<'_>| {
+            item.state == ItemState::Queued
+                && item.confirmed
+                && can_follow_windows(&view, item.data.len())
+        };
+        let items_wait = devices.awaits_local_queue(view.dev_eui)
+            || body.follows_pause
+                && devices.queue(view.dev_eui).first().is_some_and(goes_in_class_c);
+        Some(DownlinkContext { view, windows, answers, due, latest, items_wait })
     }
 
     /// Gathers the data needed to respond to a retransmitted uplink. Returns `None` if the device
@@ -557,7 +566,7 @@ impl Mac {
             max_payload: context.windows.iter().map(|w| w.payload_max).max().unwrap_or(0),
             answers_len: u8::try_from(answers_len).unwrap_or(u8::MAX),
             uplink_f_cnt: accept.f_cnt,
-            f_cnt_only: f_cnt_only || context.awaits_queue || self.local.has(accept.dev_eui),
+            f_cnt_only: f_cnt_only || context.items_wait || self.local.has(accept.dev_eui),
             class_b_c: false,
         }
     }

@@ -286,7 +286,7 @@ impl Mac {
         let is_safe = entry.on_disk && entry.replica != ReplicaState::Requested;
         let awaits_join = devices.is_uncommitted(id.dev_eui, id.session_epoch);
         if self.buffer.quorum_since.is_none() {
-            context.postpone_requests(&body.accept, devices.has_local_downlinks(dev_eui));
+            context.postpone_requests(devices, &body.accept);
         }
         let mask = match awaits_join {
             true => self.masks.request(now.wall, &context, &body.accept),
@@ -294,11 +294,6 @@ impl Mac {
         };
         let item = self.local_answer(now, devices, flow, &context, mask.len());
         let is_due = context.due || !mask.is_empty() || item.is_some();
-        // A device repeats certain "sticky" MAC answers in every uplink until it receives a
-        // downlink. Any downlink makes the device assume that its sticky answer was delivered. The
-        // device then stops repeating the answer, so losing the buffered uplink would lose the
-        // answer for good. If an uplink contains a sticky MAC answer, the node therefore sends no
-        // downlink until the uplink is committed.
         let can = is_due && !context.answers.sticky && !body.resets && self.buffer.is_newest(&id);
         self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
         let proposal = self.plan_of(&context, body, false);
@@ -307,7 +302,8 @@ impl Mac {
         let has_f_cnt = devices.has_disk()
             && self.owns_newest_range(&proposal, &context)
             && (item.is_some() || self.f_cnts.has_f_cnt(id.dev_eui, id.session_epoch));
-        let waits = !can || !is_safe || !has_f_cnt || !planned.is_empty() && !awaits_join;
+        let is_proposed = !awaits_join && !self.awaits_sticky_answer(devices, &body.accept);
+        let waits = !can || !is_safe || !has_f_cnt || !planned.is_empty() && is_proposed;
         if waits && !is_last_call {
             flow.stage = Stage::Buffered { request, is_last_call: true };
             flow.deadline = context.latest.saturating_sub(RESPONSE_MARGIN).max(now.instant);

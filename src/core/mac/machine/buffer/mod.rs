@@ -3,6 +3,6 @@
 pub(super) mod buffering;
 pub(super) mod channel_mask;
 pub(super) mod other_lanes;
-mod sticky;
+pub(super) mod sticky;
 pub(super) mod unverified;
 pub(super) mod uplink_buffer;

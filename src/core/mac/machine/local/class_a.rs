@@ -5,9 +5,10 @@ use lorawan::F_OPTS_LEN_MAX;
 
 use crate::AssignedItem;
 use crate::machine::Mac;
+use crate::machine::answer::class_c_items::can_follow_windows;
 use crate::machine::answer::respond::DownlinkContext;
 use crate::machine::flow::{Body, Flow};
-use crate::machine::views::Devices;
+use crate::machine::views::{Devices, SessionView};
 use crate::transition::{OVERHEAD_LEN, holds_items_back};
 
 impl Mac {
@@ -20,12 +21,22 @@ impl Mac {
         context: &DownlinkContext<'_>,
         requests_len: usize,
     ) -> Option<AssignedItem> {
-        let is_new = matches!(&flow.body, Body::Data(body) if !body.repeat);
-        if !is_new || !self.local.has(context.view.dev_eui) || holds_items_back(context.session()) {
+        let Body::Data(body) = &flow.body else { return None };
+        if body.repeat
+            || !self.local.has(context.view.dev_eui)
+            || holds_items_back(context.session())
+        {
             return None;
         }
         let payload_max = context.windows.iter().map(|one| one.payload_max).max()?;
         let item = self.next_local_item(now.wall, devices, &context.view, payload_max)?;
+        if item.confirmed
+            && body.follows_pause
+            && let Some((view, session)) = self.last_uplinks.session(devices, context.view.dev_eui)
+            && can_follow_windows(&SessionView { session: &session, ..view }, item.data.len())
+        {
+            return None;
+        }
         let commands_len = context.answers.bytes.len() + requests_len;
         let len = commands_len + item.data.len();
         let fits = commands_len <= F_OPTS_LEN_MAX

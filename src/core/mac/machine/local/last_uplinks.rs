@@ -1,12 +1,15 @@
-//! What buffered uplinks say of a device before the log has them: its session, class and gateways.
+//! What buffered uplinks say of a device before the log has them: its session, class, gateways and
+//! receive windows.
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use clock::WallTime;
 use lorawan::{DevEui, GatewayEui, MacCommand as _, UplinkMacCommand};
 
+use crate::machine::buffer::sticky::has_sticky_answer;
 use crate::machine::views::{Devices, SessionView};
-use crate::transition::{GATEWAYS_MAX, is_class_c, note_device_mode};
+use crate::transition::{GATEWAYS_MAX, apply_mac_answers, is_class_c, is_sticky, note_device_mode};
 use crate::{AcceptUplink, AckedItem, ClassBCState, DeviceSession, SessionEpoch};
 
 /// Beyond this number one device is forgotten until its next uplink.
@@ -20,6 +23,8 @@ struct LastUplink {
     gateways: Vec<GatewayEui>,
     /// The latest DeviceModeInd of the session, with the counter of its uplink.
     mode: Option<(u32, UplinkMacCommand)>,
+    /// The counter and the MAC commands of the session's latest uplink with a sticky answer.
+    sticky: Option<(u32, Bytes)>,
     acked_item: Option<AckedItem>,
 }
 
@@ -40,6 +45,9 @@ impl LastUplinks {
             .find(|one| matches!(one, UplinkMacCommand::DeviceModeInd { .. }))
             .map(|command| (f_cnt, command))
             .or_else(|| known.filter(|one| one.epoch == epoch)?.mode);
+        let sticky = has_sticky_answer(uplink)
+            .then(|| (f_cnt, uplink.mac_commands.clone()))
+            .or_else(|| known.filter(|one| one.epoch == epoch)?.sticky.clone());
         if known.is_none() && self.0.len() >= DEVICES_MAX {
             self.0.pop_first();
         }
@@ -50,11 +58,34 @@ impl LastUplinks {
             }
         }
         let acked_item = uplink.acked_item;
-        self.0.insert(dev_eui, LastUplink { epoch, f_cnt, at, gateways, mode, acked_item });
+        self.0.insert(dev_eui, LastUplink { epoch, f_cnt, at, gateways, mode, sticky, acked_item });
+    }
+
+    pub(crate) fn heard_at(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<WallTime> {
+        self.0.get(&dev_eui).filter(|one| one.epoch == epoch).map(|one| one.at)
     }
 
     pub(super) fn acked_item(&self, dev_eui: DevEui) -> Option<AckedItem> {
         self.0.get(&dev_eui)?.acked_item
+    }
+
+    /// Returns the session as it is at the uplink `f_cnt`, if a buffered sticky answer has changed
+    /// it and the log does not know that yet.
+    pub(crate) fn with_sticky_answers(
+        &self,
+        view: &SessionView<'_>,
+        f_cnt: u32,
+    ) -> Option<DeviceSession> {
+        let last = self.0.get(&view.dev_eui).filter(|one| one.epoch == view.session.epoch)?;
+        let (answered_in, commands) = last.sticky.as_ref()?;
+        if f_cnt < *answered_in || view.session.uplink.last >= Some(*answered_in) {
+            return None;
+        }
+        let commands = UplinkMacCommand::walk(commands).map_while(Result::ok);
+        let answers: Vec<_> = commands.filter(|one| is_sticky(*one)).collect();
+        let mut session = view.session.clone();
+        apply_mac_answers(&mut session, view.profile, &answers, last.at);
+        (session.pending != view.session.pending).then_some(session)
     }
 
     /// Returns the session that a device has, and a copy that follows its buffered uplinks.
@@ -74,7 +105,8 @@ impl LastUplinks {
             let view = view.or_else(|| devices.current_session(dev_eui))?;
             return Some((view, view.session.clone()));
         };
-        let mut session = view.session.clone();
+        let answered = self.with_sticky_answers(&view, last.f_cnt);
+        let mut session = answered.unwrap_or_else(|| view.session.clone());
         if let Some((f_cnt, command)) = last.mode
             && session.mac_version.is_1_1()
             && session.uplink.last < Some(f_cnt)

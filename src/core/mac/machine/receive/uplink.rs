@@ -321,7 +321,16 @@ impl Mac {
         };
         await_codec(devices, &mut accept);
         let VerifiedUplink { repeat, resets, .. } = verified;
-        DataBody { accept, repeat, resets, accepted_at: None, range: None, withheld: None }
+        let follows_pause = self.follows_pause(now, devices, &accept);
+        DataBody {
+            accept,
+            repeat,
+            resets,
+            follows_pause,
+            accepted_at: None,
+            range: None,
+            withheld: None,
+        }
     }
 
     /// Closes the deduplication window of a frame. If the frame is new, the node proposes it to the
@@ -358,12 +367,13 @@ impl Mac {
                 let here = flow.copies.iter().any(|copy| copy.via.is_none());
                 let via = flow.copies.first().and_then(|best| best.via).filter(|_| !here);
                 accept.received_by = devices.better_owner(accept, via);
-                let awaits_join = devices.is_uncommitted(accept.dev_eui, accept.session_epoch);
-                accept.late |= awaits_join;
+                let awaits_earlier = devices.is_uncommitted(accept.dev_eui, accept.session_epoch)
+                    || self.awaits_sticky_answer(devices, accept);
+                accept.late |= awaits_earlier;
                 let accept = Box::new(accept.clone());
                 let request = self.draw_request();
                 flow.await_commit(now.instant + PROPOSAL_TIMEOUT, request);
-                if !awaits_join {
+                if !awaits_earlier {
                     flow.may_buffer_at(now.instant + BUFFER_AFTER);
                     self.effects.push_back(Effect::Accept { request, accept });
                 } else if !self.buffer_uplink(now, devices, flow, request, false) {

@@ -393,3 +393,21 @@ fn ping_slot_info_is_answered_without_class_b_in_the_profile() {
     world.run_to(3_000);
     assert_eq!(world.seen.sent[0].1.phy_payload[8], 0x10);
 }
+
+#[test]
+fn a_confirmed_item_of_a_quiet_class_c_device_stays_out_of_its_receive_windows() {
+    for (second_uplink_at, goes_in_rx1) in [(7_000, true), (60_000, false)] {
+        let mut world = World::new("EU868");
+        let radio = crate::RadioSettings { class_c_timeout_s: Some(8), ..Default::default() };
+        world.device().profile.radio = Some(radio.into());
+        world.hear_868(1_000, &plain_up(10));
+        world.run_to(second_uplink_at);
+        let link = world.device().session.as_mut().unwrap().link.get_or_insert_default();
+        link.class_b_c.get_or_insert_default().gateways = vec![GATEWAY];
+        world.enqueue(1, true, &[7]);
+        world.hear_868(second_uplink_at, &plain_up(11));
+        world.run_to(second_uplink_at + 1_000);
+        let is_sent = world.device().queue[0].state != crate::transition::ItemState::Queued;
+        assert_eq!(is_sent, goes_in_rx1, "an uplink at {second_uplink_at} ms");
+    }
+}

@@ -5,14 +5,17 @@
 
 use std::collections::BTreeMap;
 
-use lorawan::{DevAddr, FCtrl, MacCommand as _, UplinkMacCommand};
+use clock::Duration;
+use lorawan::{
+    DevAddr, DownlinkMacCommand, DownlinkTiming, FCtrl, MacCommand as _, UplinkMacCommand,
+};
 
 use super::super::buffer::uplink_buffer::UplinkBuffer;
 use super::super::{Effect, FrameId, FrameOutcome, NotSent, PersistedFCnt};
 use super::world::{GATEWAY, World, confirmed_up, data_up, plain_up};
 use crate::fixtures::{DEV_EUI, OWNER};
 use crate::transition::{accept_uplink, note_gap};
-use crate::{AcceptUplink, NodeId, SessionEpoch};
+use crate::{AcceptUplink, NodeId, PendingRequest, SessionEpoch};
 
 const OTHER: NodeId = NodeId(2);
 
@@ -239,13 +242,34 @@ fn a_repeated_frame_gets_the_same_bytes_and_stays_one_frame() {
 }
 
 #[test]
-fn a_frame_with_a_lasting_mac_answer_waits_for_the_log() {
+fn a_sticky_answer_waits_for_the_log_if_the_other_side_may_hear_its_device() {
     let mut world = World::cut_off();
     let response = UplinkMacCommand::encode_all(&[UplinkMacCommand::RxTimingSetupAns]);
     world.hear_868(6_000, &data_up(true, 11, FCtrl::default(), &response));
     world.run_to(9_000);
     assert_eq!(world.answered(), [0; 0]);
     assert_eq!(world.seen.buffered.len(), 1);
+}
+
+#[test]
+fn a_sticky_answer_moves_the_windows_and_reaches_the_log_before_newer_uplinks() {
+    let mut world = World::cut_off();
+    world.state.is_on_this_side = true;
+    let request = DownlinkMacCommand::RxTimingSetupReq { delay: 5 };
+    let (cid, bytes) = (request.cid(), DownlinkMacCommand::encode_all(&[request]));
+    let pending = PendingRequest { cid, bytes, tries: 1, f_cnt_down: None };
+    world.device().session.as_mut().unwrap().pending.push(pending);
+    let response = UplinkMacCommand::encode_all(&[UplinkMacCommand::RxTimingSetupAns]);
+    world.hear_868(6_000, &data_up(false, 11, FCtrl::default(), &response));
+    world.hear_868(20_000, &confirmed_up(12));
+    world.heal(30_000);
+    world.hear_868(30_010, &confirmed_up(13));
+    world.run_to(40_000);
+    let timings: Vec<_> = world.seen.sent[1..].iter().map(|(_, one)| one.timing).collect();
+    let after = |tmst, seconds| DownlinkTiming::Delay { tmst, delay: Duration::from_secs(seconds) };
+    assert_eq!(timings, [after(6_000_000, 5), after(20_000_000, 5), after(30_010_000, 5)]);
+    assert_eq!(world.accepted()[1..], [(11, true), (12, true), (13, true)]);
+    assert_eq!(world.session().rx1_delay_s, 5);
 }
 
 #[test]

@@ -86,6 +86,7 @@ pub(super) struct State {
     pub(super) local_join: Option<LocalJoinView>,
     pub(super) local_f_cnts: Vec<(u32, bool)>,
     pub(super) peers_have_lanes: bool,
+    pub(super) is_on_this_side: bool,
 }
 
 impl Devices for State {
@@ -103,6 +104,10 @@ impl Devices for State {
 
     fn supports_1_1(&self) -> bool {
         self.supports_1_1
+    }
+
+    fn is_on_this_side(&self, _: DevEui) -> bool {
+        self.is_on_this_side
     }
 
     fn local_join(&self, _: DevEui) -> Option<LocalJoinView> {
@@ -299,6 +304,7 @@ impl World {
                 local_join: None,
                 local_f_cnts: Vec::new(),
                 peers_have_lanes: false,
+                is_on_this_side: false,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
