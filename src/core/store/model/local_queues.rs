@@ -1,7 +1,7 @@
 //! What the log remembers of a device that has local downlinks.
 
 use clock::{Duration, WallTime};
-use mac::{LocalQueue, RequestId, SessionEpoch};
+use mac::{LocalItem, LocalQueue, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
 use super::{Device, ItemState};
@@ -24,7 +24,8 @@ pub struct LocalQueues {
     /// The newest uplink that had a DeviceModeInd.
     #[n(2)]
     pub mode_from: Option<(SessionEpoch, u32)>,
-    /// The id, the port and the time of creation of the items that the log has assigned to frames.
+    /// The id, the port and the time of creation of the items that were assigned to frames, by the
+    /// log or by a node without a quorum.
     #[n(3)]
     pub sent: Vec<(Id, u8, WallTime)>,
     /// The time of creation of the newest item that a node has handed over unsent.
@@ -59,7 +60,7 @@ impl Device {
         self.local_queues.iter().flat_map(|all| &all.sent).copied()
     }
 
-    /// Returns whether an item repeats one that the log has sent.
+    /// Returns whether an item repeats one that was sent.
     #[must_use]
     pub fn repeats_sent_item(&self, id: Id, created_at: WallTime) -> bool {
         self.sent_items().any(|(sent, _, at)| {
@@ -73,6 +74,11 @@ impl Device {
             &mut self.local_queues.get_or_insert_default().sent,
             (id, item.f_port, item.created_at),
         );
+    }
+
+    pub(crate) fn note_sent_local_item(&mut self, item: &LocalItem) {
+        let sent = (Id(item.content.item_id), item.content.f_port, item.created_at);
+        remember(&mut self.local_queues.get_or_insert_default().sent, sent);
     }
 
     pub(crate) fn note_item_f_cnt(&mut self, epoch: SessionEpoch, f_cnt: u32) {

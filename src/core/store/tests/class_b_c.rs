@@ -12,7 +12,7 @@ fn send(log: &mut Log, class_b_c: bool) -> bool {
     matches!(reply, Reply::Plan(PlanReply::Planned { item: Some(_), .. }))
 }
 
-fn set_class_c(log: &mut Log, class_c_timeout_s: Option<u32>) {
+pub(super) fn set_class_c(log: &mut Log, class_c_timeout_s: Option<u32>) {
     set_radio(log, RadioSettings { class_c_timeout_s, ..Default::default() });
 }
 

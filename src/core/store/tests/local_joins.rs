@@ -89,6 +89,22 @@ fn a_join_is_taken_once_and_its_first_uplink_ends_the_session_before() {
 }
 
 #[test]
+fn a_buffered_uplink_from_before_a_join_brings_no_class_c_back() {
+    let mut log = two_members();
+    class_b_c::set_class_c(&mut log, Some(8));
+    let old = joins_majority(&mut log, 1);
+    assert!(sends(&mut log, old, 0, 0));
+    let has_gateways = |log: &Log| !log.session().class_b_c().unwrap().gateways.is_empty();
+    assert!(has_gateways(&log));
+    log.pass(600);
+    let mut local = answered(log.device(), 2);
+    local.join.received_at = wall(log.now - 100);
+    commit(&mut log, &local);
+    assert!(sends(&mut log, old, 1, 200) && !has_gateways(&log));
+    assert!(sends(&mut log, old, 2, 50) && has_gateways(&log), "it has missed the join-accept");
+}
+
+#[test]
 fn if_both_sides_have_answered_the_next_uplink_shows_the_session() {
     let mut log = two_members();
     let local = answered(log.device(), 1);

@@ -104,6 +104,32 @@ fn only_a_profile_with_local_downlinks_gets_a_full_range_for_a_quiet_device() {
 }
 
 #[test]
+fn an_item_that_both_sides_have_taken_has_one_outcome() {
+    let mut log = with_local_downlinks();
+    log.done(enqueue(item(1, true, 1)));
+    let items = vec![local(&log, 1, LocalState::Acknowledged)];
+    let applied = log.done(hand_over(log.device().created_at, items));
+    assert_eq!(frames::kinds(&applied), ["ack"]);
+    assert!(log.device().queue.is_empty());
+}
+
+#[test]
+fn an_item_that_one_node_has_sent_ends_an_older_one_of_another_and_its_own_repetition() {
+    let mut log = with_local_downlinks();
+    let older = local(&log, 1, LocalState::Queued);
+    log.pass(5);
+    let newer = local(&log, 2, LocalState::Acknowledged);
+    log.done(hand_over(log.device().created_at, vec![newer]));
+    let mut second = hand_over(log.device().created_at, vec![older]);
+    if let Command::AcceptLocalQueue(queue) = &mut second {
+        queue.id = RequestId([2; 16]);
+    }
+    assert_eq!(frames::kinds(&log.done(second)), ["log"]);
+    log.refused(enqueue(item(2, true, 1)));
+    assert!(log.device().queue.is_empty());
+}
+
+#[test]
 fn a_local_item_may_use_the_id_of_one_that_was_sent_long_before() {
     for (seconds, waiting) in [(5, 0), (3_600, 1)] {
         let mut log = with_local_downlinks();

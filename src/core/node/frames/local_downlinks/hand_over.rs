@@ -9,6 +9,7 @@ use clock::{Duration, Instant, Now};
 use mac::{LocalQueue, QueueKey, RequestId};
 use store::{Command, Refusal, Reply};
 
+use super::summaries;
 use crate::context::{Advance, Context};
 use crate::frames::local_records::LocalRecords;
 use crate::input::Token;
@@ -19,12 +20,16 @@ const BEGUN_MAX: usize = 32;
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// A hand-over begins anew after this time, whether its write or its proposal has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// Peers stop waiting for a queue 30 s after they have last heard of it.
+const RENEW_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct HandOver {
     /// By the id of the queue.
     begun: BTreeMap<RequestId, (QueueKey, Instant)>,
     due: Option<Instant>,
+    /// When to tell the peers of the remaining queues again.
+    renew_at: Option<Instant>,
 }
 
 impl HandOver {
@@ -35,10 +40,18 @@ impl HandOver {
     /// Freezes the queues that are next, while there is a quorum.
     pub(crate) fn freeze(&mut self, cx: &mut Context, records: &LocalRecords, now: Now) {
         self.due.take_if(|at| *at <= now.instant);
-        let queues = cx.mac.local_queues();
-        if !cx.quorum || self.due.is_some() || queues.all().next().is_none() {
+        if !cx.quorum || cx.mac.local_queues().all().next().is_none() {
+            self.renew_at = None;
             return;
         }
+        if self.due.is_some() {
+            return;
+        }
+        if self.renew_at.take_if(|at| *at <= now.instant).is_some() {
+            summaries::renew(cx);
+        }
+        self.renew_at.get_or_insert(now.instant + RENEW_EVERY);
+        let queues = cx.mac.local_queues();
         self.due = Some(now.instant + LOOK_AGAIN);
         self.begun.retain(|_, (_, since)| now.instant.since(*since) < RETRY_AFTER);
         let devices =

@@ -120,6 +120,14 @@ pub(crate) fn share_all(cx: &mut Context, to: NodeId) {
     }
 }
 
+/// Tells all peers of the queues again, so that they go on waiting for a long hand-over.
+pub(super) fn renew(cx: &mut Context) {
+    let all: Vec<_> = cx.mac.local_queues().all().map(QueueSummary::of).collect();
+    for some in all.chunks(PER_MESSAGE) {
+        cx.peers.broadcast(&PeerMessage::LocalQueues(some.to_vec()));
+    }
+}
+
 pub(crate) fn handle_shared(cx: &mut Context, now: Instant, from: NodeId, all: Vec<QueueSummary>) {
     for summary in all {
         let (known, key) = (&mut cx.local_sessions.queues.0, (summary.dev_eui, summary.id));

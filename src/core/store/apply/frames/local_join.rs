@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use lorawan::{DevAddr, DevEui, JoinNonce};
 use mac::transition::{forget_gateways, note_gap, raise_next};
-use mac::{AcceptJoin, AcceptUplink, EventSource, SessionEpoch, UplinkReply};
+use mac::{AcceptJoin, AcceptUplink, DeviceSession, EventSource, SessionEpoch, UplinkReply};
 
 use super::late_uplink::accept_behind;
 use super::uplink::{Accepted, FrameTime, accept};
 use crate::apply::event_writer::EventWriter;
 use crate::apply::{Applied, ApplyResult, Change, SKIPPED_MIN};
 use crate::model::{Device, DeviceProfile, ItemState, LocalJoin, Tags};
-use crate::{Event, LogCode, LogLevel, Refusal, Reply, State};
+use crate::{Event, Feature, LogCode, LogLevel, Refusal, Reply, State};
 
 const OLD_KEY: &str = "the device has joined a node without a quorum with a root key that it no \
     longer has here: its buffered uplinks are accepted, but it must join again";
@@ -107,6 +107,25 @@ impl State {
         let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
         let mut events = EventWriter::of(self, applied, &device);
         events.log(LogLevel::Warning, LogCode::Unknown, OLD_KEY, Tags::new());
+    }
+
+    /// Call this for an accepted uplink. One from before the device's last join does not show that
+    /// the device still listens in that session.
+    pub(super) fn keep_out_of_left_session(&mut self, uplink: &AcceptUplink) {
+        let has_left = |device: &Device| {
+            let is_newest = |one: &DeviceSession| {
+                one.epoch == uplink.session_epoch && one.uplink.last == Some(uplink.f_cnt)
+            };
+            device.last_seen_at > Some(uplink.received_at)
+                && device.unused_session().is_some()
+                && device.session.as_ref().is_some_and(is_newest)
+        };
+        if uplink.late
+            && self.supports(Feature::LocalJoins)
+            && self.device(uplink.dev_eui).is_some_and(has_left)
+        {
+            self.change_device(uplink.dev_eui, |one| one.session.as_mut().map(forget_gateways));
+        }
     }
 
     /// Makes sure that later joins have a higher JoinNonce, also if the keys are registered anew.

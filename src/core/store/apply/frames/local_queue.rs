@@ -61,6 +61,7 @@ impl State {
         let (profile, ticks) = (self.profile_for_mac(before.device_profile_id), self.core.ticks);
         let mut device = Device::clone(&before);
         device.note_local_queue(local);
+        device.queue.retain(|old| !is_replaced(old, local));
         let mut events = EventWriter::of(self, applied, &before);
         for old in device.queue.extract_if(.., |old| is_overtaken(old, local)) {
             match old.state {
@@ -82,6 +83,9 @@ impl State {
                 let frame = (&item.content, Some(sent.f_cnt_down));
                 transition::note_assigned(session, &profile.mac, frame, ticks);
             }
+            if !item.attempts.is_empty() {
+                device.note_sent_local_item(item);
+            }
         }
         self.change_device(dev_eui, |stored| *stored = device);
         self.fill_ranges(dev_eui, None);
@@ -92,6 +96,16 @@ impl State {
         }
         Ok(Reply::Done)
     }
+}
+
+/// Returns whether an application has repeated an unsent item at the node without a quorum, which
+/// has sent or ended it. The item then has the outcome of that copy alone.
+fn is_replaced(old: &QueueItem, local: &LocalQueue) -> bool {
+    let is_copy = |new: &LocalItem| {
+        new.content.item_id == old.id.0
+            && (new.state != LocalState::Queued || !new.attempts.is_empty())
+    };
+    old.state == ItemState::Queued && local.items.iter().any(is_copy)
 }
 
 /// Returns whether an item of the log must end. If it were sent now, it could undo a newer command.
@@ -112,7 +126,7 @@ fn is_overtaken(old: &QueueItem, local: &LocalQueue) -> bool {
     }
 }
 
-/// Returns whether a local item that still waits would undo a command that the log has sent.
+/// Returns whether a local item that still waits would undo a command that was sent elsewhere.
 fn is_outdated(device: &Device, local: &LocalItem) -> bool {
     local.state == LocalState::Queued
         && !is_known(device, local)

@@ -19,7 +19,10 @@ impl State {
     ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         Self::check_item(item)?;
-        if device.queue.iter().any(|queued| queued.id == item.id) {
+        // An application cannot tell whether a node without a quorum has sent its first attempt.
+        let was_sent =
+            self.has_local_downlinks(dev_eui) && device.repeats_sent_item(item.id, self.time());
+        if was_sent || device.queue.iter().any(|queued| queued.id == item.id) {
             return Err(Refusal::AlreadyExists(format!("queue item {}", item.id)));
         }
         if device.queue.len() >= DEVICE_QUEUE_MAX {

@@ -140,6 +140,7 @@ impl State {
                 self.write_uplink(uplink, &accepted, applied);
                 self.fill_ranges(dev_eui, None);
                 self.follow_device_mode(uplink, session_epoch, applied);
+                self.keep_out_of_left_session(uplink);
                 self.note_gateway_clocks(&uplink.receptions);
                 self.app_layer_uplink(uplink, applied);
             }
