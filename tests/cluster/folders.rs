@@ -105,6 +105,11 @@ fn a_disk_that_was_set_back_is_noticed_by_the_others() {
     n3.stop();
     // Overwriting the file in place preserves its inode number and creation time.
     std::fs::write(&file, snapshot).unwrap();
+    // The snapshot lacks the marker of the later boot, too.
+    let files = std::fs::read_dir(n3.data()).unwrap().flatten();
+    for marker in files.filter(|one| one.file_name().to_string_lossy().starts_with("boot.")) {
+        std::fs::remove_file(marker.path()).unwrap();
+    }
     n3.start_again();
     for node in [&n1, &n2, &n3] {
         members_are(node, &[1, 2, 3]);

@@ -6,6 +6,7 @@
 //! tern.wal         the last commits, while the node runs and after a crash
 //! history.redb     this node's copies of frames, sums and notes; made anew if it is lost
 //! lock             held by the process that uses the storage
+//! boot.*           empty; its name tells the last boot, and gives away a copy put over the folder
 //! reserve          disk space held back for the case that the disk runs full
 //! data.key         encrypts the keys in the storage; a copy of the storage alone reveals none
 //! node.key         the node's identity: its X25519 secret key

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 
-use super::{FileStamp, HistoryMedium, Medium, StorageError};
+use super::{FileStamp, HistoryMedium, Medium, StorageError, boot_marker};
 
 /// Name of the storage file.
 const FILE: &str = "tern.redb";
@@ -199,6 +199,14 @@ impl Medium for Folder {
         #[cfg(not(unix))]
         let inode = 0;
         Ok(Some(FileStamp { inode, born_us }))
+    }
+
+    fn noted_boot(&self) -> io::Result<u64> {
+        self.stamp()?.map_or(Ok(0), |stamp| boot_marker::read(&self.path, stamp))
+    }
+
+    fn note_boot(&self, boot: u64) -> io::Result<()> {
+        self.stamp()?.map_or(Ok(()), |stamp| boot_marker::write(&self.path, stamp, boot))
     }
 
     fn is_suspect(&self) -> io::Result<bool> {

@@ -85,6 +85,17 @@ pub trait Medium: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Returns the highest boot that [`Medium::note_boot`] has noted for this file, or 0.
+    fn noted_boot(&self) -> io::Result<u64> {
+        Ok(0)
+    }
+
+    /// Notes a boot where an older copy of the folder's files does not overwrite it.
+    fn note_boot(&self, boot: u64) -> io::Result<()> {
+        let _ = boot;
+        Ok(())
+    }
+
     /// Returns whether the file was flagged as suspect with [`Medium::set_suspect`] after a failed
     /// fsync. The fsync might have failed in an earlier process, before the node restarted.
     ///

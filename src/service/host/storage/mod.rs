@@ -25,6 +25,7 @@
 
 pub(crate) mod backfill;
 mod batch;
+mod boot_marker;
 mod commit;
 mod engine;
 mod error;
@@ -130,6 +131,20 @@ impl Database {
     /// Errors: any I/O error from the `Medium`.
     pub fn stamp(&self) -> Result<Option<FileStamp>, StorageError> {
         self.medium.stamp().map_err(|error| StorageError::io("looking at the storage file", error))
+    }
+
+    /// Returns the last boot that is noted outside the storage file, or 0.
+    ///
+    /// Errors: any I/O error from the `Medium`.
+    pub fn noted_boot(&self) -> Result<u64, StorageError> {
+        self.medium.noted_boot().map_err(|error| StorageError::io("listing the data folder", error))
+    }
+
+    /// Notes a boot outside the storage file. A node must start also if its disk is full.
+    pub fn note_boot(&self, boot: u64) {
+        if let Err(error) = self.medium.note_boot(boot) {
+            tracing::warn!(%error, "this boot is not noted in the data folder");
+        }
     }
 
     /// Returns whether everything in this storage ends with the process.

@@ -5,7 +5,7 @@
 //! A Raft member must never forget its votes or the log entries that it has acknowledged. A copy of
 //! the storage file lacks any votes and log entries that the member wrote after the copy was made.
 //! To detect that the storage file has been copied, the node records the file's inode and creation
-//! time ([`FileStamp`]) inside the file. A node that boots from a copied storage file therefore
+//! time ([`FileStamp`]) inside the file, and its last boot beside it. A node that boots from a copy
 //! cannot simply resume its role in Raft. The [`crate::recovery::rollback_check`] module decides
 //! how a node with a copied storage file can rejoin the cluster.
 
@@ -46,15 +46,19 @@ pub(crate) struct FolderState {
 pub(crate) async fn examine(disk: &impl Disk) -> Result<FolderState, StorageError> {
     let database = disk.database();
     let (identity, log_state) = (Identity::read(database)?, log_state_of(database)?);
-    let is_maybe_stale = identity.is_some() && is_copy(database)?;
     let last = database.meta(Meta::Boot)?;
     let last = last.and_then(|bytes| Some(u64::from_le_bytes(bytes.as_ref().try_into().ok()?)));
     let boot = last.unwrap_or(0) + 1;
+    let is_overwritten = identity.is_some() && database.noted_boot()? >= boot;
+    let is_maybe_stale = is_overwritten || identity.is_some() && is_copy(database)?;
     let mut batch = Batch::new().with(save_boot_counter(boot));
-    if !is_maybe_stale {
+    if is_overwritten {
+        batch.push(mark_as_copy());
+    } else if !is_maybe_stale {
         record_stamp(database)?.into_iter().for_each(|op| batch.push(op));
     }
     disk.commit(batch).await?;
+    database.note_boot(boot);
     Ok(FolderState { identity, boot, log_state, is_maybe_stale })
 }
 

@@ -80,6 +80,23 @@ fn a_copied_file_is_recognised_at_each_start_until_the_node_claims_it() {
 }
 
 #[test]
+fn a_copy_that_is_written_over_the_file_is_recognised() {
+    let path = std::env::temp_dir().join(format!("tern-overwritten-{}", std::process::id()));
+    let _ = std::fs::remove_dir_all(&path);
+    let disk = open(&path);
+    found(&disk);
+    bootstrapped(1).identity.write(&disk).now_or_never().unwrap().unwrap();
+    drop(disk);
+    let copy = std::fs::read(path.join("tern.redb")).unwrap();
+    assert!(!found(&open(&path)).is_maybe_stale);
+    std::fs::write(path.join("tern.redb"), copy).unwrap();
+    for start in 1..=2 {
+        assert!(found(&open(&path)).is_maybe_stale, "start {start}");
+    }
+    std::fs::remove_dir_all(path).unwrap();
+}
+
+#[test]
 fn foreign_keys_are_refused_with_the_name_of_their_file() {
     let disk =
         Inline(Arc::new(Database::open(crate::storage::faulty_disk::TornDisk::default()).unwrap()));
