@@ -314,6 +314,22 @@ fn a_join_without_a_majority_outlasts_the_recovery_of_its_node() {
     sensor.all_logged(&alone);
 }
 
+#[test]
+#[ignore = "second tier: waits for the loss of a quorum and a start without a leader"]
+fn a_node_that_crashes_without_a_majority_knows_the_last_change() {
+    let [mut alone, mut away] = joined([1, 2].map(prepared));
+    add_device(&alone, DEVICE);
+    away.kill();
+    let is_cut_off =
+        |node: &Tern| node.get("/health/ready").filter(|(_, health)| health.contains("noquorum"));
+    eventually("the loss of the quorum", SOON, || is_cut_off(&alone));
+    eventually("its warning", SOON, || alone.log().contains("no majority of").then_some(()));
+    alone.kill();
+    alone.spawn();
+    eventually("a start without a quorum", SOON, || is_cut_off(&alone));
+    assert_eq!(alone.call("GET", &format!("/api/devices/{DEVICE}/keys"), "").0, 200);
+}
+
 /// A node that is alone takes downlinks, keeps them across a crash, and sends the first. The log
 /// then writes its events once, and sends the second.
 #[test]

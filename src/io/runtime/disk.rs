@@ -171,6 +171,10 @@ impl Disk for FileDisk {
         CommitFuture(ticket)
     }
 
+    fn hasten_lazy(&self) {
+        drop(self.commit(Batch::new()));
+    }
+
     fn database(&self) -> &Database {
         &self.writer.shared.database
     }

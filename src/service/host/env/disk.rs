@@ -34,6 +34,9 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ///   fail.
     fn commit(&self, batch: Batch) -> Self::Commit;
 
+    /// Asks for the lazy batches to become durable soon. It is only a hint.
+    fn hasten_lazy(&self) {}
+
     /// Returns the database from which the node's tasks read. Reads see every batch that has been
     /// written to the database, even if the batch's fsync has not completed yet.
     fn database(&self) -> &Database;

@@ -179,6 +179,10 @@ impl<W: World> EventLoop<W> {
         if let Input::StreamClosed { stream } = &input {
             self.controls.remove(stream);
         }
+        if let Input::Quorum { available: false, .. } = &input {
+            // A node that restarts without a leader knows only what its disk says is committed.
+            self.disk.hasten_lazy();
+        }
         self.node.handle(self.world.now(), input);
     }
 

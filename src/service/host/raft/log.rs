@@ -290,7 +290,7 @@ impl<R: AsyncRuntime, D: Disk> RaftLogStorage<TypeConfig<R>> for LogStore<R, D> 
         if let Some(committed) = committed {
             let value = encode_log_id(&committed);
             let batch = Batch::new().with(Op::PutMeta { key: Meta::Committed, value });
-            // The stored commit index only speeds up the next boot, so writing it needs no fsync.
+            // Raft does not need the stored commit index, so writing it needs no fsync.
             drop(shared.disk.commit(batch.lazily()));
         }
         Ok(())
