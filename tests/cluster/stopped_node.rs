@@ -9,10 +9,6 @@ fn a_member_does_not_start_without_its_cookie() {
     reproduce("stopped_node::a_member_does_not_start_without_its_cookie");
     let mut nodes = cluster_of::<2>();
     nodes.iter_mut().for_each(Tern::kill);
-    let erlang = nodes[0].data().with_file_name(".erlang.cookie");
-    std::fs::write(&erlang, "QWHZKXNRTBVMCYLPGDSF").unwrap();
-    std::fs::set_permissions(&erlang, std::fs::Permissions::from_mode(0o400)).unwrap();
-    nodes[0].export("HOME", erlang.parent().unwrap().to_str().unwrap());
     for node in &mut nodes {
         node.set("cluster.cookie", "");
         node.spawn();
@@ -24,6 +20,21 @@ fn a_member_does_not_start_without_its_cookie() {
     }
     nodes.iter_mut().for_each(Tern::wait_ready);
     members_are(&nodes[1], &[1, 2]);
+}
+
+#[test]
+fn a_member_uses_erlangs_cookie_and_does_not_keep_it() {
+    reproduce("stopped_node::a_member_uses_erlangs_cookie_and_does_not_keep_it");
+    let [_n1, mut n2] = cluster_of();
+    n2.kill();
+    let erlang = n2.data().with_file_name(".erlang.cookie");
+    std::fs::write(&erlang, COOKIE).unwrap();
+    std::fs::set_permissions(&erlang, std::fs::Permissions::from_mode(0o400)).unwrap();
+    n2.export("HOME", erlang.parent().unwrap().to_str().unwrap());
+    n2.set("cluster.cookie", "");
+    n2.start_again();
+    members_are(&n2, &[1, 2]);
+    assert!(!n2.data().join("cluster.cookie").exists());
 }
 
 #[test]

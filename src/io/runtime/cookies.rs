@@ -114,6 +114,24 @@ pub fn current(folder: &DataFolder, setting: Option<&str>) -> Result<Zeroizing<S
     Ok(Zeroizing::new(ring.as_ref().map_or(&given, KeyRing::current).expose().to_owned()))
 }
 
+/// Like [`current`]. A member that has started without setting and file uses Erlang's cookie.
+///
+/// * Errors: a file cannot be read.
+pub(crate) fn of_running_node(
+    folder: &DataFolder,
+    settings: &ClusterSettings,
+) -> Result<Zeroizing<String>, DataError> {
+    let path = folder.cookie_file();
+    match &settings.cookie {
+        Some(setting) => current(folder, Some(setting.as_str())),
+        None if path.exists() => current(folder, None),
+        None => {
+            let erlang = erlang_cookie(settings)?.ok_or(DataError::NoCookie { path })?;
+            current(folder, Some(erlang.as_str()))
+        }
+    }
+}
+
 /// Reads `~/.erlang.cookie` for a node that has no other cookie. Returns `None` if there is no such
 /// file, or if this user may not look into the home folder.
 ///

@@ -144,11 +144,14 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     if !folder.has_data() && !in_memory {
         has_space_to_begin(folder.path(), settings.reserve_bytes)?;
     }
-    let setting = settings.cluster.cookie.as_ref().map(|cookie| cookie.as_str());
+    let setting = match &settings.cluster.cookie {
+        Some(cookie) => Some(cookie.clone()),
+        None => cookie_of_member(settings, &folder, &world)?,
+    };
+    let setting = setting.as_ref().map(|cookie| cookie.as_str());
     if setting.is_none() {
         // Check the cookie file first, so that an invalid cookie aborts startup before any storage
         // is created.
-        check_member_has_cookie(settings, &folder, &world)?;
         crate::cookies::adopt_erlang_cookie(&folder, &settings.cluster)?;
         folder.cookie(random_bytes)?;
     }
@@ -188,15 +191,18 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })
 }
 
-/// Refuses a start at which a member would make up a cookie or take Erlang's, and keep it for good.
-fn check_member_has_cookie(
+/// Returns Erlang's cookie for a member whose folder has none. It serves like a setting and is not
+/// stored, because it may be another program's.
+///
+/// * Errors: the member would have to make up a cookie.
+fn cookie_of_member(
     settings: &ServeSettings,
     folder: &DataFolder,
     world: &RealWorld,
-) -> Result<(), ServeError> {
+) -> Result<Option<Zeroizing<String>>, ServeError> {
     let path = folder.cookie_file();
     if path.exists() {
-        return Ok(());
+        return Ok(None);
     }
     let mut is_member = service::joins_at_start(world).map_err(StartError::Bootstrap)?;
     if !is_member && folder.has_data() {
@@ -205,10 +211,13 @@ fn check_member_has_cookie(
         disk.close();
         is_member = !stored?.other_members.is_empty();
     }
-    if is_member {
-        return Err(DataError::NoCookie { path }.into());
+    if !is_member {
+        return Ok(None);
     }
-    Ok(())
+    let cookie = crate::cookies::erlang_cookie(&settings.cluster)?;
+    let cookie = cookie.ok_or(DataError::NoCookie { path })?;
+    tracing::info!("no cookie is given, so this start uses that of ~/.erlang.cookie");
+    Ok(Some(cookie))
 }
 
 /// Starts a node, and waits indefinitely until the node is a member of a cluster.

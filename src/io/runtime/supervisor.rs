@@ -134,8 +134,7 @@ impl Supervisor {
 
     async fn start_backup(&self, passphrase: Secret, without: ops::Omissions) -> Option<Chunks> {
         let ServeSettings { cluster, cluster_name, region, .. } = &*self.settings;
-        let setting = cluster.cookie.as_ref().map(|cookie| cookie.as_str());
-        let cookie = crate::cookies::current(&self.folder().ok()?, setting).ok()?;
+        let cookie = crate::cookies::of_running_node(&self.folder().ok()?, cluster).ok()?;
         let handle = self.current()?.handle;
         let frozen = handle.backup_source().await?;
         let options = BackupOptions {
