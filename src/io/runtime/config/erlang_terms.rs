@@ -18,7 +18,7 @@ pub enum Term {
     Tuple(Vec<Self>),
     /// `[a, b]`
     List(Vec<Self>),
-    /// A map, a function or a binary of several segments, which no setting takes.
+    /// A map, a function, a call or a binary of several segments, which no setting takes.
     Other,
 }
 
@@ -129,6 +129,7 @@ impl<'a> Parser<'a> {
         } else {
             match self.word()? {
                 "fun" => self.word().map(|_| Term::Other),
+                _ if self.take("(") => self.items(&[","], ")", depth).map(|_| Term::Other),
                 word => Ok(Term::Text(word.to_owned())),
             }
         }
@@ -180,10 +181,10 @@ mod tests {
     fn atoms_strings_and_binaries_are_text() {
         let text = r#"% one
             [{a, n@h}, {b, 'n@h.x'}, {c, "5% \"x" "y"}, {d, <<"z"/utf8>>}, {e, -1.5}, % two
-             {f, #{<<"k">> => [], l => {}}}, {g, fun m:f/3}, inet6]."#;
+             {f, #{<<"k">> => [], l => {}}}, {g, fun m:f/3}, {h, m:f(https)}, inet6]."#;
         let term = parse(text).unwrap();
         let values: Vec<_> = term.pairs().map(|(_, value)| value.text().unwrap_or("?")).collect();
-        assert_eq!(values, ["n@h", "n@h.x", "5% \"xy", "z", "-1.5", "?", "?"]);
+        assert_eq!(values, ["n@h", "n@h.x", "5% \"xy", "z", "-1.5", "?", "?", "?"]);
     }
 
     #[test]
