@@ -59,6 +59,19 @@ fn force_leave_self_ignored_and_the_last_stays() {
     members_are(&n1, &[1]);
 }
 
+#[test]
+fn a_member_on_another_host_is_removed_by_its_short_name() {
+    reproduce("leave::a_member_on_another_host_is_removed_by_its_short_name");
+    let [n1] = singles();
+    let mut n2 = prepared(2);
+    n2.set("node.name", "n2@localhost");
+    n2.set("cluster.join", &n1.peers().to_string());
+    n2.spawn();
+    n2.wait_ready();
+    n1.ok(&["cluster", "remove", "n2"]);
+    members_are(&n1, &[1]);
+}
+
 /// An operator removes a running node through the API.
 #[test]
 #[ignore = "second tier: slow"]

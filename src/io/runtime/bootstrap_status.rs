@@ -57,6 +57,7 @@ fn advice(DiscoveryAttempt { address, live, result, .. }: &DiscoveryAttempt) -> 
         why if why.contains("secret mismatch") => {
             "give both nodes the same cluster.name and cookie; `tern cluster cookie` shows its file"
         }
+        why if why.contains("certificate") => "`tern doctor` checks the certificate of each node",
         why if why.contains("lookup") || why.contains("host") && !why.contains("route") => {
             "correct the name, or enter it into the DNS or into /etc/hosts"
         }

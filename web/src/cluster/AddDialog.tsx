@@ -13,7 +13,7 @@ export function AddDialog({ voters, onClose }: { voters: number; onClose: () => 
 
   const add = async () => {
     const pong = await call(api.POST('/api/v1/cluster/ping', { body: { node: body.sname } }));
-    if (!pong.answered) throw new Error(`The node does not answer: ${pong.error}`);
+    if (!pong.answered) throw new Error(`The node cannot be added: ${pong.error}`);
     if (pong.isMember) throw new Error(`${pong.name} is already in this cluster`);
     const holds = pong.holds ?? 'data that it does not list';
     if (holds && !isConfirmed) return setFound({ name: pong.name, holds });

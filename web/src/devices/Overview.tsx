@@ -1,5 +1,6 @@
 // The first tab of a device: what is wrong with its remedy, the figures, signal and registration.
 import { api } from '../api/client.ts';
+import { nodeState } from '../api/connection.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
 import { SignalChart } from '../frames/SignalChart.tsx';
@@ -58,7 +59,9 @@ function Advice({ details, onEdit }: Omit<Props, 'events'>) {
           title="No frame of this device has been accepted yet"
           action={tab('frames', 'See its frames')}
         >
-          Switch it on near a gateway. If a frame arrives and is refused, the frame says why.
+          {nodeState.value === 'noquorum'
+            ? 'A join or uplink that this node has stored counts when the majority is back.'
+            : 'Switch it on near a gateway. If a frame arrives and is refused, the frame says why.'}
         </Notice>
       );
     case 'SILENT':

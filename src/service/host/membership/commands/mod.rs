@@ -176,6 +176,8 @@ impl<W: World> MembershipApi<W> {
         let (cluster, mut members, levels, about_sites) = looked.await.ok_or_else(starting)?;
         let (cluster_id, cluster_name) = cluster.unwrap_or_default();
         let mut advice = advice::about_members(&members, quorum);
+        let flaw = self.world.certificate_flaw();
+        advice.extend(flaw.map(|flaw| format!("this node cannot use its certificate: {flaw}")));
         advice.extend(full_disks);
         advice.extend(about_sites);
         advice.extend(self.rpc.discovery.second_cluster());
@@ -258,9 +260,11 @@ impl<W: World> MembershipApi<W> {
     ) -> Result<MembershipResponse, ApiError> {
         let own = self.own_name()?;
         let (given, is_number) = (text.trim().to_owned(), text.trim().parse::<u64>().ok());
-        let name = match is_number {
-            Some(_) => None,
-            None => Target::parse(&given, own.host()).ok().and_then(|target| target.name),
+        let member = self.find_member(context, &given).await.ok().flatten();
+        let name = match (is_number, member.filter(|_| !given.is_empty())) {
+            (Some(_), _) => None,
+            (None, Some(member)) => member.name.parse().ok(),
+            (None, None) => Target::parse(&given, own.host()).ok().and_then(|target| target.name),
         };
         let wanted = name.clone();
         let found = context.with_state(move |state| {
