@@ -60,7 +60,8 @@ fn joins_majority(log: &mut Log, dev_nonce: u16) -> SessionEpoch {
 /// Returns whether an uplink that was heard so many seconds ago is accepted.
 fn sends(log: &mut Log, session_epoch: SessionEpoch, f_cnt: u32, ago_s: i64) -> bool {
     let (late, received_at) = (ago_s > 0, wall(log.now - ago_s));
-    let frame = AcceptUplink { session_epoch, late, received_at, ..uplink(f_cnt) };
+    let receptions = vec![reception(1)];
+    let frame = AcceptUplink { session_epoch, late, received_at, receptions, ..uplink(f_cnt) };
     matches!(log.propose(accept(frame)).0, Reply::Uplink(UplinkReply::Accepted { .. }))
 }
 
