@@ -269,19 +269,30 @@ fn unknown_gateways(tern: &Tern, socket: &UdpSocket) {
             + dropped(tern)
     };
     let before = unregistered(tern);
+    let read_before = Counters::read(tern).get(REFUSED, "unregistered_gateway");
     let body = format!(r#"{{"rxpk":[{}]}}"#, rxpk(&[0x40; 20]));
-    for number in 0..GATEWAYS {
+    let send = |number: u16| {
         let mut eui = [0x0A, 0, 0, 0, 0, 0, 0, 0];
         eui[6..].copy_from_slice(&number.to_be_bytes());
         let mut bytes = head(2, 0, eui);
         bytes.extend_from_slice(body.as_bytes());
         socket.send(&bytes).unwrap();
+    };
+    for number in 0..GATEWAYS {
+        send(number);
         if number % 50 == 49 {
             std::thread::sleep(Duration::from_millis(5));
         }
     }
     eventually("each frame of an unknown gateway is counted", SOON, || {
         (unregistered(tern) >= before + u64::from(GATEWAYS)).then_some(())
+    });
+    // An overloaded node may have read too few of them to fill its list.
+    let mut numbers = GATEWAYS..u16::MAX;
+    eventually("more unknown gateways than the list holds", SOON, || {
+        numbers.by_ref().take(50).for_each(&send);
+        let read = Counters::read(tern).get(REFUSED, "unregistered_gateway") - read_before;
+        (read > 2 * UNKNOWN_MAX as u64).then_some(())
     });
     let listed = local_json(tern, "/api/v1/gateways/unknown");
     let listed = listed["result"].as_array().unwrap_or_else(|| panic!("{listed}")).len();
