@@ -119,7 +119,7 @@ pub enum Input {
     /// Reports a change in whether the cluster can accept Raft proposals.
     Quorum {
         /// Whether the Raft log currently accepts proposals. The cluster needs a quorum and free
-        /// disk space in order to accept proposals.
+        /// disk space in order to accept proposals, and this node must have caught up.
         available: bool,
         /// Whether the node's disk has less free space than the configured reserve.
         disk_full: bool,

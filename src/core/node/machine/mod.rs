@@ -293,7 +293,9 @@ impl Node {
                 self.cx.broker.handle_password_checked(view, token, is_correct);
             }
             Input::Quorum { available, disk_full, leader } => {
-                self.cx.leader = leader.map(NodeId);
+                // A node that catches up after a partition works on as one without a leader.
+                let is_behind = !available && !disk_full && self.housekeeper.has_reported();
+                self.cx.leader = leader.filter(|_| !is_behind).map(NodeId);
                 self.handle_quorum(now, available, disk_full);
             }
             Input::ScriptRan { token, report } => self.handle_script_ran(now, token, *report),
@@ -363,7 +365,7 @@ impl Node {
         self.history.report_records(&mut self.cx, &mut self.records, now);
         self.history.report_links(&mut self.cx, &self.liveness);
         self.local_joins.propose(&mut self.cx, &self.local_records, now.instant);
-        self.hand_over.freeze(&mut self.cx, &self.local_records, now);
+        self.hand_over.freeze(&mut self.cx, &self.local_records, &self.intake, now);
         self.send_path_updates(now);
         while let Some(proposal) = self.writes.poll_proposal() {
             self.intake.submit(&mut self.cx, now.instant, proposal);

@@ -5,6 +5,9 @@
 //! partition still remembers its last leader. To find out whether there is a quorum, the node sends
 //! a ReadIndex request to the leader. The leader answers only after a majority has confirmed its
 //! leadership.
+//!
+//! A node that returns from a partition learns of its commits only after it has applied all that it
+//! has missed. Until then the quorum is of no use to it, and it goes on serving its site alone.
 
 use clock::Duration;
 use node::Input;
@@ -48,6 +51,12 @@ pub(crate) async fn read_index<W: World>(
     W::Runtime::timeout(QUORUM_MAX, asked).await.ok().flatten()
 }
 
+/// Waits briefly for this node to apply the log up to `index`, and returns whether it has.
+async fn has_applied<W: World>(consensus: &ConsensusOf<W>, index: u64) -> bool {
+    consensus.status().applied.unwrap_or(0) >= index
+        || W::Runtime::timeout(RETRY_DELAY, consensus.wait_applied(index)).await.unwrap_or(false)
+}
+
 /// Notifies the node of changes in quorum availability and in the leader. The node is also notified
 /// when the cluster starts or stops rejecting writes for lack of disk space. Shuts the node down
 /// with an error if its Raft log has stopped permanently.
@@ -59,6 +68,8 @@ pub(crate) async fn watch<W: World>(
 ) {
     let mut health = consensus.leadership();
     let (mut reported, mut disks) = (None, DiskStatus::default());
+    // The first read index since the quorum has returned. Unlike the latest, it is always reached.
+    let mut returned_at = None;
     loop {
         let now = health.borrow_and_update().clone();
         if let RaftStatus::Stopped { text } = &now.status {
@@ -68,12 +79,17 @@ pub(crate) async fn watch<W: World>(
         let before = core::mem::replace(&mut disks, DiskStatus::collect::<W>(&consensus, &peers));
         disks.note_change(&before, &peers);
         let disk_full = consensus.is_full() || disks.block_commits;
-        let quorum = match now.leader {
-            None => false,
-            Some(_) if consensus.is_alone() => true,
-            Some(_) => read_index::<W>(&consensus, &peers).await.is_some(),
+        let index = match now.leader {
+            None => None,
+            Some(_) if consensus.is_alone() => Some(0),
+            Some(_) => read_index::<W>(&consensus, &peers).await,
         };
-        let status = (quorum && !disk_full, disk_full, now.leader.filter(|_| quorum));
+        returned_at = index.map(|index| returned_at.unwrap_or(index));
+        let quorum = match returned_at {
+            Some(index) => has_applied::<W>(&consensus, index).await,
+            None => false,
+        };
+        let status = (quorum && !disk_full, disk_full, index.and(now.leader));
         if reported != Some(status) {
             reported = Some(status);
             let (available, disk_full, leader) = status;

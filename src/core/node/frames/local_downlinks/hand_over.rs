@@ -9,6 +9,7 @@ use clock::{Duration, Instant, Now};
 use mac::{LocalQueue, QueueKey, RequestId};
 use store::{Command, Refusal, Reply};
 
+use super::intake::Intake;
 use super::summaries;
 use crate::context::{Advance, Context};
 use crate::frames::local_records::LocalRecords;
@@ -37,8 +38,15 @@ impl HandOver {
         self.due.map(|at| (at, "local queues"))
     }
 
-    /// Freezes the queues that are next, while there is a quorum.
-    pub(crate) fn freeze(&mut self, cx: &mut Context, records: &LocalRecords, now: Now) {
+    /// Freezes the queues that are next, while there is a quorum. Those go first that hold up a
+    /// downlink; the others only owe their events.
+    pub(crate) fn freeze(
+        &mut self,
+        cx: &mut Context,
+        records: &LocalRecords,
+        intake: &Intake,
+        now: Now,
+    ) {
         self.due.take_if(|at| *at <= now.instant);
         if !cx.quorum || cx.mac.local_queues().all().next().is_none() {
             self.renew_at = None;
@@ -63,7 +71,12 @@ impl HandOver {
                 && (queue.is_frozen || cx.mac.may_freeze(now.wall, &devices, queue))
         };
         let room = BEGUN_MAX - self.begun.len();
-        let next: Vec<_> = queues.all().filter(is_next).take(room).cloned().collect();
+        let awaited = intake.waiting_devices();
+        let (urgent, others): (Vec<_>, Vec<_>) = queues
+            .all()
+            .partition(|one| awaited.contains(&one.dev_eui) || one.queued().next().is_some());
+        let all = urgent.into_iter().chain(others);
+        let next: Vec<_> = all.filter(is_next).take(room).cloned().collect();
         for queue in next {
             let (id, key) = (queue.id, queue.key());
             self.begun.insert(id, (key, now.instant));

@@ -1,7 +1,7 @@
 //! Decides where a command about a device's queue goes: to the log, to this node's local queue, or
 //! to the peer that has the device's frame counters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant, Now};
 use lorawan::DevEui;
@@ -74,6 +74,11 @@ impl Intake {
         }
         let refusal = Refusal::LimitReached("too many downlinks are being stored".into());
         self.answers.push((proposal.request, Ok(Reply::Refused(refusal))));
+    }
+
+    /// Returns the devices whose commands have gone nowhere yet.
+    pub(super) fn waiting_devices(&self) -> BTreeSet<DevEui> {
+        self.waiting.iter().map(|(_, dev_eui, _)| *dev_eui).collect()
     }
 
     /// Drops a command whose client will send it again.
