@@ -7,6 +7,8 @@ mod config;
 mod context;
 mod effect;
 mod feeds;
+#[cfg(test)]
+mod fixtures;
 mod frames;
 mod fuota;
 mod gateway_path;

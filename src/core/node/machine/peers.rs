@@ -180,6 +180,11 @@ impl Node {
             }
             self.peer_downlinks.insert((window.gateway, window.downlink_id), from);
         }
+        // A peer states anew that it serves when a silent link is back. A request ahead of that
+        // has waited in the link, and without a time the gateway could not tell.
+        if downlink.timing == DownlinkTiming::Immediately && !self.cx.peers.finishes(from) {
+            return self.refuse_downlink_request(now, downlink, TxStatus::TooLate);
+        }
         if !self.cx.mac.handle_peer_downlink(now, &downlink)
             && let Some(status) = self.busy_status(downlink.timing)
         {
@@ -294,6 +299,46 @@ impl Node {
         if self.cx.leader == Some(from) && boot == self.cx.boot && self.cx.phase == Phase::Serving {
             tracing::warn!("this node was cut off and starts its services anew, as configured");
             self.drain_and_restart(now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lorawan::Downlink;
+
+    use super::*;
+    use crate::Input;
+    use crate::fixtures::{SingleNode, downlink};
+
+    fn receive(alone: &mut SingleNode, message: &PeerMessage) {
+        alone.node.handle(alone.now(), Input::Peer { from: 2, bytes: message.encode().into() });
+    }
+
+    /// Returns how the node answers a peer that asks for a frame without a time.
+    fn answer(alone: &mut SingleNode) -> Option<TxStatus> {
+        let frame = Downlink { timing: DownlinkTiming::Immediately, ..downlink(0) };
+        let request = DownlinkRequest::of(&frame, alone.now().instant);
+        receive(alone, &PeerMessage::Send(Box::new(request)));
+        core::iter::from_fn(|| alone.node.poll_effect()).find_map(|effect| {
+            let Effect::SendPeer { bytes, .. } = effect else { return None };
+            let PeerMessage::TxAck { status, .. } = PeerMessage::decode(&bytes)? else {
+                return None;
+            };
+            Some(status)
+        })
+    }
+
+    #[test]
+    fn a_request_that_has_waited_in_a_silent_link_is_refused() {
+        let mut alone = SingleNode::new();
+        let link = |up| Input::PeerLink { node: 2, up, transit: Duration::ZERO };
+        for _ in 0..2 {
+            alone.handle(link(true));
+            assert_eq!(answer(&mut alone), Some(TxStatus::TooLate));
+            receive(&mut alone, &PeerMessage::Status { serving: true, wants_reply: false });
+            assert_eq!(answer(&mut alone), Some(TxStatus::InternalError), "it has no such gateway");
+            alone.handle(link(false));
         }
     }
 }

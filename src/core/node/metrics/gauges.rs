@@ -86,91 +86,17 @@ fn gateways_by_state(cx: &Context, now: Now) -> Metric {
 mod tests {
     use std::collections::BTreeMap;
 
-    use broker::BrokerConfig;
-    use clock::{Duration, Instant, Now, WallTime};
+    use clock::WallTime;
     use gateway::semtech::{Header, Version, encode_pull_data};
-    use lorawan::{GatewayEui, NetId};
-    use mac::MacConfig;
-    use reports::NodeInfo;
-    use secrets::Vault;
-    use store::model::{Gateway, PasswordHash, Tenant, User};
-    use store::{Command, Entry, Id, NodeId, NodeIdentity, Put};
+    use lorawan::GatewayEui;
+    use store::model::Gateway;
+    use store::{Command, Id, Put};
 
     use super::number;
-    use crate::{BootstrapConfig, Config, Effect, Input, NetworkSettings, Node};
-
-    /// A test fixture for a single-node cluster, which commits each proposal immediately.
-    struct SingleNode {
-        node: Node,
-        /// Time since the node started, in seconds.
-        uptime_s: u64,
-        index: u64,
-    }
+    use crate::Input;
+    use crate::fixtures::SingleNode;
 
     impl SingleNode {
-        fn new() -> Self {
-            let (node, net_id) = (NodeId(1), NetId::default());
-            let admin = User {
-                id: Id::from_random([1; 16]),
-                email: "admin".to_owned(),
-                note: String::new(),
-                is_admin: true,
-                is_active: true,
-                password: PasswordHash::Sha256([0; 32]),
-                generation: 0,
-                created_at: WallTime::UNIX_EPOCH,
-                updated_at: WallTime::UNIX_EPOCH,
-            };
-            let (id, name) = (Id::from_random([2; 16]), "home".to_owned());
-            let region = "EU868".to_owned();
-            let config = Config {
-                node,
-                vault: Vault::new(1, &[4; 32]),
-                listeners: 1,
-                mac: MacConfig::new(node, net_id),
-                broker: BrokerConfig::new(node),
-                network: NetworkSettings {
-                    region,
-                    net_id,
-                    mqtt_port: 1_883,
-                    ..NetworkSettings::default()
-                },
-                ticktime: Duration::from_secs(10),
-                rules: crate::MemberSettings::default(),
-                history: None,
-                identity: NodeIdentity::default(),
-                bootstrap: Some(BootstrapConfig {
-                    cluster_id: None,
-                    founders: Vec::new(),
-                    cluster_name: "test".to_owned(),
-                    feature_level: store::limits::FEATURE_LEVEL,
-                    admin,
-                    tenant: Tenant { id, name, can_have_gateways: true, ..Tenant::default() },
-                }),
-                info: NodeInfo::default(),
-            };
-            let node = Node::new(config, 1, [3; 32]);
-            Self { node, uptime_s: 90, index: 0 }
-        }
-
-        fn now(&self) -> Now {
-            let wall = WallTime::from_unix_secs(1_700_000_000);
-            Now { instant: Instant::from_secs(self.uptime_s), wall }
-        }
-
-        fn handle(&mut self, input: Input) {
-            let now = self.now();
-            self.node.handle(now, input);
-            while let Some(effect) = self.node.poll_effect() {
-                if let Effect::Propose(proposal) = effect {
-                    self.index += 1;
-                    let entry =
-                        Entry { wall: now.wall, elapsed_micros: 0, proposals: vec![proposal] };
-                    self.node.apply(now, self.index, &entry).unwrap();
-                }
-            }
-        }
-
         /// Returns the value of each metric sample. Each map key is the metric's name followed by
         /// its label values.
         fn values(&self) -> BTreeMap<String, f64> {

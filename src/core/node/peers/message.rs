@@ -435,13 +435,11 @@ fn micros(duration: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use lorawan::{CONTEXT_LEN_MAX, CodeRate};
+    use lorawan::CONTEXT_LEN_MAX;
 
     use super::*;
+    use crate::fixtures::{GATEWAY, SF7, downlink};
 
-    const GATEWAY: GatewayEui = GatewayEui::from_be_bytes([1; 8]);
-    const SF7: Modulation =
-        Modulation::Lora { spreading_factor: 7, bandwidth_hz: 125_000, code_rate: CodeRate::Cr45 };
     const NOW: Instant = Instant::from_secs(9);
 
     fn uplink(context_len: usize) -> Uplink {
@@ -462,25 +460,6 @@ mod tests {
             crc: CrcStatus::Ok,
             context: vec![0xC0; context_len].into(),
             extras: None,
-        }
-    }
-
-    fn downlink(context_len: usize) -> Downlink {
-        Downlink {
-            downlink_id: 5,
-            gateway: GATEWAY,
-            phy_payload: Bytes::from_static(&[0x60, 9]),
-            timing: DownlinkTiming::Delay { tmst: 77, delay: Duration::from_secs(1) },
-            frequency_hz: 868_100_000,
-            modulation: SF7,
-            eirp_dbm: 14,
-            rf_chain: 0,
-            antenna: 0,
-            dev_addr: None,
-            context: vec![0xC0; context_len].into(),
-            uplink_at: None,
-            duty_cycle: None,
-            second_window: None,
         }
     }
 

@@ -68,6 +68,11 @@ impl Device {
         })
     }
 
+    /// Returns whether an item for this port was sent that is newer than `created_at`.
+    pub(crate) fn has_sent_newer(&self, f_port: u8, created_at: WallTime) -> bool {
+        self.sent_items().any(|(_, port, at)| port == f_port && at > created_at)
+    }
+
     pub(crate) fn note_sent_item(&mut self, id: Id) {
         let Some(item) = self.queue.iter().find(|one| one.id == id) else { return };
         remember(

@@ -157,3 +157,21 @@ fn an_uplink_that_overtakes_a_buffered_ack_reports_the_item_as_acknowledged() {
     let late = AcceptUplink { acked_item, ack: true, late: true, ..uplink(9) };
     assert_eq!(frames::kinds(&log.propose(accept(late)).1), ["up"]);
 }
+
+#[test]
+fn an_unsent_item_does_not_return_to_the_queue_behind_a_newer_local_one() {
+    for (f_port, waiting) in [(10, 0), (11, 1)] {
+        let mut log = with_local_downlinks();
+        log.done(enqueue(QueueItem { f_port, ..item(1, false, 1) }));
+        log.propose(accept(uplink(8)));
+        frames::plan(&mut log);
+        let newer = local(&log, 2, LocalState::Acknowledged);
+        log.done(hand_over(log.device().created_at, vec![newer]));
+        let mut unsent = frames::tx_ack(5, 1, Some(lorawan::TxStatus::TooLate));
+        if let Command::RecordTxAck(report) = &mut unsent {
+            report.requeue_for = Some(8);
+        }
+        let applied = log.done(unsent);
+        assert_eq!((log.device().queue.len(), applied.events.len()), (waiting, 1 - waiting));
+    }
+}

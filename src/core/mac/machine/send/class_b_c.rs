@@ -451,7 +451,8 @@ impl Mac {
         let gateways = gateways(devices, &view);
         let is_overtaken = view.session.uplink.last != Some(plan.uplink_f_cnt)
             || self.is_in_windows(now.instant, dev_eui)
-            || self.local.has(dev_eui);
+            || self.local.has(dev_eui)
+            || devices.awaits_local_queue(dev_eui);
         if now.instant > latest || is_overtaken || gateways.is_empty() {
             let gateway = view.session.class_b_c().and_then(|state| state.gateways.first());
             let report =

@@ -253,6 +253,7 @@ fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, f_cnt: Option<u32>, now: clock:
 
 /// Queues an item again whose downlink reached no gateway. Returns false if the report is of
 /// another kind, or if an item was chosen for another uplink since, which must not be overtaken.
+/// The same holds for a newer item that a node has sent without a quorum.
 fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
     let is_latest = device.session.as_ref().is_some_and(|session| {
         // Several class C downlinks follow one uplink.
@@ -260,8 +261,13 @@ fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
             session.class_b_c().is_none_or(|one| one.f_cnt_down == Some(record.f_cnt_down));
         session.epoch == record.session_epoch && session.item_for == record.requeue_for && is_last
     });
-    let item = device.queue.iter_mut().find(|item| Some(item.id.0) == record.item_id);
-    let item = item.filter(|_| is_latest && record.requeue_for.is_some());
+    let is_meant = |item: &QueueItem| Some(item.id.0) == record.item_id;
+    let is_outdated = device
+        .queue
+        .iter()
+        .any(|one| is_meant(one) && device.has_sent_newer(one.f_port, one.created_at));
+    let item = device.queue.iter_mut().find(|item| is_meant(item));
+    let item = item.filter(|_| is_latest && !is_outdated && record.requeue_for.is_some());
     item.map(|item| item.state = ItemState::Queued).is_some()
 }
 

@@ -130,9 +130,7 @@ fn is_overtaken(old: &QueueItem, local: &LocalQueue) -> bool {
 fn is_outdated(device: &Device, local: &LocalItem) -> bool {
     local.state == LocalState::Queued
         && !is_known(device, local)
-        && device
-            .sent_items()
-            .any(|(_, port, at)| port == local.content.f_port && at > local.created_at)
+        && device.has_sent_newer(local.content.f_port, local.created_at)
 }
 
 fn is_known(device: &Device, local: &LocalItem) -> bool {
