@@ -3,7 +3,7 @@
 use clock::{Duration, Now, WallTime};
 use integration::command_down;
 use lorawan::DevEui;
-use mac::{AssignedItem, LocalItem, LocalQueue, LocalState, QueueKey, RequestId};
+use mac::{AssignedItem, Devices as _, LocalItem, LocalQueue, LocalState, QueueKey, RequestId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use store::limits::DEVICE_QUEUE_MAX;
@@ -23,6 +23,8 @@ const MESSAGE_BYTES_MAX: usize = 2_048;
 const TAKEN: &str = "the downlink is known only to a node without a quorum, which will send it";
 const WAITS: &str = "the downlink is known only to a node without a quorum, and waits for the \
     quorum: the node has no frame counter for it, or an earlier downlink must go first";
+const FOLLOWS: &str = "the downlink is known only to a node without a quorum, and waits for the \
+    quorum: an earlier downlink of the device is in the cluster's queue, and must go first";
 
 /// A change of a device's queue.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -88,6 +90,9 @@ impl QueueEdit {
         let can_send = mac.can_send_local(&devices, dev_eui);
         let (level, code, text) = match can_send {
             true => (LogLevel::Info, LogCode::Unknown, TAKEN),
+            false if devices.has_unsent_local_item(dev_eui) => {
+                (LogLevel::Warning, LogCode::Unknown, FOLLOWS)
+            }
             false => (LogLevel::Warning, LogCode::FCntDown, WAITS),
         };
         // A PUBACK cannot say this.
