@@ -11,7 +11,7 @@ use tests::{Tern, eventually, traffic};
 
 use super::integrations::{GATEWAY, add, await_alert, provision, send, single, status_when};
 use super::readings::push;
-use super::{SOON, cluster_of};
+use super::{SOON, cluster_of, cluster_with};
 
 /// Sends uplinks of the first device in one datagram. Each `rxpk` also gets the fields `more`.
 fn push_all(node: &Tern, f_cnts: &[u32], more: &Value) {
@@ -295,6 +295,17 @@ fn a_counter_that_jumps_too_far_is_an_alert() {
     send(&node, 1, 1);
     push_all(&node, &[20_000], &Value::Null);
     await_alert(&node, "frame counter did not fit", true);
+}
+
+#[test]
+fn a_node_without_a_quorum_raises_the_alert_for_its_own_drops() {
+    let [node, mut peer] = cluster_with(|node| node.set("alerts.delay", "1s"));
+    provision(&node, 1);
+    send(&node, 1, 1);
+    peer.kill();
+    await_alert(&node, "no_majority", true);
+    push_all(&node, &[20_000], &Value::Null);
+    await_alert(&node, "frames_dropped", true);
 }
 
 #[test]

@@ -113,6 +113,7 @@ impl LocalAlerts {
             name: cx.identity.name.clone(),
             leader: cx.leader,
             is_stopped_by_disk: cx.disk_full && !cx.quorum,
+            recent_loss: cx.metrics.drops.recent_loss(now.instant),
             state: cx.state.clone(),
             own: self.own.clone(),
             local_deliveries: cx.local_deliveries.clone(),

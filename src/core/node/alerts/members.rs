@@ -33,6 +33,10 @@ impl Findings {
         }
         if view.leader.is_none() {
             findings.add(about(view.node, AlertKind::NoMajority), &view.name, NO_MAJORITY.into());
+            let loss = about(view.node, AlertKind::FramesDropped);
+            if !view.recent_loss.is_empty() && view.state.alerts().get(&loss).is_none() {
+                findings.add(loss, &view.name, view.recent_loss.clone());
+            }
         }
         findings
     }

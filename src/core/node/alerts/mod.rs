@@ -71,6 +71,8 @@ pub struct View {
     pub leader: Option<NodeId>,
     /// Whether the node's own full disk keeps it from committing anything.
     pub is_stopped_by_disk: bool,
+    /// Which frames it has dropped lately; empty if none.
+    pub recent_loss: String,
     /// The replicated state, with the alerts of the cluster.
     pub state: State,
     /// The alerts that the node has raised without the log.
