@@ -4,11 +4,19 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use super::*;
 
+fn give_erlang_cookie(node: &mut Tern, cookie: &str) {
+    let path = node.data().with_file_name(".erlang.cookie");
+    std::fs::write(&path, cookie).unwrap();
+    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o400)).unwrap();
+    node.export("HOME", path.parent().unwrap().to_str().unwrap());
+}
+
 #[test]
 fn a_member_does_not_start_without_its_cookie() {
     reproduce("stopped_node::a_member_does_not_start_without_its_cookie");
     let mut nodes = cluster_of::<2>();
     nodes.iter_mut().for_each(Tern::kill);
+    give_erlang_cookie(&mut nodes[0], "QWHZKXNRTBVMCYLPGDSF");
     for node in &mut nodes {
         node.set("cluster.cookie", "");
         node.spawn();
@@ -27,10 +35,7 @@ fn a_member_uses_erlangs_cookie_and_does_not_keep_it() {
     reproduce("stopped_node::a_member_uses_erlangs_cookie_and_does_not_keep_it");
     let [_n1, mut n2] = cluster_of();
     n2.kill();
-    let erlang = n2.data().with_file_name(".erlang.cookie");
-    std::fs::write(&erlang, COOKIE).unwrap();
-    std::fs::set_permissions(&erlang, std::fs::Permissions::from_mode(0o400)).unwrap();
-    n2.export("HOME", erlang.parent().unwrap().to_str().unwrap());
+    give_erlang_cookie(&mut n2, COOKIE);
     n2.set("cluster.cookie", "");
     n2.start_again();
     members_are(&n2, &[1, 2]);

@@ -8,14 +8,15 @@
 //! `cookie.rotation`, then `cluster.cookie` still contains the old cookie. On the next boot, the
 //! node detects an outdated `cluster.cookie` file and corrects it.
 
-use std::io;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError, RwLock};
+use std::{fs, io};
 
 use cluster::cookie::{ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, check_cookie, is_from_erlang};
 use cluster::cookie_rotation::{Cookie, KeyRing, Report, Stage, Step};
 use host::membership::bootstrap::BootstrapMode;
 use host::peer::CookieKeys;
+use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use crate::config::ClusterSettings;
@@ -25,6 +26,8 @@ use crate::world::random_bytes;
 
 /// Name of the file that stores the state of the cluster cookie rotation.
 const RING_FILE: &str = "cookie.rotation";
+/// Name of the file with a hash of the cookie that the setting gave at the last start.
+const HASH_FILE: &str = "cookie.hash";
 
 /// The cluster cookies (shared secrets) that a running node uses or accepts.
 #[derive(Debug)]
@@ -140,6 +143,26 @@ pub(crate) fn erlang_cookie(
     settings: &ClusterSettings,
 ) -> Result<Option<Zeroizing<String>>, DataError> {
     settings.erlang_cookie.as_deref().filter(|path| path.exists()).map_or(Ok(None), read_cookie)
+}
+
+/// Remembers which cookie the setting gives, without storing the cookie itself. A node starts
+/// without this file, too, as it must on a full disk.
+pub(crate) fn note_setting(folder: &DataFolder, cookie: &str) {
+    let (path, hash) = (folder.path().join(HASH_FILE), hash_of(cookie));
+    if !fs::read_to_string(&path).is_ok_and(|known| known == hash)
+        && let Err(error) = write_secret(&path, hash.as_bytes())
+    {
+        tracing::warn!(file = %path.display(), %error, "cannot write the hash of the cookie");
+    }
+}
+
+/// Returns whether the setting is known to have given another cookie than this one.
+pub(crate) fn differs_from_setting(folder: &DataFolder, cookie: &str) -> bool {
+    fs::read_to_string(folder.path().join(HASH_FILE)).is_ok_and(|known| known != hash_of(cookie))
+}
+
+fn hash_of(cookie: &str) -> String {
+    hex::encode(Sha256::new().chain_update(HASH_FILE).chain_update(cookie).finalize())
 }
 
 /// Copies the cookie of `~/.erlang.cookie` into a data folder that has none. With the copy, the

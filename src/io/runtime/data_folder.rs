@@ -11,6 +11,7 @@
 //! data.key         encrypts the keys in the storage; a copy of the storage alone reveals none
 //! node.key         the node's identity: its X25519 secret key
 //! cluster.cookie   the secret that all nodes of a cluster share
+//! cookie.hash      a hash of the cookie that the setting cluster.cookie gave last
 //! cookie.rotation  how far a rotation of the cookie is, and hashes of the replaced cookies
 //! intent           a join, leave or recovery that the node has begun and finishes after a restart;
 //!                  where a node with its schema in RAM finds its cluster

@@ -188,11 +188,14 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let world = world.with_peer_policy(policy);
     let cookies =
         Cookies::open(DataFolder::open(&settings.data)?, setting, &settings.cluster_name)?;
+    if let Some(cookie) = &settings.cluster.cookie {
+        crate::cookies::note_setting(&folder, cookie);
+    }
     Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })
 }
 
 /// Returns Erlang's cookie for a member whose folder has none. It serves like a setting and is not
-/// stored, because it may be another program's.
+/// stored. One that differs from the last setting is another program's.
 ///
 /// * Errors: the member would have to make up a cookie.
 fn cookie_of_member(
@@ -215,6 +218,7 @@ fn cookie_of_member(
         return Ok(None);
     }
     let cookie = crate::cookies::erlang_cookie(&settings.cluster)?;
+    let cookie = cookie.filter(|cookie| !crate::cookies::differs_from_setting(folder, cookie));
     let cookie = cookie.ok_or(DataError::NoCookie { path })?;
     tracing::info!("no cookie is given, so this start uses that of ~/.erlang.cookie");
     Ok(Some(cookie))
