@@ -147,11 +147,15 @@ impl World {
         let sound =
             self.machines_of(&outside).into_iter().filter(|one| one.is_settled() && !tampered(one));
         nodes.extend(sound.take(lacking).map(|one| one.name().to_owned()));
+        let rest = self.machines.iter().filter(|one| one.is_settled() && !tampered(one));
+        let rest = rest.map(|one| one.name().to_owned()).filter(|one| !nodes.contains(one));
+        // The clients are owed the messages of a local queue, which only its node can hand over.
+        let (keepers, rest): (Vec<_>, Vec<_>) =
+            rest.partition(|name| self.record.keeps_messages(name));
+        nodes.extend(keepers);
         // A node on a copied disk does not vote until it has asked the others.
         if self.machines_of(&nodes).iter().any(Machine::is_on_copy) {
-            let rest = self.machines.iter().filter(|one| one.is_settled() && !tampered(one));
-            let rest = rest.map(|one| one.name().to_owned()).filter(|one| !nodes.contains(one));
-            nodes.extend(rest.collect::<Vec<_>>());
+            nodes.extend(rest);
         }
         let gateways = self.gateways.iter().map(|(name, _)| name.clone());
         let clients = self.clients.iter().map(|(name, _)| name.clone());

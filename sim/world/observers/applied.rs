@@ -238,7 +238,11 @@ pub(crate) fn written_frame(node: &str, record: &Record, op: &Op) {
     if let Op::PutLocalRecord { key, value } = op
         && let Some(queue) = ::node::buffered_queue(key, value)
     {
+        record.note_kept_messages(node, key, !queue.messages.is_empty());
         return written_queue(node, record, queue);
+    }
+    if let Op::DropLocalRecord { key } = op {
+        record.note_kept_messages(node, key, false);
     }
     let (text, step) = if let Op::PutLocalRecord { key, value } = op
         && let Some((primary, uplink)) = ::node::buffered_uplink(key, value)

@@ -1,5 +1,6 @@
 //! Records the clusters that the nodes form during a run. Most runs have only one cluster.
 
+use bytes::Bytes;
 use store::State;
 
 use super::Record;
@@ -9,6 +10,21 @@ impl Record {
     /// Returns the names of the Raft voters, according to the latest applied log entry.
     pub fn voters(&self) -> Vec<String> {
         locked(&self.0).membership.voting()
+    }
+
+    /// Notes whether a local record of a node has MQTT messages that the log lacks.
+    pub(crate) fn note_kept_messages(&self, node: &str, key: &Bytes, has_any: bool) {
+        let (kept, record) = (&mut locked(&self.0).kept_messages, (node.to_owned(), key.clone()));
+        if has_any {
+            kept.insert(record);
+        } else {
+            kept.remove(&record);
+        }
+    }
+
+    /// Returns whether a node has acknowledged an MQTT message that only its own disk has.
+    pub(crate) fn keeps_messages(&self, node: &str) -> bool {
+        locked(&self.0).kept_messages.iter().any(|(keeper, _)| keeper == node)
     }
 
     /// Returns whether the nodes have formed a new cluster during the run. Subscriptions do not

@@ -65,6 +65,8 @@ struct Inner {
     delivered: BTreeMap<String, BTreeSet<String>>,
     join_requests: BTreeMap<(DevEui, JoinEui), BTreeSet<DevNonce>>,
     local_joins: invariants::LocalJoins,
+    /// The local queues with MQTT messages, by their node and the key of their record.
+    kept_messages: BTreeSet<(String, Bytes)>,
     awaited: pushed::Awaited,
     clusters: Vec<[u8; 16]>,
     bootstraps: u32,
@@ -193,6 +195,7 @@ impl Record {
             delivered: BTreeMap::new(),
             join_requests: BTreeMap::new(),
             local_joins: invariants::LocalJoins::default(),
+            kept_messages: BTreeSet::new(),
             awaited: pushed::Awaited::new(),
             clusters: Vec::new(),
             bootstraps: 0,
