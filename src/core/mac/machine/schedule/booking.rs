@@ -23,6 +23,8 @@ const TX_START_MAX: Duration = Duration::from_secs(1);
 /// uplink that the server has not seen yet.
 const CLASS_C_STEP: Duration = Duration::from_millis(50);
 const CLASS_C_STEPS: u32 = 10;
+/// The steps of a gateway's GPS time that count as a leap second.
+const LEAP_US: core::ops::Range<u32> = 500_000..1_500_000;
 /// Each uplink looks through the [`Unbooked`] requests of the last seconds.
 const UNBOOKED_MAX: usize = 64;
 
@@ -156,7 +158,19 @@ impl Mac {
 
     /// Learns how a gateway's counter relates to GPS time, and books the frames that lacked this.
     pub(crate) fn note_gps_time(&mut self, now: Instant, reception: &Reception) {
+        let gateway = reception.gateway;
+        let counter_of = |references: &GpsReferences| {
+            let time = GpsTime::from_micros(reception.gps_micros?);
+            Some(references.counter_at(gateway, time)?.tmst)
+        };
+        let before = counter_of(&self.gps);
         self.gps.note(now, reception);
+        if let Some((before, after)) = before.zip(counter_of(&self.gps))
+            && let step_us = after.wrapping_sub(before).cast_signed()
+            && LEAP_US.contains(&step_us.unsigned_abs())
+        {
+            self.schedule.widen_ping_slots(gateway, step_us);
+        }
         self.unbooked.book(now, &self.gps, &mut self.schedule);
     }
 

@@ -207,6 +207,23 @@ impl TxSchedule {
         self.ends.push_back((ends_at, gateway, downlink_id));
     }
 
+    /// Lets each ping slot of a gateway also take the time that lies `step_us` from it. The
+    /// gateway's GPS time has stepped, before or after it has queued these frames.
+    pub(super) fn widen_ping_slots(&mut self, gateway: GatewayEui, step_us: i32) {
+        for one in self.by_gateway.get_mut(&gateway).into_iter().flatten() {
+            // Only a ping slot begins with its sample of the counter.
+            if let TxTime::Slot(slot) = &mut one.time
+                && slot.tmst == slot.uplink.tmst
+            {
+                let earlier_us = step_us.min(0).unsigned_abs();
+                let at = slot.uplink.at.saturating_sub(Duration::from_micros(earlier_us.into()));
+                slot.tmst = slot.tmst.wrapping_sub(earlier_us);
+                slot.uplink = CounterSample { tmst: slot.tmst, at };
+                slot.airtime_us = slot.airtime_us.saturating_add(step_us.unsigned_abs());
+            }
+        }
+    }
+
     /// Forgets the slots of a gateway whose counter has begun anew.
     pub(crate) fn clear(&mut self, gateway: GatewayEui) {
         self.by_gateway.remove(&gateway);
@@ -265,6 +282,23 @@ mod tests {
             schedule.may_overlap(at(1), GATEWAY, &(begin..begin + Duration::from_millis(100)), &[])
         };
         assert_eq!([1_500, 1_800, 2_900, 3_100].map(overlaps), [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_ping_slot_takes_both_of_its_possible_times_after_a_leap_second() {
+        for (step_us, wanted) in
+            [(1_000_000, [true, false, false]), (-1_000_000, [false, false, true])]
+        {
+            let mut schedule = TxSchedule::default();
+            let counter = CounterSample { tmst: 2_000_000, at: at(2) };
+            let ping_slot = Slot::new(counter, Duration::ZERO, Duration::from_millis(100));
+            schedule.reserve(at(1), at(4), GATEWAY, 7, (&FRAME, ping_slot));
+            schedule.reserve(at(1), at(4), GATEWAY, 8, (&FRAME, slot(2_500_000, 50)));
+            schedule.widen_ping_slots(GATEWAY, step_us);
+            let free = |tmst| schedule.is_free(at(1), GATEWAY, slot(tmst, 50), &[]);
+            assert_eq!([1_000_000, 2_000_000, 3_000_000].map(free), wanted);
+            assert!(free(3_500_000), "a receive window does not move");
+        }
     }
 
     #[test]
