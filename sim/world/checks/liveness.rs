@@ -342,6 +342,8 @@ impl World {
         self.count_at_rest(core).await;
         self.ask_for_airtime(core).await;
         self.look_at_machines();
+        // A class C device may still acknowledge a downlink, too late for the log that is read.
+        self.fleet.end_uplinks();
         self.machines.iter().for_each(Machine::power_cut);
         self.machines_of(core).iter().for_each(Machine::start);
         let inside = |machine: &Machine| core.iter().any(|name| name == machine.name());

@@ -167,6 +167,11 @@ impl Fleet {
         self.with(|state, now| state.rest(now, core));
     }
 
+    /// Lets no further frame reach a gateway.
+    pub(crate) fn end_uplinks(&self) {
+        self.with(|state, _| state.end_uplinks());
+    }
+
     /// Returns whether any device is transmitting a frame or waiting for a downlink.
     pub(crate) fn is_busy(&self) -> bool {
         locked(&self.ground).state.is_busy()

@@ -349,6 +349,10 @@ impl FleetState {
         self.each_device(now, SimDevice::rest);
     }
 
+    pub(crate) fn end_uplinks(&mut self) {
+        self.gateways_hear = 0.0;
+    }
+
     /// Returns whether any device is transmitting a frame or waiting for a downlink.
     pub(crate) fn is_busy(&self) -> bool {
         self.devices.iter().any(SimDevice::is_busy)
