@@ -105,7 +105,7 @@ impl Mac {
             Window::new(region, next.map_or(2, |_| 0), Duration::ZERO, (hz, channel.dr), false)
         });
         // A forwarder would put the frame off until after its beacon, into the next turn.
-        let meets_beacon = (has_gps_time || self.gps.knows(gateway))
+        let meets_beacon = (has_gps_time || self.gps.may_send_beacons(gateway))
             && !avoids_beacon(now.wall.to_gps(), TURN_BEGINS_WITHIN + airtime);
         let (due, latest) = match next.map(|one| one.opens_at) {
             Some(at) => {

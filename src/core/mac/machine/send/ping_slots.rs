@@ -3,7 +3,7 @@
 //! Nothing is reserved until a second before the slot. An uplink that comes sooner takes the item
 //! along, and leaves the slot to others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, GpsTime, Instant, Now};
 use lorawan::{CounterSample, DevAddr, GatewayEui, PingSlot, next_ping_slot};
@@ -79,37 +79,47 @@ pub(super) fn device_slot(
     Some((Window::new(region, 0, Duration::ZERO, at, is_limited)?, next))
 }
 
-/// The counter and the GPS time of each gateway, at its last uplink that had both.
+/// What the uplinks since this node's start have told about the GPS time of their gateways.
 #[derive(Debug, Default)]
-pub(crate) struct GpsReferences(BTreeMap<GatewayEui, (CounterSample, GpsTime)>);
+pub(crate) struct GpsReferences {
+    /// The counter and the GPS time of each gateway, at its last uplink that had both.
+    latest: BTreeMap<GatewayEui, (CounterSample, GpsTime)>,
+    heard: BTreeSet<GatewayEui>,
+}
 
 impl GpsReferences {
     pub(crate) fn note(&mut self, at: Instant, reception: &Reception) {
+        self.heard.insert(reception.gateway);
         let Some((tmst, gps)) = reception.known_tmst().zip(reception.gps_micros) else { return };
         let gps = GpsTime::from_micros(gps);
-        let known = self.0.get(&reception.gateway);
+        let known = self.latest.get(&reception.gateway);
         let behind = known.and_then(|(_, then)| then.since_epoch().checked_sub(gps.since_epoch()));
         // A late or replayed copy of an earlier uplink would put the gateway's times off by its
         // delay. A GPS time that has really gone back shows in that no later one comes.
         let is_stale = known.is_some_and(|(sample, _)| at.since(sample.at) > LATE_MAX);
         if behind.is_none_or(|behind| behind > LATE_MAX && is_stale) {
-            self.0.insert(reception.gateway, (CounterSample { tmst, at }, gps));
+            self.latest.insert(reception.gateway, (CounterSample { tmst, at }, gps));
         }
     }
 
     /// Returns the time by which the gateway sends its beacons. This node's clock may be wrong.
     pub(crate) fn time_of(&self, gateway: GatewayEui, now: Instant) -> Option<GpsTime> {
-        let (sample, then) = self.0.get(&gateway)?;
+        let (sample, then) = self.latest.get(&gateway)?;
         let elapsed_us = u64::try_from(now.since(sample.at).as_micros()).ok()?;
         Some(GpsTime::from_micros(then.as_micros().saturating_add(elapsed_us)))
     }
 
     pub(crate) fn knows(&self, gateway: GatewayEui) -> bool {
-        self.0.contains_key(&gateway)
+        self.latest.contains_key(&gateway)
+    }
+
+    /// Returns whether a gateway can be sending beacons. One that was not heard yet can.
+    pub(crate) fn may_send_beacons(&self, gateway: GatewayEui) -> bool {
+        self.knows(gateway) || !self.heard.contains(&gateway)
     }
 
     pub(crate) fn counter_at(&self, gateway: GatewayEui, time: GpsTime) -> Option<CounterSample> {
-        let (sample, then) = self.0.get(&gateway)?;
+        let (sample, then) = self.latest.get(&gateway)?;
         let elapsed_us = time.as_micros().saturating_sub(then.as_micros());
         let tmst = sample.tmst.wrapping_add(u32::try_from(elapsed_us % (1 << 32)).ok()?);
         Some(CounterSample { tmst, at: sample.at + Duration::from_micros(elapsed_us) })
