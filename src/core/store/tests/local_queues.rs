@@ -63,8 +63,8 @@ fn the_newest_device_mode_holds_in_whichever_order_the_uplinks_come() {
     log.done(Command::Activate { dev_eui: DEVICE, session });
     let session_epoch = log.session().epoch;
     log.propose(accept(AcceptUplink { session_epoch, ..uplink(12) }));
-    for (f_cnt, class) in [(10, 2), (9, 0)] {
-        let mac_commands = vec![0x20, class].into();
+    for (f_cnt, commands) in [(10, vec![0x20, 0, 0x20, 2]), (9, vec![0x20, 0])] {
+        let mac_commands = commands.into();
         log.propose(accept(AcceptUplink {
             session_epoch,
             mac_commands,

@@ -42,7 +42,8 @@ impl LastUplinks {
         }
         let mode = UplinkMacCommand::walk(&uplink.mac_commands)
             .map_while(Result::ok)
-            .find(|one| matches!(one, UplinkMacCommand::DeviceModeInd { .. }))
+            .filter(|one| matches!(one, UplinkMacCommand::DeviceModeInd { .. }))
+            .last()
             .map(|command| (f_cnt, command))
             .or_else(|| known.filter(|one| one.epoch == epoch)?.mode);
         let sticky = has_sticky_answer(uplink)

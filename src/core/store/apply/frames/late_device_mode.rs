@@ -18,8 +18,10 @@ impl State {
         applied: &mut Applied,
     ) {
         let AcceptUplink { dev_eui, f_cnt, .. } = *uplink;
-        let mut commands = UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok);
-        let found = commands.find(|one| matches!(one, UplinkMacCommand::DeviceModeInd { .. }));
+        let commands = UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok);
+        // After a restart, LoRaMac-node indicates class A and then class C in one uplink.
+        let found =
+            commands.filter(|one| matches!(one, UplinkMacCommand::DeviceModeInd { .. })).last();
         let Some(command) = found.filter(|_| self.has_local_downlinks(dev_eui)) else { return };
         let profile = self.device(dev_eui).map(|device| device.device_profile_id);
         let Some(profile) = profile.and_then(|id| self.profile_for_mac(id)) else { return };
