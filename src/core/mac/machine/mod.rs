@@ -286,7 +286,9 @@ impl Mac {
                     }
                 }
                 Stage::Committing { request, again: true, until, .. } => {
-                    self.retry_proposal(now.instant, &mut flow, request, until);
+                    if !self.await_local_joins(now, devices, &mut flow, (request, until)) {
+                        self.retry_proposal(now.instant, &mut flow, request, until);
+                    }
                 }
                 Stage::Buffered { request, is_last_call } => {
                     self.respond_to_buffered(now, devices, &mut flow, request, is_last_call);

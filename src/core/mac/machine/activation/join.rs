@@ -61,8 +61,11 @@ impl Mac {
                     body.join_accept = join_accept;
                     body.local_at = local_at.filter(|_| body.local_accept.is_none());
                 }
-                flow.await_commit(flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1, request);
-                self.effects.push_back(Effect::Join { request, join: Box::new(join) });
+                let until = flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1;
+                flow.await_commit(until, request);
+                if !self.await_local_joins(now, devices, flow, (request, until)) {
+                    self.effects.push_back(Effect::Join { request, join: Box::new(join) });
+                }
             }
             Err(error) => self.refuse(now, flow, error),
         }

@@ -13,12 +13,15 @@ use crate::machine::error::{LogCode, UplinkError};
 use crate::machine::flow::{Body, Flow, FlowKey, Stage};
 use crate::machine::receive::forward::Owner;
 use crate::machine::views::Devices;
-use crate::{AcceptJoin, JoinLane};
+use crate::{AcceptJoin, JoinLane, RequestId};
 
 /// How long the device's owner waits for the commit. That leaves almost two seconds for the disk.
 const OWNER_WAITS: Duration = Duration::from_secs(3);
 /// Another node waits longer, so that it learns of the owner's answer and sends no second one.
 const OTHERS_WAIT: Duration = Duration::from_secs(4);
+
+/// How often a join looks whether the log has the local joins before it.
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 const NONCES_USED_UP: &str = "the device has joined 128 times while this node had no quorum, and \
     its next join waits for the quorum: it may not hear its join-accepts";
@@ -43,6 +46,29 @@ impl Flow {
 }
 
 impl Mac {
+    /// Puts off a join's proposal while the log lacks a local join of the device, and returns
+    /// whether it has. The log would choose a lower JoinNonce, which the device refuses.
+    pub(crate) fn await_local_joins(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        (request, until): (RequestId, Instant),
+    ) -> bool {
+        let Body::Join(body) = &flow.body else { return false };
+        let waits = body.join.as_ref().is_some_and(|join| {
+            join.mac_version.dev_nonce_rises()
+                && devices.local_join(join.dev_eui).is_some_and(|view| view.has_joined)
+        });
+        if waits && now.instant >= until {
+            self.give_up(now, flow);
+        } else if waits {
+            flow.stage = Stage::Committing { request, again: true, until, may_buffer: false };
+            flow.deadline = flow.commit_deadline(until.min(now.instant + LOOK_AGAIN));
+        }
+        waits
+    }
+
     /// Begins a local join if its time has come, and returns whether it had. The proposal stays
     /// open, and wins if it is committed before the disk has answered.
     pub(crate) fn handle_local_join_due(

@@ -260,3 +260,18 @@ fn a_node_without_room_for_a_local_join_refuses_it_and_says_so() {
     assert_eq!(world.seen.outcomes, [FrameOutcome::Refused(full)]);
     assert!(world.seen.sent.is_empty());
 }
+
+#[test]
+fn a_join_reaches_the_log_behind_the_local_joins_of_its_device() {
+    let mut world = World::new("EU868");
+    world.device().profile.mac_version = crate::MacVersion::V1_0_4;
+    let (join_nonce, is_on_this_side) = (Some(JoinNonce(17)), true);
+    world.state.local_join =
+        Some(LocalJoinView { join_nonce, has_joined: true, is_on_this_side, is_full: false });
+    hear(&mut world, 1_000, &request(1)).unwrap();
+    world.run_to(2_000);
+    assert!(world.seen.joins.is_empty());
+    world.state.local_join = None;
+    world.run_to(3_000);
+    assert_eq!((world.seen.joins.len(), world.seen.sent.len()), (1, 1));
+}
