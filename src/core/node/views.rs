@@ -304,6 +304,11 @@ impl Devices for StateView<'_> {
         self.peers.finishes(node)
     }
 
+    fn misses_member(&self) -> bool {
+        let mut members = self.state.live_members();
+        members.any(|(node, _)| node != self.peers.own() && !self.peers.is_connected(node))
+    }
+
     fn has_disk(&self) -> bool {
         !self.state.is_in_memory(self.peers.own())
     }

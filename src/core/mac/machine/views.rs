@@ -285,6 +285,11 @@ pub trait Devices {
         false
     }
 
+    /// Returns whether some member is out of reach, and so cannot tell this node what it sends.
+    fn misses_member(&self) -> bool {
+        false
+    }
+
     /// Returns whether what this node buffers outlives its process.
     fn has_disk(&self) -> bool {
         true

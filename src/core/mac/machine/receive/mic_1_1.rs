@@ -13,6 +13,9 @@ use crate::{DYNAMIC_CHANNELS_MAX, DeviceSession};
 /// How many counters can have been used since the downlink that a device acknowledges. Class C
 /// items go on while the device repeats an uplink, and hears none of them.
 const MISSED_MAX: u32 = 32;
+/// The last two ranges, because this side may have taken the device since the other got its range.
+/// So many tries leave 23 bits of the MIC to a forger.
+const UNSEEN_MAX: u32 = 512;
 
 /// Returns the frame's counter among `f_cnts`, and whether it acknowledges the item in flight.
 pub(crate) fn verify(
@@ -32,18 +35,19 @@ pub(crate) fn verify(
         verdict = Err(UplinkError::MicContext { dev_eui: view.dev_eui });
         let Some((tx_dr, channels)) = tx_params(view, rx) else { break };
         let acks = if frame.fctrl.ack { conf_f_cnts(devices, view) } else { vec![(0, false)] };
+        let fits = |conf_fcnt, tx_ch| {
+            frame.verify_1_1(f_key, s_key, f_cnt, MicContext { conf_fcnt, tx_dr, tx_ch })
+        };
         for (conf_fcnt, ack) in acks {
-            let fits = |tx_ch: &u8| {
-                frame.verify_1_1(
-                    f_key,
-                    s_key,
-                    f_cnt,
-                    MicContext { conf_fcnt, tx_dr, tx_ch: *tx_ch },
-                )
-            };
-            if channels.iter().any(fits) {
+            if channels.iter().any(|tx_ch| fits(conf_fcnt, *tx_ch)) {
                 return Ok(Some((f_cnt, ack)));
             }
+        }
+        if frame.fctrl.ack
+            && let Some(&tx_ch) = channels.first()
+            && unseen_f_cnts(devices, view).any(|conf_fcnt| fits(conf_fcnt, tx_ch))
+        {
+            return Ok(Some((f_cnt, false)));
         }
     }
     verdict
@@ -96,6 +100,13 @@ fn conf_f_cnts(devices: &impl Devices, view: &SessionView<'_>) -> Vec<(u16, bool
         }
     }
     all
+}
+
+/// Returns the counters with which a node out of reach can have sent its local items.
+fn unseen_f_cnts(devices: &impl Devices, view: &SessionView<'_>) -> impl Iterator<Item = u16> {
+    let is_possible = devices.has_local_downlinks(view.dev_eui) && devices.misses_member();
+    let next = if is_possible { view.session.a_f_cnt_down.next } else { 0 };
+    (next.saturating_sub(UNSEEN_MAX)..next).map(low_half)
 }
 
 /// The 16 bits of a frame counter that ConfFCnt has.

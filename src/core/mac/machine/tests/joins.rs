@@ -264,7 +264,7 @@ fn a_node_without_room_for_a_local_join_refuses_it_and_says_so() {
 #[test]
 fn a_join_reaches_the_log_behind_the_local_joins_of_its_device() {
     let mut world = World::new("EU868");
-    world.device().profile.mac_version = crate::MacVersion::V1_0_4;
+    world.device().profile.mac_version = MacVersion::V1_0_4;
     let (join_nonce, is_on_this_side) = (Some(JoinNonce(17)), true);
     world.state.local_join =
         Some(LocalJoinView { join_nonce, has_joined: true, is_on_this_side, is_full: false });

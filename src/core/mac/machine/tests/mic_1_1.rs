@@ -74,3 +74,16 @@ fn of_a_range_ahead_only_the_counters_that_were_sent_are_tried() {
         assert_eq!(world.hear(0, GATEWAY, 0, radio, &frame).is_ok(), is_read);
     }
 }
+
+#[test]
+fn an_ack_for_a_local_item_of_a_node_out_of_reach_costs_no_reading() {
+    for (conf_f_cnt, misses_member, is_read) in
+        [(300, true, true), (300, false, false), (200, true, false)]
+    {
+        let mut world = world();
+        world.device().session.as_mut().unwrap().a_f_cnt_down.next = 768;
+        (world.state.local_f_cnts, world.state.misses_member) = (vec![(100, true)], misses_member);
+        let (radio, frame) = ((868_100_000, lora(12, 125)), frame(0, Some(conf_f_cnt)));
+        assert_eq!(world.hear(0, GATEWAY, 0, radio, &frame).is_ok(), is_read);
+    }
+}

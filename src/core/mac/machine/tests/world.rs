@@ -85,6 +85,7 @@ pub(super) struct State {
     pub(super) supports_1_1: bool,
     pub(super) local_join: Option<LocalJoinView>,
     pub(super) local_f_cnts: Vec<(u32, bool)>,
+    pub(super) misses_member: bool,
     pub(super) peers_have_lanes: bool,
     pub(super) is_on_this_side: bool,
 }
@@ -176,6 +177,10 @@ impl Devices for State {
 
     fn is_reachable(&self, node: NodeId) -> bool {
         self.within_reach.contains(&node)
+    }
+
+    fn misses_member(&self) -> bool {
+        self.misses_member
     }
 
     fn has_codec(&self, _: DevEui) -> bool {
@@ -303,6 +308,7 @@ impl World {
                 supports_1_1: true,
                 local_join: None,
                 local_f_cnts: Vec::new(),
+                misses_member: false,
                 peers_have_lanes: false,
                 is_on_this_side: false,
             },
