@@ -7,6 +7,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use api::wire::NodeState;
 use api::{ApiError, Credentials, Kind, Operation, Outcome, Unavailable, ops};
 use clock::WallTime;
 
@@ -72,6 +73,12 @@ async fn is_long_cut_off(node: &NodeHandle) -> bool {
     info.no_quorum_since.is_some_and(|since| now.since(since).as_secs() >= QUORUM_WAIT.as_secs())
 }
 
+/// Returns whether the node has no quorum, or has not caught up since it is back.
+async fn works_alone(node: &NodeHandle) -> bool {
+    let result = node.call(Credentials::Local, ops::GetHealth.into()).await;
+    matches!(result, Ok(Outcome::Health(health)) if health.state == NodeState::NoQuorum)
+}
+
 const fn lacks_majority(error: &ApiError) -> bool {
     matches!(error, ApiError::Unavailable(Unavailable::NoQuorum | Unavailable::Starting))
 }
@@ -100,7 +107,7 @@ async fn change(app: &App, credentials: Credentials, operation: Operation) -> Ca
 async fn change_queue(app: &App, credentials: Credentials, operation: Operation) -> CallResult {
     let (node, local) = (&app.node, Operation::Locally(Box::new(operation.clone())));
     // In a long partition, the downlink need not wait for the read barrier to fail.
-    if app.reads_locally.load(Ordering::Relaxed) && is_long_cut_off(node).await {
+    if app.reads_locally.load(Ordering::Relaxed) && works_alone(node).await {
         let result = node.call(credentials.clone(), local).await;
         return if is_refused(&result) { node.call(credentials, operation).await } else { result };
     }

@@ -113,6 +113,14 @@ impl<R: AsyncRuntime, T: Send> ItemInbox<R, T> {
         !self.taken.is_empty()
     }
 
+    /// Returns the first of the chosen items. The others keep their order.
+    pub(crate) fn next_of(&mut self, is_chosen: impl Fn(&T) -> bool) -> Option<T> {
+        if !self.taken.iter().any(&is_chosen) {
+            self.taken.extend(self.inbox.try_take().into_iter().flatten());
+        }
+        self.taken.remove(self.taken.iter().position(is_chosen)?)
+    }
+
     /// Returns the next item, if there is one.
     pub(crate) fn next(&mut self) -> Option<T> {
         if self.taken.is_empty() {
@@ -127,6 +135,18 @@ mod tests {
     use openraft_rt_tokio::TokioRuntime;
 
     use super::*;
+
+    #[test]
+    fn chosen_items_overtake_the_others() {
+        let (sender, inbox) = mailbox::<TokioRuntime, u8>();
+        let mut inbox = ItemInbox::new(inbox);
+        (1..=3).for_each(|item| sender.push(item));
+        assert_eq!(inbox.next(), Some(1));
+        (4..=5).for_each(|item| sender.push(item));
+        let even = [(); 3].map(|()| inbox.next_of(|item| item.is_multiple_of(2)));
+        assert_eq!(even, [Some(2), Some(4), None]);
+        assert_eq!([inbox.next(), inbox.next(), inbox.next()], [Some(3), Some(5), None]);
+    }
 
     #[test]
     fn what_waits_for_a_receiver_that_goes_is_dropped() {

@@ -72,18 +72,27 @@ pub(crate) struct EventLoop<W: World> {
     pub(crate) rpc: Arc<PeerRpc<W>>,
     /// What this node most recently announced to other nodes as its cluster's content.
     pub(crate) holdings: Option<store::Inventory>,
+    pub(crate) applying: Option<Applying<W::Runtime>>,
     pub(crate) load: Arc<Load>,
     pub(crate) history: Feed,
+}
+
+/// After so long, a batch of entries pauses for the inputs that answers depend on.
+const APPLY_SLICE: clock::Duration = clock::Duration::from_millis(20);
+
+/// A batch of log entries that is applied in part.
+pub(crate) struct Applying<R: AsyncRuntime> {
+    entries: std::vec::IntoIter<raft::Entry>,
+    outcome: Outcome,
+    to: OnceTx<R, Result<Outcome, MachineError>>,
 }
 
 impl<W: World> EventLoop<W> {
     pub(crate) fn commit(&mut self, call: Call<W::Runtime>) -> bool {
         match call {
             Call::Apply { entries, response: to } => {
-                let outcome = self.apply(entries);
-                let failed = outcome.is_err();
-                respond::<W::Runtime, _>(to, outcome);
-                !failed
+                let (entries, outcome) = (entries.into_iter(), Outcome::default());
+                self.apply_slice(Applying { entries, outcome, to })
             }
             Call::Snapshot { response: to } => {
                 let reader = self.node.state().snapshot().in_chunks_of(self.chunk_bytes);
@@ -136,10 +145,26 @@ impl<W: World> EventLoop<W> {
         self.node.handle(self.world.now(), Input::EventsMissing { missing });
     }
 
-    fn apply(&mut self, entries: Vec<raft::Entry>) -> Result<Outcome, MachineError> {
-        let mut outcome = Outcome::default();
+    /// Applies entries for [`APPLY_SLICE`] at most, and keeps the rest of the batch in `applying`.
+    /// Returns false if an entry cannot be applied.
+    pub(crate) fn apply_slice(&mut self, mut batch: Applying<W::Runtime>) -> bool {
+        let result = self.apply(&mut batch);
+        let is_ok = result.is_ok();
+        if is_ok && batch.entries.len() > 0 {
+            self.applying = Some(batch);
+        } else {
+            respond::<W::Runtime, _>(batch.to, result.map(|()| batch.outcome));
+        }
+        is_ok
+    }
+
+    fn apply(&mut self, batch: &mut Applying<W::Runtime>) -> Result<(), MachineError> {
+        let Applying { entries, outcome, .. } = batch;
         let mut looked = self.world.now().instant;
-        for entry in entries {
+        let until = looked + APPLY_SLICE;
+        while self.world.now().instant < until
+            && let Some(entry) = entries.next()
+        {
             self.serve_between_batches(&mut looked);
             outcome.replies.push(Bytes::new());
             let Content::Command(bytes) = &entry.content else {
@@ -172,7 +197,7 @@ impl<W: World> EventLoop<W> {
             }
         }
         self.follow_state();
-        Ok(outcome)
+        Ok(())
     }
 
     pub(crate) fn handle(&mut self, input: Input) {

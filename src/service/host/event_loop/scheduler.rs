@@ -53,6 +53,9 @@ impl<W: World> EventLoop<W> {
     pub(crate) async fn run(mut self) {
         self.report_missing_events();
         loop {
+            if !self.finish_batch().await {
+                return;
+            }
             self.do_effects();
             let now = self.world.now().instant;
             self.load.rest(now);
@@ -75,6 +78,21 @@ impl<W: World> EventLoop<W> {
                 yield_now().await;
             }
         }
+    }
+
+    /// Applies the rest of a long batch, as a node gets them after a partition. Answers need the
+    /// disk and the peers meanwhile. Other inputs from tasks wait, because they may read events of
+    /// the batch, which are not stored yet. Returns false if the node has shut down.
+    async fn finish_batch(&mut self) -> bool {
+        while let Some(batch) = self.applying.take() {
+            self.do_effects();
+            yield_now().await;
+            self.take_locals(|one| matches!(one, Local::Input(_) | Local::PeerMessage { .. }));
+            if !self.apply_slice(batch) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Waits until an input arrives or the node's next timer expires. Returns false if the node has
@@ -111,7 +129,13 @@ impl<W: World> EventLoop<W> {
     fn turn(&mut self) -> bool {
         self.do_effects();
         self.do_what_is_due();
-        if !self.take_raft_calls() || !self.take_locals() {
+        if !self.take_raft_calls() {
+            return false;
+        }
+        if self.applying.is_some() {
+            return true;
+        }
+        if !self.take_locals(|_| true) {
             return false;
         }
         self.take_events();
@@ -130,6 +154,7 @@ impl<W: World> EventLoop<W> {
 
     fn take_raft_calls(&mut self) -> bool {
         while self.restoring.is_none()
+            && self.applying.is_none()
             && let Ok(call) = self.raft_calls.try_recv()
         {
             let is_apply = matches!(call, Call::Apply { .. });
@@ -156,10 +181,10 @@ impl<W: World> EventLoop<W> {
         }
     }
 
-    fn take_locals(&mut self) -> bool {
+    fn take_locals(&mut self, is_chosen: impl Fn(&Local<W::Runtime>) -> bool) -> bool {
         let begun = self.world.now().instant;
         for _ in 0..INPUTS_PER_TURN {
-            let Some(local) = self.locals.next() else { break };
+            let Some(local) = self.locals.next_of(&is_chosen) else { break };
             match local {
                 Local::Input(input) => self.handle(input),
                 Local::ReadEvents(token, from, limit) => self.read_events(token, from, limit),

@@ -389,6 +389,7 @@ impl<W: World> Member<W> {
             events,
             streams: crate::event_loop::mqtt_inputs::StreamInputs::new(),
             restoring: None,
+            applying: None,
             datagrams: DatagramInputs::default(),
             proposer: proposer_tx.clone(),
             commit_replies: BTreeMap::new(),
