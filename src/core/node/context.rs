@@ -57,6 +57,8 @@ pub(crate) struct Context {
     pub(crate) phase: Phase,
     pub(crate) leader: Option<NodeId>,
     pub(crate) quorum: bool,
+    /// Whether the quorum is back, but this node still applies the entries that it has missed.
+    pub(crate) is_catching_up: bool,
     pub(crate) disk_full: bool,
     /// Whether the node has stopped serving gateways because a second cluster manages the same
     /// devices. Two clusters that serve the same device would send it conflicting downlinks. A

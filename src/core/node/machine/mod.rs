@@ -141,6 +141,7 @@ impl Node {
             phase: Phase::Starting,
             leader: None,
             quorum: false,
+            is_catching_up: false,
             disk_full: false,
             halted: false,
             has_left: false,
@@ -294,8 +295,9 @@ impl Node {
             }
             Input::Quorum { available, disk_full, leader } => {
                 // A node that catches up after a partition works on as one without a leader.
-                let is_behind = !available && !disk_full && self.housekeeper.has_reported();
-                self.cx.leader = leader.filter(|_| !is_behind).map(NodeId);
+                self.cx.is_catching_up = leader.is_some() && !available && !disk_full;
+                let works_alone = self.cx.is_catching_up && self.housekeeper.has_reported();
+                self.cx.leader = leader.filter(|_| !works_alone).map(NodeId);
                 self.handle_quorum(now, available, disk_full);
             }
             Input::ScriptRan { token, report } => self.handle_script_ran(now, token, *report),

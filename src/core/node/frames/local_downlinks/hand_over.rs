@@ -48,7 +48,8 @@ impl HandOver {
         now: Now,
     ) {
         self.due.take_if(|at| *at <= now.instant);
-        if !cx.quorum || cx.mac.local_queues().all().next().is_none() {
+        let is_back = cx.quorum || cx.is_catching_up;
+        if !is_back || cx.mac.local_queues().all().next().is_none() {
             self.renew_at = None;
             return;
         }
@@ -59,8 +60,11 @@ impl HandOver {
             summaries::renew(cx);
         }
         self.renew_at.get_or_insert(now.instant + RENEW_EVERY);
-        let queues = cx.mac.local_queues();
         self.due = Some(now.instant + LOOK_AGAIN);
+        if !cx.quorum {
+            return;
+        }
+        let queues = cx.mac.local_queues();
         self.begun.retain(|_, (_, since)| now.instant.since(*since) < RETRY_AFTER);
         let devices =
             state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
