@@ -236,6 +236,13 @@ impl Flows {
         next.is_some_and(|(key, _)| key.dev_eui() == dev_eui)
     }
 
+    /// Returns whether a join-request of the device is in progress.
+    pub(super) fn has_join(&self, dev_eui: DevEui) -> bool {
+        let (join_eui, dev_nonce) = (JoinEui::default(), DevNonce(0));
+        let first = FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin: None };
+        self.by_key.range(first..).next().is_some_and(|(key, _)| key.dev_eui() == dev_eui)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
     }

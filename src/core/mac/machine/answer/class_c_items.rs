@@ -26,7 +26,7 @@ impl Mac {
         let Some(timeout) = view.profile.class_c_timeout() else { return false };
         let before = view.session.uplink.at.max(self.last_uplinks.heard_at(dev_eui, epoch));
         before.is_none_or(|at| now.wall.since(at) > BEGINS_WITHIN + timeout)
-            && !self.is_in_windows(now.instant, dev_eui)
+            && !self.awaits_answer(now.instant, dev_eui)
     }
 }
 

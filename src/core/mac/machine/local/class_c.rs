@@ -32,8 +32,9 @@ impl Mac {
         let Some((view, session)) = known.filter(|_| serves_alone) else {
             return Some((later, Stage::Waiting));
         };
-        // An uplink in progress may have the acknowledgement.
-        if self.is_in_windows(now.instant, dev_eui) {
+        // An uplink in progress may have the acknowledgement. A device that asks to join has left
+        // its session, seconds before this node answers it.
+        if self.is_in_windows(now.instant, dev_eui) || self.flows.has_join(dev_eui) {
             return Some((now.instant + SOON, Stage::Waiting));
         }
         let view = SessionView { session: &session, ..view };

@@ -8,6 +8,7 @@ use lorawan::DevEui;
 use crate::machine::Mac;
 use crate::machine::effect::Effect;
 use crate::machine::flow::{Body, Flow, Stage};
+use crate::machine::send::class_b_c::BusyWith;
 use crate::machine::send::outgoing::Outgoing;
 use crate::machine::views::{Devices, SessionView};
 use crate::transition::{ItemState, QueueItem, windows_last};
@@ -217,7 +218,7 @@ impl Mac {
         }
         let Some(view) = devices.session(dev_eui, epoch) else { return };
         self.track_ahead(dev_eui, view.session);
-        self.class_b_c.hold(now.instant, dev_eui, windows_last(view.session));
+        self.class_b_c.hold(now.instant, (dev_eui, BusyWith::Windows), windows_last(view.session));
         self.settle_local_item(now, devices, &view, uplink);
         uplink.acked_item = self.acked_item(devices, &view, uplink);
     }

@@ -64,9 +64,16 @@ pub(crate) struct ClassBCScheduler {
     /// device asks again.
     first_in_line: BTreeMap<GatewayEui, (Instant, Instant)>,
     /// Until when a device is busy with receive windows or a frame that the log does not know.
-    held_until: BTreeMap<DevEui, Instant>,
+    held_until: BTreeMap<(DevEui, BusyWith), Instant>,
     /// The concentrator's counter at the latest uplink of each gateway.
     counters: BTreeMap<GatewayEui, CounterSample>,
+}
+
+/// What keeps a device from hearing a new frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum BusyWith {
+    Windows,
+    Frame,
 }
 
 /// Where a device listens, and in class B when.
@@ -134,7 +141,7 @@ impl ClassBCScheduler {
     /// Keeps a device's items out of the receive windows of a retransmission.
     pub(crate) fn note_repeat(&mut self, at: Instant, dev_eui: DevEui, session: &DeviceSession) {
         if session.class_b_c().is_some() {
-            self.hold(at, dev_eui, windows_last(session));
+            self.hold(at, (dev_eui, BusyWith::Windows), windows_last(session));
         }
     }
 
@@ -146,16 +153,20 @@ impl ClassBCScheduler {
     }
 
     /// Keeps the next item behind a frame that has left later than the log expects.
-    pub(super) fn note_late_frame(&mut self, now: Instant, dev_eui: DevEui, airtime: Duration) {
-        self.hold(now, dev_eui, CLASS_C_TRIES + airtime);
+    pub(crate) fn note_late_frame(&mut self, now: Instant, dev_eui: DevEui, airtime: Duration) {
+        self.hold(now, (dev_eui, BusyWith::Frame), CLASS_C_TRIES + airtime);
     }
 
-    pub(crate) fn hold(&mut self, from: Instant, dev_eui: DevEui, time: Duration) {
+    pub(crate) fn hold(&mut self, from: Instant, busy: (DevEui, BusyWith), time: Duration) {
         if self.held_until.len().is_power_of_two() {
             self.held_until.retain(|_, end| *end > from);
         }
-        let end = self.held_until.entry(dev_eui).or_insert(from);
+        let end = self.held_until.entry(busy).or_insert(from);
         *end = (from + time).max(*end);
+    }
+
+    fn is_held(&self, now: Instant, busy: (DevEui, BusyWith)) -> bool {
+        self.held_until.get(&busy).is_some_and(|end| now < *end)
     }
 
     pub(super) fn forget_counter(&mut self, gateway: GatewayEui) {
@@ -265,9 +276,13 @@ impl Mac {
 
     /// Returns whether a device may listen for the answer to an uplink that the log does not know:
     /// one that is not committed yet, or a repeated one.
+    pub(crate) fn awaits_answer(&self, now: Instant, dev_eui: DevEui) -> bool {
+        self.flows.has_device(dev_eui) || self.class_b_c.is_held(now, (dev_eui, BusyWith::Windows))
+    }
+
+    /// Like [`Self::awaits_answer`], but also while a class C frame for the device is on its way.
     pub(crate) fn is_in_windows(&self, now: Instant, dev_eui: DevEui) -> bool {
-        self.flows.has_device(dev_eui)
-            || self.class_b_c.held_until.get(&dev_eui).is_some_and(|end| now < *end)
+        self.awaits_answer(now, dev_eui) || self.class_b_c.is_held(now, (dev_eui, BusyWith::Frame))
     }
 
     pub(crate) fn handle_class_b_c_due(&mut self, now: Now, devices: &impl Devices) {

@@ -1,11 +1,12 @@
 //! Tests for receive windows, gateway selection, TX_ACK reports and the contents of downlinks.
 
 use bytes::Bytes;
+use clock::Duration;
 use lorawan::{DownlinkMacCommand, FCtrl, MacCommand as _, TxStatus, UplinkMacCommand};
 
 use super::super::{FrameOutcome, LogCode, NotSent};
 use super::world::{GATEWAY, SECOND, World, confirmed_up, data_up, plain_up};
-use crate::fixtures::{bytes, lora};
+use crate::fixtures::{DEV_EUI, bytes, lora};
 use crate::transition::ItemOutcome;
 
 const SF12: lorawan::Modulation = lorawan::Modulation::Lora {
@@ -405,6 +406,8 @@ fn a_confirmed_item_of_a_quiet_class_c_device_stays_out_of_its_receive_windows()
         let link = world.device().session.as_mut().unwrap().link.get_or_insert_default();
         link.class_b_c.get_or_insert_default().gateways = vec![GATEWAY];
         world.enqueue(1, true, &[7]);
+        // The uplink may acknowledge a frame that has just left.
+        world.mac.class_b_c.note_late_frame(world.now().instant, DEV_EUI, Duration::ZERO);
         world.hear_868(second_uplink_at, &plain_up(11));
         world.run_to(second_uplink_at + 1_000);
         let is_sent = world.device().queue[0].state != crate::transition::ItemState::Queued;
