@@ -296,7 +296,9 @@ impl Node {
 
     /// Restarts this node's services at the leader's request.
     fn handle_reboot(&mut self, now: Now, from: NodeId, boot: u64) {
-        if self.cx.leader == Some(from) && boot == self.cx.boot && self.cx.phase == Phase::Serving {
+        // The leader asks only once, and a node that catches up names no leader yet.
+        let is_leader = self.cx.leader == Some(from) || self.cx.is_catching_up;
+        if is_leader && boot == self.cx.boot && self.cx.phase == Phase::Serving {
             tracing::warn!("this node was cut off and starts its services anew, as configured");
             self.drain_and_restart(now);
         }
