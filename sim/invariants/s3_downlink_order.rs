@@ -15,8 +15,7 @@
 //! * The gateway chose the time of a class C downlink (`imme`), and the answer to an uplink came
 //!   first. The gateway must have begun within 1.4 s, unless no node could know its queue.
 //! * The downlink was timed by the counter of another gateway with the same EUI.
-//! * A class C downlink has waited in its gateway's TCP connection, and its node wrote it before
-//!   the downlink that the device has accepted.
+//! * A class C downlink has waited in its gateway's TCP connection while that link was cut.
 //! * The downlink was not sent by any node in the cluster.
 //! * The disks were wiped and a new cluster was created, but the device is still using the frame
 //!   counters from the old cluster.
@@ -49,8 +48,6 @@ const WINDOWS_OVER: Duration = Duration::from_secs(8);
 
 /// A gateway with nothing else to send begins an `imme` frame within this time.
 const BEGINS_WITHIN: Duration = Duration::from_millis(1_400);
-/// A segment that takes longer was lost at least once.
-const TRANSIT_MAX: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
 struct Frame {
@@ -62,8 +59,8 @@ struct Frame {
     is_immediate: bool,
     /// When such a frame is over at the latest, if the gateway does not put it off.
     prompt_end: Duration,
-    /// When its node wrote it, if it has waited in a TCP connection since then.
-    held_since: Option<Duration>,
+    /// Whether it may have waited in a TCP connection, where the simulator cannot see it.
+    is_held_in_stream: bool,
     /// The downlink's session and frame counter. `None` until a node first asks a gateway to
     /// transmit the downlink.
     f_cnt: Option<(SessionId, u32)>,
@@ -126,8 +123,7 @@ impl DownlinkOrder {
             self.paused_jumps.is_recent(*gateway, frame.requested_at, within)
                 && self.paused_jumps.is_recent(*gateway, at, ASTRAY_MAX)
         };
-        let is_before_taken = |at: Duration| self.taken_requested_at.get(&device) > Some(&at);
-        let is_overtaken = is_before_taken(frame.requested_at);
+        let is_overtaken = self.taken_requested_at.get(&device) > Some(&frame.requested_at);
         let exemption = Exemption::first([
             (at > frame.requested_at + WINDOWS_OVER, Exemption::MissedWindow),
             (frame.gateways.iter().any(astray), Exemption::CounterJump),
@@ -141,7 +137,7 @@ impl DownlinkOrder {
                 is_overtaken && frame.is_immediate && frame.gateways.iter().any(unknown),
                 Exemption::HeldBack,
             ),
-            (frame.held_since.is_some_and(is_before_taken), Exemption::HeldInStream),
+            (frame.is_held_in_stream, Exemption::HeldInStream),
             (frame.gateways.iter().any(unseen), Exemption::JumpInPause),
         ])
         .or_else(|| {
@@ -185,9 +181,8 @@ impl Invariant for DownlinkOrder {
                     frame.gateways.insert(how.gateway);
                     frame.requested_at = seen.at;
                     frame.is_immediate = how.tmst.is_none() && how.gps.is_none();
-                    frame.held_since = how
-                        .written_at
-                        .filter(|at| frame.is_immediate && *at + TRANSIT_MAX < seen.at);
+                    frame.is_held_in_stream =
+                        frame.is_immediate && self.queues.may_be_held(how.gateway, seen.at);
                     frame.prompt_end = seen.at + BEGINS_WITHIN + how.airtime;
                     frame.f_cnt = Some(((*device, *dev_addr, *counter), *f_cnt));
                 }
@@ -268,20 +263,6 @@ mod tests {
             found(ranges.into_iter().chain(frames).chain([judged(b"five", Counter)]))
         };
         assert_eq!((after(2, 2), after(1, 1)), (0, 1));
-    }
-
-    #[test]
-    fn a_frame_that_has_waited_in_a_connection_passes_only_if_it_was_written_in_order() {
-        use Judgement::{Counter, Taken};
-        let written_at = |second| {
-            let mut five = frame(5, b"five");
-            if let Fact::DownlinkSent { how, .. } = &mut five {
-                (how.tmst, how.written_at) = (None, Some(Duration::from_secs(second)));
-            }
-            let six = [Fact::Calm, frame(6, b"six"), judged(b"six", Taken)];
-            found(six.into_iter().chain([five, judged(b"five", Counter)]))
-        };
-        assert_eq!((written_at(0), written_at(2)), (0, 1));
     }
 
     #[test]
