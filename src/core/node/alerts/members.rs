@@ -34,7 +34,8 @@ impl Findings {
         if view.leader.is_none() {
             findings.add(about(view.node, AlertKind::NoMajority), &view.name, NO_MAJORITY.into());
             let loss = about(view.node, AlertKind::FramesDropped);
-            if !view.recent_loss.is_empty() && view.state.alerts().get(&loss).is_none() {
+            let is_new = !view.recent_loss.is_empty() && view.state.alerts().get(&loss).is_none();
+            if is_new && view.state.supports(Feature::LossAlerts) {
                 findings.add(loss, &view.name, view.recent_loss.clone());
             }
         }

@@ -48,9 +48,9 @@ pub const fn reason(state: NodeState) -> &'static str {
              `tern cluster status` shows who is missing"
         }
         NodeState::NoQuorum => {
-            "no majority of the cluster's nodes answers: devices are served and their uplinks \
-             buffered, but nothing can be changed; bring the missing nodes back: \
-             `tern cluster status` shows them"
+            "no majority of the cluster's nodes answers, or this node is still catching up with \
+             it: devices are served and their uplinks buffered, but nothing can be changed; bring \
+             back the nodes that `tern cluster status` shows as missing"
         }
         NodeState::Witness => {
             "this node is a witness: it only votes, and serves no gateway and no client"
