@@ -4,6 +4,7 @@
 //! experiences this as a network partition: its connections stay open, but no data arrives.
 
 use std::io::{BufRead as _, BufReader};
+use std::net::UdpSocket;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -12,6 +13,7 @@ use emulator::AppUplink;
 use lorawan::{DevEui, EU868};
 use serde_json::Value;
 use tests::site::{Site, otaa};
+use tests::traffic::{self, TrafficConfig};
 use tests::{Tern, eventually};
 
 use super::{SOON, add_device, joined, members_are, name, prepared, reproduce};
@@ -139,6 +141,42 @@ fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
     let (_, feed) = nodes[1].call("GET", "/api/v1/cluster/events?after=0", "");
     let events = feed["events"].as_array().unwrap().iter().map(|one| one["event"].clone());
     assert!(events.into_iter().any(|one| one == "healing" || one == "up"), "{feed}");
+}
+
+/// A device gets its session from the majority, and is then heard only by a node that has missed
+/// that. The node crashes before the partition heals.
+#[test]
+fn an_uplink_that_a_cut_off_node_cannot_verify_outlasts_its_crash() {
+    reproduce("split::an_uplink_that_a_cut_off_node_cannot_verify_outlasts_its_crash");
+    let mut nodes = joined(quick(&[]));
+    let mut sensor = Sensor::start(&nodes[0]);
+    sensor.settle();
+    nodes[0].kill();
+    eventually("a quorum of two", SOON, || {
+        nodes[1].run(&["application", "add", "probe"]).status.success().then_some(())
+    });
+    let config = TrafficConfig {
+        devices: 1,
+        joiners: 0,
+        every: Duration::ZERO,
+        confirmed_each: 1,
+        join_each: 1,
+        rx2_dr: 0,
+    };
+    traffic::provision(&nodes[1], &[], config);
+    signal(&nodes[1..], "STOP");
+    nodes[0].spawn();
+    eventually("an acknowledgement", SOON, || sensor.send().then_some(()));
+
+    let push = traffic::push(GATEWAY.parse().unwrap(), 1, 0, traffic::data(0, 77, false));
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&push, nodes[0].udp()).unwrap();
+    // An acknowledgement follows all earlier writes.
+    eventually("an acknowledgement", SOON, || sensor.send().then_some(()));
+    nodes[0].kill();
+    nodes[0].spawn();
+    signal(&nodes[1..], "CONT");
+    sensor.acknowledged.push(77_u32.to_be_bytes().to_vec());
+    sensor.all_logged(&nodes[1]);
 }
 
 /// Two of the three nodes are lost permanently. An operator creates a new cluster from the

@@ -35,6 +35,7 @@ pub mod multicast;
 mod plans;
 mod profile;
 mod proposal;
+mod proposal_window;
 mod radio_settings;
 mod region;
 mod sealed;
@@ -54,13 +55,13 @@ pub use link::{
 pub use local_join::{JoinLane, LOCAL_NONCE_WINDOW};
 pub use local_queue::{LocalAttempt, LocalItem, LocalQueue, LocalState, QueueKey};
 pub use machine::{
-    AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, BUFFER_BYTES_DEFAULT, BufferPosition,
-    BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix,
-    Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
+    AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, Awaited, BUFFER_BYTES_DEFAULT,
+    BufferPosition, BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT,
+    DevAddrPrefix, Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
     GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView,
     LocalQueues, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone, MulticastRequest,
     MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView, TurnGateway,
-    UplinkContent, UplinkError, WrongPlan,
+    UplinkContent, UplinkError, WaitingUplink, WrongPlan,
 };
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;
@@ -68,6 +69,7 @@ pub use proposal::{
     AcceptJoin, AcceptUplink, AckedItem, AssignedItem, Decoded, JoinReply, MissingMetadata,
     PlanDownlink, PlanReply, Reception, RecordTxAck, Rejoin, RequestId, UplinkReply,
 };
+pub use proposal_window::ProposalWindow;
 pub use radio_settings::{
     AdrBackOff, AdrSettings, ClassBSettings, PlanName, RadioSettings, RejoinParams, TxParams,
 };

@@ -2,7 +2,7 @@
 //! buffers its uplinks if it cannot wait for that.
 
 use clock::{Duration, Instant, Now};
-use lorawan::{Direction, Frame, Uplink};
+use lorawan::Uplink;
 
 use super::Mac;
 use super::flow::{Body, Flow, Stage};
@@ -37,8 +37,7 @@ impl Mac {
     /// Buffers a data uplink that arrives when the node no longer answers devices. Returns false if
     /// it is no such frame of a known session.
     pub fn keep_uplink(&mut self, now: Now, devices: &impl Devices, rx: &Uplink) -> bool {
-        let Ok(Frame::Data(frame)) = Frame::parse(&rx.phy_payload) else { return false };
-        frame.direction == Direction::Up && self.verify_late(now, devices, &frame, rx, now.wall)
+        self.verify_late(now, devices, rx, now.wall)
     }
 
     /// Returns true if the node has unfinished work. Unfinished work means an uncommitted uplink,

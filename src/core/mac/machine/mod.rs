@@ -42,6 +42,7 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 pub use activation::dev_addr::DevAddrPrefix;
 pub use answer::f_cnt_allocator::PersistedFCnt;
 pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferPosition, BufferStats, FrameId};
+pub use buffer::waiting_uplink::{Awaited, WaitingUplink};
 pub use effect::{
     BufferWrite, CounterKind, Effect, FCntWrite, FrameOutcome, FrameReport, LogEvent, LogLevel,
     Milestone, NotSent,
@@ -61,7 +62,6 @@ use answer::f_cnt_allocator::FCntAllocator;
 use answer::requeue::OverduePlans;
 use buffer::buffering::LATE_AFTER;
 use buffer::channel_mask::ChannelMasks;
-use buffer::other_lanes::OtherLanes;
 use buffer::unverified::UnverifiedUplinks;
 use buffer::uplink_buffer::UplinkBuffer;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
@@ -156,7 +156,6 @@ pub struct Mac {
     flows: Flows,
     buffer: UplinkBuffer,
     unverified: UnverifiedUplinks,
-    other_lanes: OtherLanes,
     masks: ChannelMasks,
     transmissions: Transmissions,
     f_cnts: FCntAllocator,
@@ -202,7 +201,6 @@ impl Mac {
         Self {
             buffer: UplinkBuffer::new(config.buffer_bytes),
             unverified: UnverifiedUplinks::default(),
-            other_lanes: OtherLanes::default(),
             masks: ChannelMasks::default(),
             config,
             flows: Flows::default(),

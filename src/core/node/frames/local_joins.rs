@@ -127,7 +127,7 @@ impl LocalJoins {
             self.proposed.clear();
             cx.local_sessions.refresh(&cx.state, None);
             let (mac, devices) = cx.mac_with_view(now);
-            return mac.find_local_sessions(now, &devices);
+            return mac.retry_waiting(now, &devices);
         };
         for change in &applied.changes {
             if let Change::Device(dev_eui) = change {
@@ -138,6 +138,8 @@ impl LocalJoins {
             match (&proposal.command, reply) {
                 (Command::Boot { node, .. }, _) if *node == cx.node => {
                     cx.local_sessions.refresh(&cx.state, None);
+                    let (mac, devices) = cx.mac_with_view(now);
+                    mac.retry_waiting(now, &devices);
                 }
                 (Command::AcceptLocalJoin(local), Reply::Done) => {
                     self.proposed.remove(request);

@@ -170,7 +170,7 @@ impl Node {
 
     /// Returns the key prefixes to load from storage at boot. The caller must load every record
     /// under these key prefixes, and pass the records to [`Self::restore_local_records`].
-    pub fn local_record_prefixes(cluster: Id) -> [Vec<u8>; 4] {
+    pub fn local_record_prefixes(cluster: Id) -> [Vec<u8>; 5] {
         local_records::prefixes(cluster)
     }
 

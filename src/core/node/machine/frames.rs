@@ -211,6 +211,12 @@ impl Node {
             mac::Effect::BufferJoin(join) => {
                 return self.local_joins.buffer(&mut self.cx, &self.local_records, *join);
             }
+            mac::Effect::PersistWaiting(uplink) => {
+                return self.local_records.persist_waiting(&mut self.cx, &uplink);
+            }
+            mac::Effect::DeleteWaiting(uplink) => {
+                return self.local_records.forget_waiting(&mut self.cx, &uplink);
+            }
             mac::Effect::PersistQueue { key, token } => {
                 let token = token.map_or(Token::Unawaited, Token::Mac);
                 return self.local_records.persist_queue(&mut self.cx, key, token);

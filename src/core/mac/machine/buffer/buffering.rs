@@ -15,6 +15,7 @@ use lorawan::DevEui;
 use planted_bugs::Bug;
 
 use super::uplink_buffer::{BUFFER_RETRY, BufferPosition, BufferedUplink, FrameId, ReplicaState};
+use super::waiting_uplink::Storage;
 use crate::machine::Mac;
 use crate::machine::answer::f_cnt_allocator::PersistedFCnt;
 use crate::machine::answer::respond::{bare, expected_plan};
@@ -23,7 +24,7 @@ use crate::machine::error::UplinkError;
 use crate::machine::flow::{Body, Flow, FlowKey, Stage};
 use crate::machine::trace::AnswerTrace;
 use crate::machine::views::Devices;
-use crate::{AcceptUplink, NodeId, RequestId, UplinkReply};
+use crate::{AcceptUplink, NodeId, ProposalWindow, RequestId, UplinkReply};
 
 /// How long a node waits for the cluster to commit an uplink before it buffers the uplink on disk.
 pub(crate) const BUFFER_AFTER: Duration = Duration::from_millis(50);
@@ -54,14 +55,13 @@ impl Mac {
             (true, None) => {
                 buffer.quorum_since = Some(now.instant);
                 buffer.next_scan = Some(now.instant + CATCH_UP_DELAY);
-                self.unverified.handle_quorum(now.instant, true, &self.other_lanes);
+                buffer.window = ProposalWindow::default();
             }
-            (false, Some(_)) => {
-                (buffer.quorum_since, buffer.next_scan) = (None, None);
-                self.unverified.handle_quorum(now.instant, false, &self.other_lanes);
-            }
-            (true, Some(_)) | (false, None) => {}
+            (false, Some(_)) => (buffer.quorum_since, buffer.next_scan) = (None, None),
+            (true, Some(_)) | (false, None) => return,
         }
+        let mut storage = Storage { effects: &mut self.effects, is_partitioned: !has_quorum };
+        self.unverified.handle_quorum(now.instant, &mut storage);
     }
 
     /// Buffers an uplink on disk so that it is not lost. Call this when the cluster has not
@@ -375,7 +375,10 @@ impl Mac {
         is_open: bool,
         reply: &UplinkReply,
     ) {
-        let Some(id) = self.buffer.proposal_ended(request) else { return };
+        let Some((id, proposed_at)) = self.buffer.proposal_ended(request) else { return };
+        if let Some(at) = proposed_at {
+            self.buffer.window.handle_commit(now.instant, at);
+        }
         if is_open && !matches!(reply, UplinkReply::FCntTooLow { .. }) {
             let accepted = !matches!(reply, UplinkReply::Gone | UplinkReply::Conflict);
             self.handle_committed(&id, accepted);
@@ -496,7 +499,7 @@ impl Mac {
             accept.owner = own;
             accept.received_by = None;
             accept.next_f_cnt = self.f_cnts.next(id.dev_eui, id.session_epoch);
-            self.buffer.proposed(&id, request, accept.next_f_cnt);
+            self.buffer.proposed(now.instant, &id, request, accept.next_f_cnt);
             self.effects.push_back(Effect::Accept { request, accept: Box::new(accept) });
         }
         if self.buffer.has_waiting() {
@@ -508,7 +511,10 @@ impl Mac {
     ///
     /// * `is_late`: whether it is now too late to respond to the device.
     pub(crate) fn buffered_failed(&mut self, now: Instant, request: RequestId, is_late: bool) {
-        if let Some(id) = self.buffer.proposal_ended(request) {
+        if let Some((id, proposed_at)) = self.buffer.proposal_ended(request) {
+            if let Some(at) = proposed_at {
+                self.buffer.window.handle_delay(now, at);
+            }
             if let Some(entry) = self.buffer.get_mut(&id) {
                 entry.late |= is_late;
             }

@@ -6,3 +6,5 @@ pub(super) mod other_lanes;
 pub(super) mod sticky;
 pub(super) mod unverified;
 pub(super) mod uplink_buffer;
+pub(super) mod verify_late;
+pub(super) mod waiting_uplink;

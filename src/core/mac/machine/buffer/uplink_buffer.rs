@@ -13,14 +13,15 @@ use clock::{Duration, Instant, WallTime};
 use lorawan::DevEui;
 use planted_bugs::Bug;
 
-use crate::{AcceptUplink, Digest, NodeId, RequestId, SessionEpoch};
+use crate::{AcceptUplink, Digest, NodeId, ProposalWindow, RequestId, SessionEpoch};
 
 /// Default of [`crate::MacConfig::buffer_bytes`].
 pub const BUFFER_BYTES_DEFAULT: usize = 256 << 20;
 /// Approximate memory overhead of each buffered uplink, in bytes, on top of its encoded proposal.
 const FRAME_OVERHEAD: usize = 400;
-/// Maximum number of buffered uplinks that can have a Raft proposal in flight at the same time. The
-/// limit keeps a large backlog from delaying the proposals for newly received uplinks.
+/// The bounds on the number of buffered uplinks that have a Raft proposal in flight. The limit
+/// keeps a large backlog from delaying the proposals for newly received uplinks.
+const PROPOSED_MIN: usize = 8;
 const PROPOSED_MAX: usize = 128;
 /// Maximum number of buffered uplinks to scan when choosing the next one to submit to Raft. The
 /// scan skips devices that already have a proposal in flight.
@@ -123,6 +124,8 @@ pub(crate) struct BufferedUplink {
     pub(crate) request: Option<RequestId>,
     /// Whether a proposal for this uplink is in flight.
     pub(crate) in_flight: bool,
+    /// When that proposal was made, unless it was made before the uplink was buffered.
+    pub(crate) proposed_at: Option<Instant>,
     /// This node's next unused downlink frame counter at the time when it last proposed this
     /// uplink. The proposal carried this counter in `AcceptUplink::next_f_cnt`.
     pub(crate) next_f_cnt: Option<u32>,
@@ -153,6 +156,7 @@ impl BufferedUplink {
             late: false,
             request: None,
             in_flight: false,
+            proposed_at: None,
             next_f_cnt: None,
             arrival: 0,
         }
@@ -196,6 +200,7 @@ pub(crate) struct UplinkBuffer {
     by_token: BTreeMap<u64, FrameId>,
     /// The devices whose buffered uplink is currently being proposed to Raft.
     busy: BTreeSet<DevEui>,
+    pub(crate) window: ProposalWindow<PROPOSED_MIN, PROPOSED_MAX>,
     bytes: usize,
     limit: usize,
     dropped: u64,
@@ -219,6 +224,7 @@ impl UplinkBuffer {
             by_request: BTreeMap::new(),
             by_token: BTreeMap::new(),
             busy: BTreeSet::new(),
+            window: ProposalWindow::default(),
             bytes: 0,
             limit,
             dropped: 0,
@@ -388,20 +394,30 @@ impl UplinkBuffer {
 
     /// Marks a proposal as no longer in flight, and returns the identifier of the proposed uplink.
     /// The uplink stays in the buffer and will be proposed again later, unless the caller calls
-    /// `remove`.
-    pub(super) fn proposal_ended(&mut self, request: RequestId) -> Option<FrameId> {
+    /// `remove`. The time is its [`BufferedUplink::proposed_at`].
+    pub(super) fn proposal_ended(
+        &mut self,
+        request: RequestId,
+    ) -> Option<(FrameId, Option<Instant>)> {
         let id = self.by_request.remove(&request)?;
         let uplink = self.frames.get_mut(&id)?;
         uplink.in_flight = false;
         self.waiting.insert((uplink.received_at, id));
         self.busy.remove(&id.dev_eui);
-        Some(id)
+        Some((id, uplink.proposed_at.take()))
     }
 
     /// Marks a buffered uplink as submitted to the Raft log and awaiting a reply.
-    pub(crate) fn proposed(&mut self, id: &FrameId, request: RequestId, next_f_cnt: Option<u32>) {
+    pub(crate) fn proposed(
+        &mut self,
+        now: Instant,
+        id: &FrameId,
+        request: RequestId,
+        next_f_cnt: Option<u32>,
+    ) {
         let Some(uplink) = self.frames.get_mut(id) else { return };
         (uplink.request, uplink.in_flight, uplink.next_f_cnt) = (Some(request), true, next_f_cnt);
+        uplink.proposed_at = Some(now);
         self.waiting.remove(&(uplink.received_at, *id));
         self.by_request.insert(request, *id);
         self.busy.insert(id.dev_eui);
@@ -415,7 +431,7 @@ impl UplinkBuffer {
         &self,
         is_due: impl Fn(&FrameId, &BufferedUplink) -> bool,
     ) -> Option<FrameId> {
-        if self.busy.len() >= PROPOSED_MAX {
+        if self.busy.len() >= self.window.size() {
             return None;
         }
         let mut first = self.waiting.iter().take(SCANNED_MAX).map(|(_, id)| *id);
@@ -506,10 +522,10 @@ mod tests {
         }
         let request = RequestId([1; 16]);
         assert_eq!(buffer.next(|_, _| true), Some(id(1, 5)));
-        buffer.proposed(&id(1, 5), request, None);
+        buffer.proposed(Instant::ZERO, &id(1, 5), request, None);
         assert_eq!(buffer.next(|_, _| true), Some(id(2, 1)));
         assert_eq!(buffer.next(|_, uplink| uplink.late), None);
-        assert_eq!(buffer.proposal_ended(request), Some(id(1, 5)));
+        assert_eq!(buffer.proposal_ended(request), Some((id(1, 5), Some(Instant::ZERO))));
         assert_eq!(buffer.proposal_ended(request), None);
         buffer.remove(&id(1, 5));
         assert_eq!(buffer.next(|_, _| true), Some(id(1, 6)));

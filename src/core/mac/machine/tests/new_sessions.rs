@@ -55,5 +55,28 @@ fn each_uplink_that_is_evicted_before_its_session_comes_is_counted() {
         }
         assert_eq!(world.mac.take_evicted_unverified(), 3);
         assert_eq!(world.mac.take_evicted_unverified(), 0);
+        assert_eq!(world.seen.waiting.len(), if has_quorum { 0 } else { 1_024 });
+    }
+}
+
+#[test]
+fn an_uplink_of_the_other_side_outlasts_a_restart_and_is_accepted_once() {
+    for in_lane in [false, true] {
+        let mut before = World::new("EU868");
+        before.mac.handle_quorum(before.now(), in_lane);
+        before.device().session = None;
+        (before.state.peers_have_lanes, before.state.misses_member) = (in_lane, true);
+        before.hear(20_000, GATEWAY, 0, (868_100_000, lora(12, 125)), &plain_up(100)).unwrap_err();
+        before.run_to(21_000);
+
+        let mut world = World::new("EU868");
+        world.run_to(60_000);
+        world.seen.waiting = before.seen.waiting.clone();
+        before.seen.waiting.into_iter().for_each(|uplink| world.mac.restore_waiting(uplink));
+        let (now, dev_addr) = (world.now(), world.session().dev_addr);
+        world.mac.handle_quorum(now, true);
+        world.mac.handle_local_session(now, &world.state, dev_addr);
+        world.run_to(80_000);
+        assert_eq!((world.seen.accepted.len(), world.seen.waiting.len()), (1, 0));
     }
 }

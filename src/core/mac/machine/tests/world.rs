@@ -248,6 +248,8 @@ pub(super) struct Seen {
     pub(super) forwarded: Vec<(NodeId, Uplink)>,
     pub(super) steps: Vec<(Milestone, Duration)>,
     pub(super) buffered: Vec<FrameId>,
+    /// The unverified uplinks on disk.
+    pub(super) waiting: Vec<crate::WaitingUplink>,
     pub(super) forgotten: Vec<(FrameId, Option<bool>)>,
     pub(super) announced: Vec<FrameId>,
 }
@@ -455,6 +457,13 @@ impl World {
                 if !self.disk_stalled {
                     self.mac.handle_buffered(now, write.token);
                 }
+            }
+            Effect::PersistWaiting(uplink) => self.seen.waiting.push(*uplink),
+            Effect::DeleteWaiting(uplink) => {
+                let at = self.seen.waiting.iter().position(|one| {
+                    (one.awaited, &one.rx.phy_payload) == (uplink.awaited, &uplink.rx.phy_payload)
+                });
+                self.seen.waiting.remove(at.unwrap());
             }
             Effect::BufferJoin(_) => unreachable!("this node has no lane"),
             Effect::PersistQueue { .. } => unreachable!("this node has no local queue"),

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use clock::{Duration, Instant, Now};
-use mac::{LocalQueue, QueueKey, RequestId};
+use mac::{LocalQueue, ProposalWindow, QueueKey, RequestId};
 use store::{Command, Refusal, Reply};
 
 use super::intake::Intake;
@@ -16,7 +16,8 @@ use crate::frames::local_records::LocalRecords;
 use crate::input::Token;
 use crate::views::state_view;
 
-/// So many queues are handed over at a time, which leaves the log room for new frames.
+/// Bounds on the queues that are handed over at a time, which leave the log room for new frames.
+const BEGUN_MIN: usize = 2;
 const BEGUN_MAX: usize = 32;
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// A hand-over begins anew after this time, whether its write or its proposal has failed.
@@ -24,10 +25,19 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Peers stop waiting for a queue 30 s after they have last heard of it.
 const RENEW_EVERY: Duration = Duration::from_secs(10);
 
+#[derive(Debug)]
+struct Attempt {
+    key: QueueKey,
+    since: Instant,
+    /// The commit of a repeated attempt may be that of an earlier one, so it gives no delay.
+    is_first: bool,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct HandOver {
     /// By the id of the queue.
-    begun: BTreeMap<RequestId, (QueueKey, Instant)>,
+    begun: BTreeMap<RequestId, Attempt>,
+    window: ProposalWindow<BEGUN_MIN, BEGUN_MAX>,
     due: Option<Instant>,
     /// When to tell the peers of the remaining queues again.
     renew_at: Option<Instant>,
@@ -50,7 +60,7 @@ impl HandOver {
         self.due.take_if(|at| *at <= now.instant);
         let is_back = cx.quorum || cx.is_catching_up;
         if !is_back || cx.mac.local_queues().all().next().is_none() {
-            self.renew_at = None;
+            (self.renew_at, self.window) = (None, ProposalWindow::default());
             return;
         }
         if self.due.is_some() {
@@ -65,7 +75,10 @@ impl HandOver {
             return;
         }
         let queues = cx.mac.local_queues();
-        self.begun.retain(|_, (_, since)| now.instant.since(*since) < RETRY_AFTER);
+        let is_overdue = |attempt: &Attempt| now.instant.since(attempt.since) >= RETRY_AFTER;
+        for (_, attempt) in self.begun.extract_if(.., |_, attempt| is_overdue(attempt)) {
+            self.window.handle_delay(now.instant, attempt.since);
+        }
         let devices =
             state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
         let is_next = |queue: &&LocalQueue| {
@@ -74,7 +87,7 @@ impl HandOver {
                 && cx.local_sessions.of_device(queue.dev_eui).next().is_none()
                 && (queue.is_frozen || cx.mac.may_freeze(now.wall, &devices, queue))
         };
-        let room = BEGUN_MAX - self.begun.len();
+        let room = self.window.size().saturating_sub(self.begun.len());
         let awaited = intake.waiting_devices();
         let (urgent, others): (Vec<_>, Vec<_>) = queues
             .all()
@@ -83,7 +96,7 @@ impl HandOver {
         let next: Vec<_> = all.filter(is_next).take(room).cloned().collect();
         for queue in next {
             let (id, key) = (queue.id, queue.key());
-            self.begun.insert(id, (key, now.instant));
+            self.begun.insert(id, Attempt { key, since: now.instant, is_first: !queue.is_frozen });
             cx.mac.put_local_queue(now.instant, LocalQueue { is_frozen: true, ..queue });
             records.persist_queue(cx, key, Token::QueueFrozen(id));
         }
@@ -91,7 +104,7 @@ impl HandOver {
 
     /// Proposes a queue that is frozen on disk now.
     pub(crate) fn handle_frozen(&self, cx: &mut Context, id: RequestId) {
-        let queue = self.begun.get(&id).and_then(|(key, _)| cx.mac.local_queues().get(*key));
+        let queue = self.begun.get(&id).and_then(|one| cx.mac.local_queues().get(one.key));
         if let Some(queue) = queue.cloned() {
             cx.propose(Command::AcceptLocalQueue(Box::new(queue)));
         }
@@ -124,7 +137,9 @@ impl HandOver {
                 tracing::warn!(%dev_eui, items, "local downlinks dropped: the device is deleted");
                 cx.metrics.downlinks.add("device_deleted", items);
             }
-            self.begun.remove(&queue.id);
+            if let Some(attempt) = self.begun.remove(&queue.id).filter(|one| one.is_first) {
+                self.window.handle_commit(now.instant, attempt.since);
+            }
             cx.mac.remove_local_queue(now.instant, queue.key());
             records.forget_queue(cx, queue.key());
         }
