@@ -19,8 +19,6 @@ use crate::machine::trace::AttemptTrace;
 use crate::machine::views::{Devices, LinkView};
 use crate::transition::required_snr_ddb;
 
-/// Maximum number of gateways that the node tries for one downlink.
-const GATEWAYS_TRIED_MAX: usize = 4;
 /// The RF chain used for downlinks, unless the gateway's registration specifies a different chain.
 /// The RF chain that received the uplink is often unable to transmit. In all of Semtech's
 /// single-antenna configurations, only `radio_0` has `tx_enable` set (Lora-net/packet_forwarder and
@@ -255,7 +253,7 @@ pub(crate) fn reachable<'a>(devices: &impl Devices, copies: &'a [RxInfo]) -> Vec
             && !one.out_of_band
             && !one.is_barred
             && devices.gateway(gateway).is_some_and(|view| view.has_path);
-        if !known && has_path && gateways.len() < GATEWAYS_TRIED_MAX {
+        if !known && has_path && gateways.len() < crate::RECEPTIONS_MAX {
             gateways.push(one);
         }
     }

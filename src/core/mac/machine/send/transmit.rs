@@ -22,6 +22,8 @@ use crate::machine::effect::{
 use crate::machine::error::LogCode;
 use crate::machine::trace::AnswerTrace;
 
+/// So many gateways are asked to send one answer. A gateway that is known to be busy is not asked.
+const GATEWAYS_ASKED_MAX: usize = 4;
 /// How often a waiting downlink checks whether a busy gateway has become free.
 const WINDOW_POLL: Duration = Duration::from_millis(50);
 
@@ -160,6 +162,12 @@ impl Transmissions {
             self.by_request.remove(&(attempt.gateway, *downlink_id));
         }
     }
+}
+
+/// Returns whether [`GATEWAYS_ASKED_MAX`] other gateways have been asked to send a frame.
+fn is_one_too_many(attempts: &[(u32, Candidate)], gateway: GatewayEui) -> bool {
+    let asked: BTreeSet<_> = attempts.iter().map(|(_, attempt)| attempt.gateway).collect();
+    asked.len() >= GATEWAYS_ASKED_MAX && !asked.contains(&gateway)
 }
 
 impl Mac {
@@ -365,6 +373,9 @@ impl Mac {
         while let Some(mut next) = frame.candidates.pop_front() {
             if now.instant > next.latest && !planted_bugs::planted(Bug::LateWindow) {
                 missed = Some(next);
+                continue;
+            }
+            if next.timing == Timing::Window && is_one_too_many(&sending.attempts, next.gateway) {
                 continue;
             }
             if !self.has_airtime(now.instant, &next, frame.bytes.len(), frame.priority) {

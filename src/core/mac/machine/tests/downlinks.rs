@@ -75,6 +75,20 @@ fn refused_everywhere_is_reported_with_the_last_refusal() {
 }
 
 #[test]
+fn four_of_many_gateways_are_asked_for_one_answer() {
+    let mut world = World::new("EU868");
+    world.acks.extend([Some(TxStatus::TxFreq); 12]);
+    for number in 10..16 {
+        let gateway = lorawan::GatewayEui::from_be_bytes([number; 8]);
+        world.state.gateways.insert(gateway, true);
+        let channel = (868_100_000, crate::fixtures::lora(12, 125));
+        world.hear(1_000, gateway, 0, channel, &confirmed_up(10)).unwrap();
+    }
+    world.run_to(5_000);
+    assert_eq!(world.seen.sent.len(), 4 * 2, "each in both windows");
+}
+
+#[test]
 fn a_commit_after_rx1_goes_to_rx2_and_after_rx2_nowhere() {
     let mut world = World::new("EU868");
     world.no_quorum = true;
