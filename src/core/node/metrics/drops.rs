@@ -234,6 +234,7 @@ impl Drops {
             .or_else(|| of(DropReason::UplinkFCnt))
             .or_else(|| of(DropReason::UplinkNotServing))
             .or_else(|| of(DropReason::UplinkStartupFull))
+            .or_else(|| of(DropReason::UplinkUnverifiedFull))
             .unwrap_or_default()
     }
 
