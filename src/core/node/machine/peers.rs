@@ -39,7 +39,7 @@ impl Node {
         self.partition.report_reachable(&mut self.cx, now);
         if up {
             self.partition.report_reachable_to(&mut self.cx, node);
-            summaries::share_all(&mut self.cx, node);
+            summaries::share_all(&mut self.cx, now.instant, node);
             self.send_paths(now.instant, node, None);
         } else {
             self.node_lost(now, node);
@@ -154,7 +154,7 @@ impl Node {
         if wants_reply {
             self.cx.peers.send_status(from);
             self.local_joins.share_all(&mut self.cx, from);
-            summaries::share_all(&mut self.cx, from);
+            summaries::share_all(&mut self.cx, now.instant, from);
             self.partition.report_reachable_to(&mut self.cx, from);
             self.send_paths(now.instant, from, None);
         }
@@ -184,6 +184,9 @@ impl Node {
         // has waited in the link, and without a time the gateway could not tell.
         if downlink.timing == DownlinkTiming::Immediately && !self.cx.peers.finishes(from) {
             return self.refuse_downlink_request(now, downlink, TxStatus::TooLate);
+        }
+        if summaries::crosses_summary(&mut self.cx, now, from, &downlink) {
+            return self.refuse_downlink_request(now, downlink, TxStatus::QueueFull);
         }
         if !self.cx.mac.handle_peer_downlink(now, &downlink)
             && let Some(status) = self.busy_status(downlink.timing)

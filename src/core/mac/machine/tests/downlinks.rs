@@ -81,7 +81,7 @@ fn four_of_many_gateways_are_asked_for_one_answer() {
     for number in 10..16 {
         let gateway = lorawan::GatewayEui::from_be_bytes([number; 8]);
         world.state.gateways.insert(gateway, true);
-        let channel = (868_100_000, crate::fixtures::lora(12, 125));
+        let channel = (868_100_000, lora(12, 125));
         world.hear(1_000, gateway, 0, channel, &confirmed_up(10)).unwrap();
     }
     world.run_to(5_000);

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use clock::{Duration, Instant};
-use lorawan::DevEui;
-use mac::{LocalQueue, NodeId, RequestId, SessionEpoch};
+use clock::{Duration, Instant, Now};
+use lorawan::{DevEui, Downlink, DownlinkTiming};
+use mac::{Devices as _, LocalQueue, NodeId, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 use store::State;
 
@@ -20,6 +20,8 @@ const PER_MESSAGE: usize = 256;
 const SUMMARIES_MAX: usize = 65_536;
 /// A peer can stay without a quorum, so the log's items wait no longer than this for its queue.
 const AWAITED_FOR: Duration = Duration::from_secs(30);
+/// A peer has got the summaries by then, even over a link that loses segments.
+const KNOWN_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct QueueSummary {
@@ -53,27 +55,32 @@ struct Entry {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct QueueSummaries(BTreeMap<(DevEui, RequestId), Entry>);
+pub(crate) struct QueueSummaries {
+    entries: BTreeMap<(DevEui, RequestId), Entry>,
+    /// When each peer that has lately returned was told of this node's queues.
+    shared_at: BTreeMap<NodeId, Instant>,
+}
 
 impl QueueSummaries {
     pub(crate) fn note_own(&mut self, queue: &LocalQueue) -> QueueSummary {
         let summary = QueueSummary::of(queue);
-        self.0.insert((queue.dev_eui, queue.id), Entry { summary: summary.clone(), told: None });
+        self.entries
+            .insert((queue.dev_eui, queue.id), Entry { summary: summary.clone(), told: None });
         summary
     }
 
     pub(super) fn remove(&mut self, queue: &LocalQueue) {
-        self.0.remove(&(queue.dev_eui, queue.id));
+        self.entries.remove(&(queue.dev_eui, queue.id));
     }
 
     /// Forgets the queues that a snapshot has taken.
     pub(super) fn refresh(&mut self, state: &State) {
-        self.0.retain(|_, entry| is_open(state, &entry.summary));
+        self.entries.retain(|_, entry| is_open(state, &entry.summary));
     }
 
     fn of(&self, dev_eui: DevEui) -> impl Iterator<Item = &Entry> {
         let ids = (dev_eui, RequestId([0; 16]))..=(dev_eui, RequestId([u8::MAX; 16]));
-        self.0.range(ids).map(|(_, entry)| entry)
+        self.entries.range(ids).map(|(_, entry)| entry)
     }
 
     /// See [`mac::Devices::local_f_cnts`].
@@ -113,11 +120,27 @@ fn is_open(state: &State, summary: &QueueSummary) -> bool {
 }
 
 /// Tells a peer of all queues. It must know them before it learns the paths to the gateways.
-pub(crate) fn share_all(cx: &mut Context, to: NodeId) {
+pub(crate) fn share_all(cx: &mut Context, now: Instant, to: NodeId) {
+    let shared_at = &mut cx.local_sessions.queues.shared_at;
+    shared_at.retain(|_, at| now.since(*at) < KNOWN_AFTER);
+    shared_at.insert(to, now);
     let all: Vec<_> = cx.mac.local_queues().all().map(QueueSummary::of).collect();
     for some in all.chunks(PER_MESSAGE) {
         cx.peers.send(to, PeerMessage::LocalQueues(some.to_vec()));
     }
+}
+
+/// Returns whether a peer may have planned a class B or C frame before it knew of the device's
+/// queue on this node. Such a frame can undo a newer command.
+pub(crate) fn crosses_summary(cx: &mut Context, now: Now, from: NodeId, frame: &Downlink) -> bool {
+    let shared_at = cx.local_sessions.queues.shared_at.get(&from);
+    let has_returned = shared_at.is_some_and(|at| now.instant.since(*at) < KNOWN_AFTER);
+    let is_answer = matches!(frame.timing, DownlinkTiming::Delay { .. });
+    let Some(dev_addr) = frame.dev_addr.filter(|_| has_returned && !is_answer) else {
+        return false;
+    };
+    let (mac, devices) = cx.mac_with_view(now);
+    devices.sessions(dev_addr).iter().any(|view| mac.local_queues().has(view.dev_eui))
 }
 
 /// Tells all peers of the queues again, so that they go on waiting for a long hand-over.
@@ -130,7 +153,7 @@ pub(super) fn renew(cx: &mut Context) {
 
 pub(crate) fn handle_shared(cx: &mut Context, now: Instant, from: NodeId, all: Vec<QueueSummary>) {
     for summary in all {
-        let (known, key) = (&mut cx.local_sessions.queues.0, (summary.dev_eui, summary.id));
+        let (known, key) = (&mut cx.local_sessions.queues.entries, (summary.dev_eui, summary.id));
         if known.len() >= SUMMARIES_MAX && !known.contains_key(&key) {
             cx.metrics.network.count("queue_summary_dropped");
         } else if is_open(&cx.state, &summary) {
