@@ -33,6 +33,7 @@ pub use feeds::{AwaitedEvent, EventLogRange, EventSelection, LineSelection};
 pub use frames::local_records::{
     BUFFERED, buffered_join, buffered_name, buffered_queue, buffered_uplink,
 };
+pub use frames::waiting_records::WAITING;
 pub use gateway_path::GatewayPath;
 pub use input::{Input, Token};
 pub use machine::Node;

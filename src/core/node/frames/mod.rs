@@ -17,4 +17,4 @@ pub(crate) mod notices;
 pub(crate) mod provisional;
 mod services;
 pub(crate) mod startup_queue;
-mod waiting_records;
+pub(crate) mod waiting_records;

@@ -11,7 +11,7 @@ use crate::input::Token;
 use crate::peers::ForwardedUplink;
 
 /// The cluster ID follows. These uplinks may be another network's, so they have their own prefix.
-pub(super) const WAITING: &[u8] = b"unverified:";
+pub const WAITING: &[u8] = b"unverified:";
 
 /// The keys sort by age. The MIC tells the uplinks of one moment apart.
 fn key_of(cluster: Id, uplink: &WaitingUplink) -> Vec<u8> {

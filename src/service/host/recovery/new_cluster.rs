@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use node::BUFFERED;
+use node::{BUFFERED, WAITING};
 use openraft::Membership;
 use store::{Id, SnapshotReader, State};
 
@@ -117,14 +117,15 @@ impl NewClusterBatches {
 /// keyed by cluster id. Each buffered uplink is therefore stored again under the new cluster's id,
 /// so that the new cluster can find it.
 fn moved_local_records(database: &Database, new: Id) -> Result<Vec<Op>, StorageError> {
-    let old = Identity::read(database)?.map(|identity| [BUFFERED, &identity.cluster.0].concat());
+    let old = Identity::read(database)?.map(|identity| identity.cluster);
     let mut ops = Vec::new();
     for (key, value) in database.local_records(b"")? {
-        let frame = old.as_ref().and_then(|old| key.strip_prefix(&old[..]));
-        if let Some(frame) = frame {
-            ops.push(Op::PutLocalRecord { key: [BUFFERED, &new.0, frame].concat().into(), value });
-        }
-        if frame.is_some() || !key.starts_with(BUFFERED) {
+        let Some(prefix) = [BUFFERED, WAITING].into_iter().find(|one| key.starts_with(one)) else {
+            ops.push(Op::DropLocalRecord { key });
+            continue;
+        };
+        if let Some(frame) = old.and_then(|old| key[prefix.len()..].strip_prefix(&old.0)) {
+            ops.push(Op::PutLocalRecord { key: [prefix, &new.0, frame].concat().into(), value });
             ops.push(Op::DropLocalRecord { key });
         }
     }
@@ -206,13 +207,17 @@ mod tests {
             bootstrap_record: None,
         };
         let record = Bytes::from_static(b"row");
-        let waits = |cluster: [u8; 16]| Bytes::from([BUFFERED, &cluster, b"frame"].concat());
+        let waits = |cluster: [u8; 16]| {
+            [BUFFERED, WAITING].map(|prefix| Bytes::from([prefix, &cluster, b"frame"].concat()))
+        };
+        let [buffered, unverified] = waits([9; 16]);
         let old = Batch::new()
             .with(before.note())
             .with(Op::PutLog { after: None, index: 0, record: record.clone() })
             .with(Op::PutLog { after: Some(0), index: 1, record: record.clone() })
             .with(Op::PutLocalRecord { key: record.clone(), value: record.clone() })
-            .with(Op::PutLocalRecord { key: waits([9; 16]), value: record.clone() })
+            .with(Op::PutLocalRecord { key: buffered, value: record.clone() })
+            .with(Op::PutLocalRecord { key: unverified, value: record.clone() })
             .with(Op::PutEvent { sequence: 4, record: record.clone() });
         database.commit_one(old).unwrap();
 
@@ -231,7 +236,8 @@ mod tests {
         assert_eq!(stored.through, Some(5));
         assert_eq!(stored.state.state_hash(), state.state_hash());
         assert!(log_of(&database).unwrap().is_empty());
-        assert_eq!(database.local_records(b"").unwrap(), [(waits([8; 16]), record.clone())]);
+        let moved = waits([8; 16]).map(|key| (key, record.clone()));
+        assert_eq!(database.local_records(b"").unwrap(), moved);
         assert_eq!(database.events(0, 9).unwrap(), [(4, record)]);
     }
 }

@@ -16,7 +16,8 @@ use crate::storage::{Batch, Op, StorageError};
 ///
 /// * Errors: if the storage cannot be read, or the file cannot be written.
 pub fn export_uplinks<W: World>(world: &W, disk: &W::Disk) -> Result<(), BootstrapError> {
-    let frames = disk.database().local_records(node::BUFFERED)?;
+    let mut frames = disk.database().local_records(node::BUFFERED)?;
+    frames.extend(disk.database().local_records(node::WAITING)?);
     if frames.is_empty() {
         return Ok(());
     }
