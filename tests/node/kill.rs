@@ -23,6 +23,9 @@ const TRAFFIC: TrafficConfig = TrafficConfig {
     join_each: 100,
     rx2_dr: 0,
 };
+/// The interval between uplinks after the last restart. An overloaded node misses RX1, and RX2
+/// carries less than one ACK a second.
+const EVERY_AT_THE_END: Duration = Duration::from_millis(50);
 /// How long a process runs before the test kills it, in milliseconds.
 const LIVES_MS: std::ops::Range<u64> = 300..2_200;
 /// Number of join-requests that the test replays after each restart.
@@ -210,6 +213,7 @@ fn kill_nine_under_load_takes_nothing_back() {
         replay(&tern, &traffic, &mut next_tmst);
     }
     // The load goes on after the last restart, until the checks below have enough to judge.
+    traffic.slow_down(EVERY_AT_THE_END);
     let logged = || {
         let (_, page) = tern.call("GET", "/api/v1/events?newestFirst=true&limit=1", "");
         usize::try_from(page["events"][0]["sequence"].as_u64().unwrap_or(0)).unwrap()

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -199,6 +199,8 @@ pub fn import_file(config: TrafficConfig, application: &str, profile: &str) -> S
 struct Shared {
     ledger: Mutex<TrafficLog>,
     stop: AtomicBool,
+    /// Replaces [`TrafficConfig::every`].
+    every: OnceLock<Duration>,
 }
 
 /// A handle to the running simulated devices and their gateway. Dropping the handle stops the
@@ -232,6 +234,11 @@ impl Traffic {
     /// Returns the record of all uplinks and downlinks so far.
     pub fn ledger(&self) -> MutexGuard<'_, TrafficLog> {
         self.shared.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the interval between uplinks for the rest of the run.
+    pub fn slow_down(&self, every: Duration) {
+        self.shared.every.set(every).expect("one change of the interval");
     }
 
     /// Replays an earlier join-request of a device, byte for byte.
@@ -309,10 +316,10 @@ pub fn data(device: u32, fcnt: u32, confirmed: bool) -> Vec<u8> {
 
 fn send(shared: &Shared, up: &GatewaySocket, down: &GatewaySocket, config: TrafficConfig) {
     let begun = Instant::now();
-    let mut pull_at = begun;
+    let (mut due, mut pull_at) = (begun, begun);
     for number in 0_u32.. {
-        let due = begun + config.every * number;
         std::thread::sleep(due.saturating_duration_since(Instant::now()));
+        due += *shared.every.get().unwrap_or(&config.every);
         if shared.stop.load(Ordering::Acquire) {
             return;
         }
