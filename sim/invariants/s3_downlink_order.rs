@@ -15,7 +15,8 @@
 //! * The gateway chose the time of a class C downlink (`imme`), and the answer to an uplink came
 //!   first. The gateway must have begun within 1.4 s, unless no node could know its queue.
 //! * The downlink was timed by the counter of another gateway with the same EUI.
-//! * A class C downlink has waited in its gateway's TCP connection while that link was cut.
+//! * A class C downlink has waited in its gateway's TCP connection while that link was cut, and the
+//!   node had written it before the downlink that has overtaken it.
 //! * The downlink was not sent by any node in the cluster.
 //! * The disks were wiped and a new cluster was created, but the device is still using the frame
 //!   counters from the old cluster.
@@ -54,6 +55,8 @@ struct Frame {
     gateways: BTreeSet<GatewayEui>,
     /// The time at which a node last asked a gateway to send this downlink.
     requested_at: Duration,
+    /// When that request left the node. It is earlier than `requested_at` on a TCP connection.
+    written_at: Duration,
     taken: bool,
     /// Whether that request left the time to the gateway.
     is_immediate: bool,
@@ -87,6 +90,7 @@ pub struct DownlinkOrder {
     paused_jumps: PausedJumps,
     /// When the last downlink that each device has accepted left its node.
     taken_requested_at: BTreeMap<DevEui, Duration>,
+    taken_written_at: BTreeMap<DevEui, Duration>,
     /// When the simulation wipes the disks and creates a new cluster, all known devices are added
     /// to this set. A device stays in this set until it accepts another downlink.
     strangers: BTreeSet<DevEui>,
@@ -109,6 +113,7 @@ impl DownlinkOrder {
             self.cases.judge(Rule::DownlinkOrder);
             frame.taken = true;
             self.taken_requested_at.insert(device, frame.requested_at);
+            self.taken_written_at.insert(device, frame.written_at);
             self.strangers.remove(&device);
         }
     }
@@ -124,6 +129,7 @@ impl DownlinkOrder {
                 && self.paused_jumps.is_recent(*gateway, at, ASTRAY_MAX)
         };
         let is_overtaken = self.taken_requested_at.get(&device) > Some(&frame.requested_at);
+        let is_written_first = self.taken_written_at.get(&device) >= Some(&frame.written_at);
         let exemption = Exemption::first([
             (at > frame.requested_at + WINDOWS_OVER, Exemption::MissedWindow),
             (frame.gateways.iter().any(astray), Exemption::CounterJump),
@@ -137,7 +143,7 @@ impl DownlinkOrder {
                 is_overtaken && frame.is_immediate && frame.gateways.iter().any(unknown),
                 Exemption::HeldBack,
             ),
-            (frame.is_held_in_stream, Exemption::HeldInStream),
+            (frame.is_held_in_stream && is_written_first, Exemption::HeldInStream),
             (frame.gateways.iter().any(unseen), Exemption::JumpInPause),
         ])
         .or_else(|| {
@@ -180,6 +186,7 @@ impl Invariant for DownlinkOrder {
                     let frame = self.frames.entry((*device, one.bytes.clone())).or_default();
                     frame.gateways.insert(how.gateway);
                     frame.requested_at = seen.at;
+                    frame.written_at = how.written_at.unwrap_or(seen.at);
                     frame.is_immediate = how.tmst.is_none() && how.gps.is_none();
                     frame.is_held_in_stream =
                         frame.is_immediate && self.queues.may_be_held(how.gateway, seen.at);
