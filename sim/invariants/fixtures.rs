@@ -311,6 +311,7 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
         decoded: None,
         awaits_codec: false,
         acked_item: None,
+        dev_addr: None,
     }))
 }
 

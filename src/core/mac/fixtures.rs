@@ -105,6 +105,7 @@ pub(crate) fn uplink(f_cnt: u32, digest: u8) -> AcceptUplink {
         decoded: None,
         awaits_codec: false,
         acked_item: None,
+        dev_addr: None,
     }
 }
 

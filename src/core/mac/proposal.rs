@@ -222,6 +222,10 @@ pub struct AcceptUplink {
     /// acknowledged. The ACK bit is of no use if uplinks are committed late or out of order.
     #[n(25)]
     pub acked_item: Option<AckedItem>,
+    /// The frame's DevAddr, for a node that buffers a copy and does not know the session. The log
+    /// does not need it.
+    #[n(26)]
+    pub dev_addr: Option<DevAddr>,
 }
 
 /// A confirmed downlink that a node has heard the device acknowledge.

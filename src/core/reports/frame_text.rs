@@ -149,7 +149,7 @@ pub const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
         NotSent::NoFCntRange => Some("bring the missing nodes back: see `tern cluster status`"),
         NotSent::NoKey => Some("this node lacks the key file of the data folder"),
         NotSent::OutOfBand => Some("check the gateway's frequency plan and the profile's region"),
-        NotSent::Refused | NotSent::NoWindow | NotSent::TooLarge => None,
+        NotSent::Refused | NotSent::NoWindow | NotSent::TooLarge | NotSent::FCntsTaken => None,
     }
 }
 

@@ -149,6 +149,7 @@ impl Script<'_> {
             decoded: None,
             awaits_codec: false,
             acked_item: None,
+            dev_addr: None,
         }))
     }
 

@@ -146,6 +146,7 @@ fn uplink(f_cnt: u32) -> Command {
         decoded: None,
         awaits_codec: false,
         acked_item: None,
+        dev_addr: None,
     }))
 }
 

@@ -370,6 +370,9 @@ pub enum NotSent {
     /// The session's downlink frame counter is exhausted.
     #[error("the downlink frame counter is used up: the device must join again")]
     FCntExhausted,
+    /// Other downlinks have used this node's range while the cluster was planning this one.
+    #[error("other downlinks to the device have used the reserved frame counters meanwhile")]
+    FCntsTaken,
     /// This node cannot build a downlink, because it has no downlink frame counter to use. The
     /// device's downlink frame counters are reserved for another node. The cluster cannot reserve
     /// any counters for this node right now.
@@ -378,6 +381,17 @@ pub enum NotSent {
     /// This node cannot decrypt the session's keys, or does not have the AppSKey.
     #[error("a key is missing")]
     NoKey,
+}
+
+impl NotSent {
+    /// Returns why a node that has asked for a frame counter has none.
+    pub(crate) const fn for_lack_of_f_cnt(session: &crate::DeviceSession) -> Self {
+        if session.n_f_cnt_down.next == u32::MAX || session.a_f_cnt_down.next == u32::MAX {
+            Self::FCntExhausted
+        } else {
+            Self::FCntsTaken
+        }
+    }
 }
 
 impl FrameOutcome {
@@ -406,7 +420,7 @@ impl FrameOutcome {
             Self::NotSent(NotSent::OutOfBand) => "out_of_band",
             Self::NotSent(NotSent::Barred) => "gateway_barred",
             Self::NotSent(NotSent::TooLarge) => "too_large",
-            Self::NotSent(NotSent::FCntExhausted) => "no_number",
+            Self::NotSent(NotSent::FCntExhausted | NotSent::FCntsTaken) => "no_number",
             Self::NotSent(NotSent::NoFCntRange) => "not_granted",
             Self::NotSent(NotSent::NoKey) => "no_key",
             Self::Deferred(_) => "deferred",

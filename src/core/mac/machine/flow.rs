@@ -142,6 +142,8 @@ pub(crate) struct DataBody {
     /// See [`super::Mac::follows_pause`].
     pub(super) follows_pause: bool,
     pub(super) accepted_at: Option<Instant>,
+    /// Whether an answer was due, and no gateway has taken it.
+    pub(super) is_unanswered: bool,
     pub(super) range: Option<FCntRange>,
     /// The answer that has made way for a bare one.
     pub(super) withheld: Option<Withheld>,
@@ -276,6 +278,16 @@ impl Flows {
     /// key as the original, even if its FOpts and MIC have changed.
     pub(super) fn of_key(&mut self, key: &FlowKey) -> Option<&mut Flow> {
         self.by_id.get_mut(self.by_key.get(key)?).map(Box::as_mut)
+    }
+
+    /// Lets the next copy of this frame open a flow of its own. The present one runs to its end.
+    pub(super) fn detach(&mut self, frame: &Bytes) {
+        let Some(id) = self.by_frame.remove(frame) else { return };
+        if let Some(flow) = self.by_id.get(&id)
+            && self.by_key.get(&flow.key) == Some(&id)
+        {
+            self.by_key.remove(&flow.key);
+        }
     }
 
     /// Removes and returns the `Flow` that `pending` refers to. A `Pending` identifies a Raft

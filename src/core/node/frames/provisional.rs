@@ -40,12 +40,12 @@ pub(crate) fn record_of(cx: &Context, accept: &AcceptUplink) -> Option<EventReco
     let device = cx.state.device(accept.dev_eui)?;
     let session = device.sessions().find(|session| session.epoch == accept.session_epoch);
     let session = session.or(cx.local_sessions.session((accept.dev_eui, accept.session_epoch)));
-    // A newer session may have ended this one while the uplink was buffered.
+    // An uplink that an older release has buffered has no DevAddr, and its session may have ended.
     let ended =
         device.ended_sessions.iter().flatten().find(|one| one.epoch == accept.session_epoch);
     let dev_addr = session.map(|one| one.dev_addr).or(ended.map(|one| one.dev_addr));
     let up = UpEvent {
-        dev_addr: dev_addr.unwrap_or_default(),
+        dev_addr: accept.dev_addr.or(dev_addr)?,
         adr: accept.adr,
         dr: accept.dr,
         f_cnt: accept.f_cnt,

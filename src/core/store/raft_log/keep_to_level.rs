@@ -20,6 +20,8 @@ impl Command {
         };
         match self {
             Self::AcceptUplink(uplink) => {
+                // Only a buffered copy has this field, at any level.
+                uplink.dev_addr = None;
                 uplink.late &= !lacks(Feature::LateUplinks);
                 uplink.repeats.take_if(|_| lacks(Feature::ChannelPlans));
                 uplink.decoded.take_if(|_| lacks(Feature::Codecs));

@@ -383,6 +383,7 @@ fn uplink(f_cnt: u32) -> AcceptUplink {
         decoded: None,
         awaits_codec: false,
         acked_item: None,
+        dev_addr: None,
     }
 }
 

@@ -88,6 +88,7 @@ impl Fixture {
             decoded: None,
             awaits_codec: false,
             acked_item: None,
+            dev_addr: None,
         })));
     }
 

@@ -305,7 +305,7 @@ impl Mac {
         content.mac_commands.splice(..0, context.answers.bytes.iter().copied());
         content.ack = body.accept.confirmed.then_some(body.accept.f_cnt);
         if !self.compose(now, devices, flow, &context, &content) {
-            self.leave_unanswered(now, flow, NotSent::FCntExhausted);
+            self.leave_unanswered(now, flow, NotSent::for_lack_of_f_cnt(context.session()));
         }
     }
 
@@ -430,8 +430,12 @@ impl Mac {
     /// Marks a frame as fully handled. The node briefly remembers the frame in order to recognise
     /// duplicates that arrive late.
     pub(crate) fn done(&mut self, now: Now, flow: &mut Flow) {
-        let accepted_at = match &flow.body {
-            Body::Data(body) => body.accepted_at,
+        let accepted_at = match &mut flow.body {
+            Body::Data(body) => {
+                let answer = flow.trace.answer.as_ref();
+                body.is_unanswered = answer.is_some_and(|answer| answer.failure.is_some());
+                body.accepted_at
+            }
             Body::Join(_) => None,
         };
         self.emit_trace(flow);

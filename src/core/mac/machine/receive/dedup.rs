@@ -46,7 +46,7 @@ impl RxInfo {
         self.reception.gateway == other.reception.gateway && self.context == other.context
     }
 
-    fn is_duplicate_of(&self, other: &Self) -> bool {
+    pub(super) fn is_duplicate_of(&self, other: &Self) -> bool {
         let (one, two) = (&self.reception, &other.reception);
         self.is_from_radio_of(other)
             && self.is_on_channel_of(other)

@@ -1,12 +1,13 @@
-//! Counts how often a device's latest uplink was heard again, for the loss rate of ADR. Repeats are
-//! not in the log, so the count travels with the device's next uplink.
+//! Retransmissions of an uplink. They are counted for the loss rate of ADR. They are not in the
+//! log, so the count travels with the device's next uplink.
 
 use std::collections::BTreeMap;
 
-use clock::Now;
-use lorawan::DevEui;
+use clock::{Duration, Now};
+use lorawan::{DevEui, Uplink};
 
-use crate::machine::flow::{Body, Flow};
+use crate::machine::flow::{Body, Flow, RxInfo, Stage};
+use crate::machine::views::Devices;
 use crate::machine::{FrameId, LogCode, LogEvent, LogLevel, Mac};
 
 /// Beyond this many devices, a count is forgotten, and ADR takes its repeats as lost.
@@ -45,6 +46,43 @@ impl Repeats {
 }
 
 impl Mac {
+    /// Gives a copy of a confirmed uplink a flow of its own, if the device may still lack its ACK.
+    /// The earlier copies can be from a gateway's backlog, and this one from the live transmission.
+    pub(super) fn admit_retransmission(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        rx: &Uplink,
+        copy: &RxInfo,
+    ) {
+        let Some(flow) = self.flows.of_frame(&rx.phy_payload) else { return };
+        let Body::Data(body) = &flow.body else { return };
+        if !body.accept.confirmed || flow.copies.iter().any(|one| one.is_duplicate_of(copy)) {
+            return;
+        }
+        let is_due = match flow.stage {
+            Stage::Done => body.is_unanswered,
+            // A station fails in silence. An answer to the same transmission would collide with
+            // its answer, so this copy must be of another channel, or come after RX1.
+            Stage::Sending => {
+                let view = devices.session(body.accept.dev_eui, body.accept.session_epoch);
+                let rx1_delay_s = view.map_or(1, |view| view.session.rx1_delay_s.max(1));
+                flow.copies.iter().all(|one| one.frequency_hz != copy.frequency_hz)
+                    || now.instant.since(flow.opened_at) >= Duration::from_secs(rx1_delay_s.into())
+            }
+            Stage::Forwarded { .. }
+            | Stage::Standby { .. }
+            | Stage::Collecting
+            | Stage::Committing { .. }
+            | Stage::Buffered { .. }
+            | Stage::Waiting
+            | Stage::Planning { .. } => false,
+        };
+        if is_due {
+            self.flows.detach(&rx.phy_payload);
+        }
+    }
+
     /// Tells the application that an uplink has come again.
     pub(crate) fn log_repeat(&mut self, now: Now, flow: &Flow) {
         let Body::Data(body) = &flow.body else { return };

@@ -82,6 +82,7 @@ impl Mac {
         if via.is_some() {
             self.become_owner(now, &rx.phy_payload);
         }
+        self.admit_retransmission(now, devices, &rx, &copy);
         if !self.may_be_earlier_reading(now, devices, &rx)
             && let Some(flow) = self.flows.of_frame(&rx.phy_payload)
         {
@@ -318,6 +319,7 @@ impl Mac {
             decoded: None,
             awaits_codec: false,
             acked_item: None,
+            dev_addr: Some(frame.dev_addr),
         };
         await_codec(devices, &mut accept);
         let VerifiedUplink { repeat, resets, .. } = verified;
@@ -328,6 +330,7 @@ impl Mac {
             resets,
             follows_pause,
             accepted_at: None,
+            is_unanswered: false,
             range: None,
             withheld: None,
         }

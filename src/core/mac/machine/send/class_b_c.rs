@@ -501,7 +501,7 @@ impl Mac {
         let SessionView { dev_eui, session, .. } = *view;
         let keys = devices.keys(dev_eui, session).ok_or(NotSent::NoKey)?;
         let counter = self.take_f_cnt(dev_eui, session, content, session.uplink.last);
-        let counter = counter.ok_or(NotSent::FCntExhausted)?;
+        let counter = counter.ok_or(NotSent::for_lack_of_f_cnt(session))?;
         let bytes = build(&keys, session, counter.f_cnt_down, content)?;
         let (dev_addr, counter) = (Some(session.dev_addr), Some(counter));
         let priority = Priority::Item;

@@ -544,6 +544,7 @@ impl Mac {
             | NotSent::OutOfBand
             | NotSent::Barred
             | NotSent::TooLarge
+            | NotSent::FCntsTaken
             | NotSent::NoFCntRange
             | NotSent::NoKey => LogCode::DownlinkGateway,
         };

@@ -71,6 +71,21 @@ fn a_repetition_beside_a_late_copy_of_another_channel_is_answered_on_its_own_cha
 }
 
 #[test]
+fn an_unanswered_confirmed_frame_is_answered_through_a_gateway_that_reports_it_later() {
+    let mut world = World::new("EU868");
+    world.state.gateways.insert(GATEWAY, false);
+    world.state.gateways.insert(SECOND, true);
+    let frame = confirmed_up(10);
+    world.hear_868(1_000, &frame);
+    world.hear(1_600, SECOND, 90, EU, &frame).unwrap();
+    world.run_to(5_000);
+    let sent: Vec<_> = world.seen.sent.iter().map(|(_, one)| one.gateway).collect();
+    assert_eq!(sent, [SECOND]);
+    let is_accepted = |one: &&FrameOutcome| matches!(one, FrameOutcome::Accepted { .. });
+    assert_eq!(world.seen.outcomes.iter().filter(is_accepted).count(), 1);
+}
+
+#[test]
 fn a_confirmed_frame_repeated_later_gets_the_same_bytes_and_no_second_event() {
     let mut world = World::new("EU868");
     let frame = confirmed_up(10);
