@@ -331,6 +331,27 @@ fn provisional_events_are_confirmed_once() {
     listening.join().unwrap();
 }
 
+/// The majority removes a node that has answered a join and acknowledged uplinks on its own.
+#[test]
+fn a_node_that_was_removed_in_a_partition_hands_over_what_it_has_acknowledged() {
+    reproduce("split::a_node_that_was_removed_in_a_partition_hands_over_what_it_has_acknowledged");
+    let mut nodes = joined(quick(&[]));
+    let mut sensor = Sensor::start(&nodes[0]);
+    // A stopped process would still read the proposals in its sockets later.
+    nodes[1..].iter_mut().for_each(Tern::kill);
+    sensor.site.join(sensor.device);
+    assert!(sensor.send() && sensor.send(), "{}", nodes[0].log());
+    nodes[0].kill();
+    nodes[1..].iter_mut().for_each(Tern::spawn);
+    nodes[1..].iter_mut().for_each(Tern::wait_ready);
+    eventually("the removal", SOON, || {
+        nodes[1].run(&["cluster", "remove", &name(1)]).status.success().then_some(())
+    });
+
+    nodes[0].spawn();
+    sensor.all_logged(&nodes[1]);
+}
+
 /// One of two nodes is lost for good. The other answers a join, is given the cluster, and still
 /// has the session and its readings.
 #[test]

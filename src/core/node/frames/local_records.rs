@@ -95,6 +95,24 @@ impl LocalRecords {
         unknown
     }
 
+    pub(crate) fn keep_copies(
+        &self,
+        cx: &mut Context,
+        now: Now,
+        records: impl Iterator<Item = (Bytes, Bytes)>,
+    ) {
+        for (key, value) in records {
+            let record = read(&key, &value);
+            if let LocalRecord::Join(local) = record {
+                local_joins::handle_shared(cx, self, now, *local);
+            } else if let LocalRecord::Frame(keeper, frame) = record
+                && accepted_name(cx, &frame).is_none()
+            {
+                cx.mac.handle_replica(now, keeper, frame);
+            }
+        }
+    }
+
     fn key_of(&self, name: &FrameId) -> Vec<u8> {
         [BUFFERED, &self.cluster.0, &name.to_bytes()].concat()
     }

@@ -26,6 +26,7 @@ use crate::membership::discovery::DiscoveryHandle;
 use crate::peer::rpc::{MemberContext, PeerRpc};
 use crate::peer::{CookieKey, Peers};
 use crate::raft::{ConsensusError, ConsensusOf};
+use crate::recovery::after_removal;
 use crate::recovery::saved_uplinks::export_uplinks;
 use crate::storage::StorageError;
 
@@ -303,6 +304,10 @@ impl<W: World> Handle<W> {
     pub async fn stop(&self) {
         self.drain().await;
         self.transfer_leadership().await;
+        let is_removed = *self.fatal.borrow_watched() == Some(StopReason::Removed);
+        if is_removed {
+            after_removal::hand_over(&self.peers, &self.context).await;
+        }
         self.consensus.shutdown().await;
         self.peers.close();
         if self.context.disk.database().is_in_memory()

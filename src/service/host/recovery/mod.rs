@@ -5,6 +5,7 @@
 //! * `stored_log`: replays the stored log without starting Raft.
 //! * `stopped_node`: tells what a stopped node holds, and who else is in its cluster.
 //! * `saved_uplinks`: carries buffered uplinks over to a new database.
+//! * `after_removal`: gives the cluster what a removed node still buffers.
 //! * [`backup`]: copies a running node's state for a backup.
 //! * `lost_quorum`: `cluster recover`, after which one survivor continues alone.
 //! * [`new_cluster`]: stores an old state as the first snapshot of a new cluster.
@@ -12,6 +13,7 @@
 //! * `parent_check`: stops serving gateways while that cluster runs.
 //! * `merge`: merges a node's data into the cluster that it joins.
 
+pub(crate) mod after_removal;
 pub mod backup;
 pub(crate) mod data_folder;
 pub(crate) mod lost_quorum;

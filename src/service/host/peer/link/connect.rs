@@ -59,7 +59,7 @@ impl Expected {
         match self {
             Self::Any | Self::Node(_) => true,
             Self::Member(..) => miss.responded,
-            Self::AnyMember | Self::Guessed => false,
+            Self::AnyMember | Self::FormerPeer(_) | Self::Guessed => false,
         }
     }
 
@@ -152,7 +152,10 @@ impl<W: World> Shared<W> {
         let seeks =
             self.expected.raft_id().filter(|_| !is_meant).and_then(|id| self.peers.name_of(id));
         let connection = Some((self.number, greeting));
-        let ours = Hello { connection, to, seeks, ..self.peers.hello() };
+        let mut ours = Hello { connection, to, seeks, ..self.peers.hello() };
+        if let Expected::FormerPeer(_) = self.expected {
+            (ours.cluster, ours.raft_id) = (None, None);
+        }
         let mut out = BytesMut::new();
         sealer.seal(&encode(&ours), &mut out);
         writer.write_all(&out).await.map_err(|error| text(&error))?;

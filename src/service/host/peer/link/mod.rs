@@ -81,6 +81,9 @@ pub(crate) enum Expected {
     AnyMember,
     /// The remote node must have this identity key.
     Node(NodeKey),
+    /// Like [`Self::Node`], for a caller that was removed from that node's cluster. It greets as a
+    /// node without a cluster, because its raft id would only be told that it is removed.
+    FormerPeer(NodeKey),
     /// The address is only a guess: any node might be listening there, or none. Addresses from
     /// discovery or from former members might be out of date, so connection failures are expected
     /// and are not logged.
@@ -95,13 +98,15 @@ impl Expected {
     fn key(self) -> Option<NodeKey> {
         match self {
             Self::Any | Self::AnyMember | Self::Guessed => None,
-            Self::Node(key) | Self::Member(key, _) => Some(key),
+            Self::Node(key) | Self::FormerPeer(key) | Self::Member(key, _) => Some(key),
         }
     }
 
     fn raft_id(self) -> Option<u64> {
         match self {
-            Self::Any | Self::AnyMember | Self::Node(_) | Self::Guessed => None,
+            Self::Any | Self::AnyMember | Self::Node(_) | Self::FormerPeer(_) | Self::Guessed => {
+                None
+            }
             Self::Member(..) if planted_bugs::planted(Bug::FormerSelf) => None,
             Self::Member(_, raft_id) => Some(raft_id),
         }

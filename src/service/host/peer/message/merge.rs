@@ -2,6 +2,7 @@
 //! [`crate::recovery::merge`].
 
 use clock::WallTime;
+use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
 use store::{Event, EventRecord, MergedDevice};
@@ -39,6 +40,10 @@ pub(crate) enum MergeRequest {
     /// Asks the cluster to merge the frame counters of multicast groups.
     #[n(3)]
     MulticastFCnts(#[n(0)] Vec<(store::multicast::KeyFingerprint, u32)>),
+    /// The keys and values of what a removed member still buffers: see
+    /// [`crate::recovery::after_removal`].
+    #[n(4)]
+    Buffered(#[n(0)] Vec<(ByteVec, ByteVec)>),
 }
 
 /// The key that opens the sender's sealed keys.

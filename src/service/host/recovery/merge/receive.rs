@@ -12,6 +12,7 @@ use crate::peer::Peers;
 use crate::peer::message::merge::{Fingerprint, FingerprintPage, MergeRequest};
 use crate::peer::message::{Rejection, Response};
 use crate::peer::rpc::MemberContext;
+use crate::recovery::after_removal;
 use crate::storage::missing_events::missing_events_of;
 use crate::storage::{StorageError, read_records};
 
@@ -27,6 +28,9 @@ impl<W: World> MemberContext<W> {
         peers: &Peers<W>,
         step: MergeRequest,
     ) -> Result<Response, Rejection> {
+        if let MergeRequest::Buffered(records) = step {
+            return after_removal::receive(self, records).await;
+        }
         if !self.read_barrier(peers).await {
             return Err(Rejection::NoQuorum);
         }
@@ -35,6 +39,7 @@ impl<W: World> MemberContext<W> {
             return Err(Rejection::Refused(FINISH_FIRST.to_owned()));
         }
         let (mut command, response) = match step {
+            MergeRequest::Buffered(_) => unreachable!("handled before the read barrier"),
             MergeRequest::Fingerprints { from } => return self.fingerprints(&state, from),
             MergeRequest::Devices { devices, .. } if devices.len() > MERGE_ITEMS_MAX => {
                 return Err(Rejection::Because("too many devices in one step".to_owned()));
