@@ -147,6 +147,12 @@ impl ClockComparison {
 pub struct SkewWarnings(BTreeSet<RaftId>);
 
 impl SkewWarnings {
+    /// Returns whether no clock is reported as wrong.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Raises and clears clock warnings, based on the latest comparison of the members' clocks.
     ///
     /// * Returns an `(id, is_wrong)` pair for each member whose clock warning has just been raised

@@ -248,6 +248,11 @@ impl Node {
         self.housekeeper.set_copied_at(copied_at);
     }
 
+    /// Tells the node whether any member's wall clock differs from the others.
+    pub const fn set_clocks_differ(&mut self, differ: bool) {
+        self.cx.mac.set_clocks_differ(differ);
+    }
+
     /// Counts datagrams that the I/O layer has dropped unread, and the frames in them.
     pub fn count_overload(&mut self, now: Now, datagrams: u64, frames: u64) {
         if datagrams > 0 {

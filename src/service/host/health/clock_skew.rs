@@ -38,8 +38,12 @@ pub(crate) async fn watch<W: World>(world: W, peers: Peers<W>, context: Arc<Memb
                 tracing::info!("the clock of {} is right again", name_of(&peers, me, id));
             }
         }
-        let looked = context.with_state(|state| (state.feature_level(), state.now())).await;
-        let Some((level, state_time)) = looked else { return };
+        let differ = !reported.is_empty();
+        let looked = context.with_node(move |node, _| {
+            node.set_clocks_differ(differ);
+            (node.state().feature_level(), node.state().now())
+        });
+        let Some((level, state_time)) = looked.await else { return };
         let others: Vec<_> = clocks.into_values().collect();
         let now = world.now();
         let is_due = set_back.is_due(now, state_time, is_clock_right(0, &others));

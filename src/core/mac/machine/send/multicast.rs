@@ -9,7 +9,7 @@ use lorawan::{DevAddr, GatewayEui, TxAck, TxStatus};
 
 use super::candidates::{Candidate, Timing};
 use super::class_b_c::BUSY_AGAIN;
-use super::ping_slots::{avoids_beacon, next_slot};
+use super::ping_slots::{BEACON_PAUSE, avoids_beacon, next_slot};
 use crate::machine::Mac;
 use crate::machine::answer::downlink::Window;
 use crate::machine::effect::{Effect, NotSent};
@@ -45,6 +45,8 @@ pub struct MulticastTurn {
     pub due: Instant,
     mc_addr: DevAddr,
     candidate: Candidate,
+    /// Whether the frame may meet a beacon, because this node does not know the time.
+    may_meet_beacon: bool,
 }
 
 /// A frame that a gateway has been asked to send.
@@ -105,8 +107,9 @@ impl Mac {
             Window::new(region, next.map_or(2, |_| 0), Duration::ZERO, (hz, channel.dr), false)
         });
         // A forwarder would put the frame off until after its beacon, into the next turn.
-        let meets_beacon = (has_gps_time || self.gps.may_send_beacons(gateway))
-            && !avoids_beacon(now.wall.to_gps(), TURN_BEGINS_WITHIN + airtime);
+        let has_beacons = has_gps_time || self.gps.may_send_beacons(gateway);
+        let meets_beacon =
+            has_beacons && !avoids_beacon(now.wall.to_gps(), TURN_BEGINS_WITHIN + airtime);
         let (due, latest) = match next.map(|one| one.opens_at) {
             Some(at) => {
                 (at.saturating_sub(PING_SLOT_LEAD), at.saturating_sub(self.config.gateway_delay))
@@ -130,7 +133,8 @@ impl Mac {
         if !self.has_airtime(due.max(now.instant), &candidate, len + OVERHEAD_LEN, Priority::Item) {
             return Err(NotSent::DutyCycle);
         }
-        Ok(MulticastTurn { due, mc_addr, candidate })
+        let may_meet_beacon = has_beacons && self.gps.doubts_clock(gateway, now);
+        Ok(MulticastTurn { due, mc_addr, candidate, may_meet_beacon })
     }
 
     /// Sends a frame whose turn is committed. Pass the result to [`Self::end_multicast`].
@@ -142,7 +146,7 @@ impl Mac {
         turn: MulticastTurn,
         frame: &Bytes,
     ) -> Result<MulticastRequest, NotSent> {
-        let MulticastTurn { mc_addr, mut candidate, .. } = turn;
+        let MulticastTurn { mc_addr, mut candidate, may_meet_beacon, .. } = turn;
         if now > candidate.latest {
             return Err(NotSent::TooLate);
         }
@@ -152,12 +156,20 @@ impl Mac {
         let id = (candidate.gateway, self.reserve(now, &candidate, frame));
         let downlink =
             candidate.downlink(id.1, (frame, Some(mc_addr)), self.duty_cycle_of(&candidate));
-        let ends_at =
+        let mut ends_at =
             candidate.ack_deadline(now, self.round_trips.of(id.0)).max(now + BEGINS_WITHIN)
                 + downlink.airtime();
+        if may_meet_beacon && candidate.timing == Timing::Immediately {
+            ends_at = ends_at + BEACON_PAUSE + downlink.airtime();
+        }
         self.effects.push_back(Effect::Send(downlink));
         self.multicast_acks.insert(id, candidate.timing);
         Ok(MulticastRequest { ends_at, id })
+    }
+
+    /// Call this when the wall clocks of the members begin to differ, or agree again.
+    pub const fn set_clocks_differ(&mut self, differ: bool) {
+        self.gps.clocks_differ = differ;
     }
 
     /// Returns the gateway's answer; `None` if there was none.

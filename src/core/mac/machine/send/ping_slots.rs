@@ -10,6 +10,7 @@ use lorawan::{CounterSample, DevAddr, GatewayEui, PingSlot, next_ping_slot};
 use planted_bugs::Bug;
 
 use crate::Reception;
+use crate::clock_reading::agree;
 use crate::machine::answer::downlink::{Window, has_dwell_time};
 use crate::machine::late::late_copies::LATE_MAX;
 use crate::machine::views::SessionView;
@@ -23,6 +24,9 @@ const BEACON_PERIOD_MS: u128 = 128_000;
 /// The part of a beacon period in which a forwarder sends other frames (Lora-net/sx1302_hal,
 /// jitqueue.c). It leaves out the first two slots.
 const FREE_MS: core::ops::Range<u128> = 2_170..124_950;
+
+/// The rest of a beacon period, for which a forwarder holds back a frame that has no time.
+pub(super) const BEACON_PAUSE: Duration = Duration::from_millis(5_220);
 
 /// A ping slot with its time on this node's clock.
 #[derive(Clone, Copy, Debug)]
@@ -85,6 +89,8 @@ pub(crate) struct GpsReferences {
     /// The counter and the GPS time of each gateway, at its last uplink that had both.
     latest: BTreeMap<GatewayEui, (CounterSample, GpsTime)>,
     heard: BTreeSet<GatewayEui>,
+    /// Whether the wall clocks of the members differ.
+    pub(crate) clocks_differ: bool,
 }
 
 impl GpsReferences {
@@ -116,6 +122,12 @@ impl GpsReferences {
     /// Returns whether a gateway can be sending beacons. One that was not heard yet can.
     pub(crate) fn may_send_beacons(&self, gateway: GatewayEui) -> bool {
         self.knows(gateway) || !self.heard.contains(&gateway)
+    }
+
+    /// Returns whether this node's wall clock may be wrong about when a gateway sends its beacon.
+    pub(crate) fn doubts_clock(&self, gateway: GatewayEui, now: Now) -> bool {
+        let time = self.time_of(gateway, now.instant);
+        self.clocks_differ && !time.is_some_and(|time| agree(time.to_wall(), now.wall))
     }
 
     pub(crate) fn counter_at(&self, gateway: GatewayEui, time: GpsTime) -> Option<CounterSample> {
