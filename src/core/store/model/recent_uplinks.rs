@@ -17,6 +17,8 @@ const UPLINKS_MAX: usize = 512;
 const AFTER_RESTART_MAX: u32 = 16;
 /// The best reception of a frame arrives at most so long after the first.
 const ARRIVALS_APART_MAX: Duration = Duration::from_secs(2);
+/// Two frames that arrive within this time have waited on their way, as RX1 opens after a second.
+const TOGETHER_WITHIN: Duration = Duration::from_millis(500);
 
 /// The latest accepted uplinks of a device, and its latest resets of the frame counter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -138,10 +140,29 @@ impl RecentUplinks {
         self.uplinks.iter().filter(is_equal).any(|known| {
             let from = known.received_at.min(uplink.received_at);
             let to = known.received_at.max(uplink.received_at);
-            let is_between = |one: &RecentUplink| from < one.received_at && one.received_at < to;
+            let is_between = |one: &RecentUplink| {
+                from < one.received_at
+                    && one.received_at < to
+                    && !self.was_held_up(one, uplink.f_cnt, (from, to))
+            };
             known.has_arrived_with(uplink, repeats_for)
                 || to.since(from) < repeats_for && !self.uplinks.iter().any(is_between)
         })
+    }
+
+    /// Returns whether an uplink that arrived between two copies of `f_cnt` was sent before both.
+    /// It came together with the second copy, and no restart is needed to explain its counter.
+    fn was_held_up(
+        &self,
+        one: &RecentUplink,
+        f_cnt: u32,
+        (from, to): (WallTime, WallTime),
+    ) -> bool {
+        let has_used_f_cnt = |old: &RecentUplink| old.f_cnt == one.f_cnt && old.received_at <= from;
+        one.f_cnt < f_cnt
+            && to.since(one.received_at) < TOGETHER_WITHIN
+            && one.received_at.since(from) >= TOGETHER_WITHIN
+            && !self.uplinks.iter().any(has_used_f_cnt)
     }
 
     /// Returns whether an uplink was received after `time`. One after `now` had a wrong clock.

@@ -70,6 +70,30 @@ fn a_frame_that_was_overtaken_leaves_the_windows() {
     assert_eq!(state(&log), (1, 0, 0), "a restart whose first frames nobody heard");
 }
 
+/// A stalled gateway brings uplinks 11 and 12 together. Another node has buffered 12 earlier.
+#[test]
+fn an_uplink_that_was_held_up_shows_no_restart_between_two_copies() {
+    for (is_11_used, events) in [(false, 0), (true, 1)] {
+        let (mut log, _) = moved(FEATURE_LEVEL);
+        if is_11_used {
+            log.hears(11, &[]);
+        }
+        let (session_epoch, start) = (log.session().epoch, wall(log.index.cast_signed()));
+        let mut propose = |f_cnt, after_ms, late| {
+            let received_at = start.saturating_add(clock::Duration::from_millis(after_ms));
+            let digest = Digest([u8::try_from(f_cnt).unwrap() + 100; 16]);
+            let receptions = Vec::new();
+            let one = AcceptUplink { session_epoch, received_at, late, ..uplink(f_cnt) };
+            let before = log.state.next_event();
+            log.propose(accept(AcceptUplink { digest, receptions, ..one }));
+            log.state.next_event() - before
+        };
+        propose(11, 3_000, true);
+        propose(12, 3_001, true);
+        assert_eq!(propose(12, 1_000, true).min(1), events, "{is_11_used}");
+    }
+}
+
 #[test]
 fn below_its_feature_level_a_restart_changes_and_stores_nothing() {
     let (mut log, _) = moved(Feature::AbpRestart.level_before());

@@ -87,10 +87,11 @@ async fn send<W: World>(
         let records = batch.iter().map(|(key, value)| (owned(key), owned(value))).collect();
         let step = MergeRequest::Buffered(records);
         let request = Request::Merge { cluster: context.identity.cluster, step };
-        match other.link.request(&request, REQUEST_MAX).await.map_err(|error| error.to_string())? {
-            Response::Yes => *left = rest,
-            refusal => return Err(format!("{refusal:?}")),
+        let response = other.link.request(&request, REQUEST_MAX).await;
+        if !matches!(response, Ok(Response::Yes)) {
+            return Err(format!("{response:?}"));
         }
+        *left = rest;
     }
     Ok(())
 }
