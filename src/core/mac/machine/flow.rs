@@ -165,6 +165,12 @@ pub(crate) struct JoinBody {
     pub(super) local_at: Option<Instant>,
     /// The join-accept that waits for the disk, and the window to try first.
     pub(super) local_accept: Option<(Bytes, u8)>,
+    /// Whether RX1 is tried only if no gateway takes the join-accept for RX2.
+    pub(super) prefers_rx2: bool,
+    /// Copies that have missed the deduplication window, and whose gateways have not been asked.
+    pub(super) late_copies: Vec<RxInfo>,
+    /// Whether the join-accept has failed before, and has waited for such copies.
+    pub(super) has_waited: bool,
 }
 
 /// The current stage in the processing of a frame.
@@ -190,7 +196,8 @@ pub(crate) enum Stage {
     Buffered { request: RequestId, is_last_call: bool },
     /// The cluster has accepted the frame. The node delays its response briefly, to give
     /// applications time to queue a downlink. If the application queues a downlink during the
-    /// pause, the node can send it in response to the same uplink.
+    /// pause, the node can send it in response to the same uplink. A join-accept that no gateway
+    /// has taken waits here for late copies of its request.
     Waiting,
     /// The node has asked the cluster to choose the downlink's contents and is waiting for the
     /// result. `again`: if true, the node resubmits its Raft proposal when `Flow::deadline` passes.

@@ -276,6 +276,9 @@ impl Mac {
                     flow.deadline = now.instant + PATH_POLL;
                 }
                 Stage::Collecting => self.close_window(now, devices, &mut flow),
+                Stage::Waiting if matches!(flow.body, Body::Join(_)) => {
+                    self.try_late_paths(now, devices, &mut flow);
+                }
                 Stage::Waiting => self.respond(now, devices, &mut flow),
                 Stage::Committing { request, again, until, may_buffer: true } => {
                     if !self.buffer_uplink(now, devices, &mut flow, request, !again) {

@@ -266,7 +266,7 @@ impl Mac {
     pub(super) fn leave_unanswered(&mut self, now: Now, flow: &mut Flow, why: NotSent) {
         self.not_sent(now, flow.key.dev_eui(), why);
         flow.trace.answer = Some(AnswerTrace::failed(FrameOutcome::NotSent(why)));
-        self.done(now, flow);
+        self.end_answered(now, flow);
     }
 
     /// Ends a frame that the cluster has not committed in time.

@@ -95,12 +95,14 @@ impl LocalRecords {
         unknown
     }
 
+    /// Returns whether all uplinks among the records are on disk or in the log.
     pub(crate) fn keep_copies(
         &self,
         cx: &mut Context,
         now: Now,
         records: impl Iterator<Item = (Bytes, Bytes)>,
-    ) {
+    ) -> bool {
+        let mut are_stored = true;
         for (key, value) in records {
             let record = read(&key, &value);
             if let LocalRecord::Join(local) = record {
@@ -108,9 +110,10 @@ impl LocalRecords {
             } else if let LocalRecord::Frame(keeper, frame) = record
                 && accepted_name(cx, &frame).is_none()
             {
-                cx.mac.handle_replica(now, keeper, frame);
+                are_stored &= cx.mac.handle_replica(now, keeper, frame).is_some();
             }
         }
+        are_stored
     }
 
     fn key_of(&self, name: &FrameId) -> Vec<u8> {

@@ -190,14 +190,11 @@ impl Node {
         self.local_records.restore(&mut self.cx, now, cluster, records)
     }
 
-    /// Keeps second copies of the joins and uplinks among another node's records. Returns false
-    /// if this node is starting or stopping, and takes none.
+    /// Keeps second copies of the joins and uplinks among another node's records. Returns whether
+    /// all uplinks are on disk or in the log. A node that is starting or stopping takes none.
     pub fn keep_copies(&mut self, now: Now, records: impl Iterator<Item = (Bytes, Bytes)>) -> bool {
-        let is_serving = self.cx.phase == Phase::Serving;
-        if is_serving {
-            self.local_records.keep_copies(&mut self.cx, now, records);
-        }
-        is_serving
+        self.cx.phase == Phase::Serving
+            && self.local_records.keep_copies(&mut self.cx, now, records)
     }
 
     /// Counts records and counts that the history's task had no room for.

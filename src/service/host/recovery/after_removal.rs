@@ -23,13 +23,21 @@ use crate::peer::rpc::MemberContext;
 /// The member handles one request in one turn of its event loop.
 const RECORDS_PER_REQUEST: usize = 128;
 const REQUEST_MAX: Duration = Duration::from_secs(5);
+/// The member waits two seconds for its disk, and then lets the next member try.
+const DISK_POLL: Duration = Duration::from_millis(20);
+const DISK_POLLS: u32 = 100;
 /// The node exits after this time, whatever is left.
 const HAND_OVER_MAX: Duration = Duration::from_secs(20);
 
 /// Sends the buffered records to the first member that takes them, and logs the outcome.
 pub(crate) async fn hand_over<W: World>(peers: &Peers<W>, context: &MemberContext<W>) {
     let prefix = [BUFFERED, &context.identity.cluster.0].concat();
-    let mut records = context.disk.database().local_records(&prefix).unwrap_or_default();
+    let mut records = match context.disk.database().local_records(&prefix) {
+        Ok(records) => records,
+        Err(error) => {
+            return tracing::error!(%error, "the buffered joins and uplinks cannot be read");
+        }
+    };
     // A downlink that has waited so long must not surprise a device.
     records.retain(|(key, value)| node::buffered_queue(key, value).is_none());
     if records.is_empty() {
@@ -96,7 +104,8 @@ async fn send<W: World>(
     Ok(())
 }
 
-/// Keeps the records that a removed node sends. That needs no quorum.
+/// Keeps the records that a removed node sends, and agrees once its uplinks are on disk. That needs
+/// no quorum.
 pub(crate) async fn receive<W: World>(
     context: &MemberContext<W>,
     records: Vec<(ByteVec, ByteVec)>,
@@ -108,7 +117,14 @@ pub(crate) async fn receive<W: World>(
         return Err(Rejection::Because("it has no disk".to_owned()));
     }
     let shared = |bytes: ByteVec| Bytes::from(Vec::from(bytes));
-    let records = records.into_iter().map(move |(key, value)| (shared(key), shared(value)));
-    let kept = context.with_node(move |node, now| node.keep_copies(now, records)).await;
-    kept.filter(|is_kept| *is_kept).map(|_| Response::Yes).ok_or(Rejection::NotReady)
+    let records: Vec<_> =
+        records.into_iter().map(|(key, value)| (shared(key), shared(value))).collect();
+    for _ in 0..DISK_POLLS {
+        let records = records.clone().into_iter();
+        if context.with_node(move |node, now| node.keep_copies(now, records)).await == Some(true) {
+            return Ok(Response::Yes);
+        }
+        W::Runtime::sleep(DISK_POLL).await;
+    }
+    Err(Rejection::Because("it does not serve, its buffer is full or its disk is slow".to_owned()))
 }

@@ -16,7 +16,7 @@ use rand_chacha::rand_core::Rng as _;
 use super::local_join::local_join_time;
 use crate::machine::Mac;
 use crate::machine::answer::downlink::{data_windows, join_windows};
-use crate::machine::effect::{Effect, FrameOutcome};
+use crate::machine::effect::{Effect, FrameOutcome, NotSent};
 use crate::machine::error::UplinkError;
 use crate::machine::flow::{Body, Flow, FlowKey, Pending, Stage};
 use crate::machine::receive::verify::region_of;
@@ -200,11 +200,33 @@ impl Mac {
         flow: &mut Flow,
         first_window: u8,
     ) {
-        let dev_eui = flow.key.dev_eui();
-        let Body::Join(body) = &flow.body else { return };
-        let Some(join) = &body.join else { return };
+        let Body::Join(body) = &mut flow.body else { return };
+        body.prefers_rx2 = first_window == 2;
+        let Some(dev_addr) = body.join.as_ref().map(|join| join.dev_addr) else { return };
+        let Some(outgoing) = self.join_accept_frame(now, devices, flow, 0) else { return };
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
-        let joined = FrameOutcome::Joined { dev_addr: join.dev_addr };
+        let joined = FrameOutcome::Joined { dev_addr };
+        self.recent.note_flow(flow);
+        flow.trace.decide(now, &joined);
+        self.report_frame(now, flow.key.dev_eui(), best, joined);
+        self.effects.push_back(flow.accepted_after(now.instant));
+        self.send_response(now, flow, outgoing);
+    }
+
+    /// Adds the late copies to the others, and finds the gateways and windows for the join-accept.
+    ///
+    /// * `tried`: the number of copies whose gateways have failed already.
+    pub(super) fn join_accept_frame(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        tried: usize,
+    ) -> Option<Result<Outgoing, NotSent>> {
+        let dev_eui = flow.key.dev_eui();
+        let Body::Join(body) = &mut flow.body else { return None };
+        flow.copies.append(&mut body.late_copies);
+        let join = body.join.as_ref()?;
         let windows = match devices.current_session(dev_eui).filter(|_| join.rejoin.is_some()) {
             // The device is still in its session. Only the delays are those of a join.
             Some(view) => {
@@ -222,24 +244,20 @@ impl Mac {
             None => join_windows(flow.region, flow.frequency_hz, body.dr),
         };
         let (delay, bytes) = (self.config.gateway_delay, body.join_accept.clone());
-        let mut outgoing =
-            candidates(devices, &flow.copies, &windows, delay, (bytes.len(), Some(now.instant)))
-                .map(|candidates| Outgoing {
-                    dev_eui,
-                    dev_addr: None,
-                    bytes,
-                    counter: None,
-                    priority: Priority::JoinAccept,
-                    candidates,
-                });
-        if let (Ok(outgoing), 2) = (&mut outgoing, first_window) {
-            outgoing.candidates.make_contiguous().sort_by_key(|one| one.window.number != 2);
+        let copies = flow.copies.get(tried..)?;
+        let size = (bytes.len(), Some(now.instant));
+        let mut found = candidates(devices, copies, &windows, delay, size);
+        if let (Ok(candidates), true) = (&mut found, body.prefers_rx2) {
+            candidates.make_contiguous().sort_by_key(|one| one.window.number != 2);
         }
-        self.recent.note_flow(flow);
-        flow.trace.decide(now, &joined);
-        self.report_frame(now, dev_eui, best, joined);
-        self.effects.push_back(flow.accepted_after(now.instant));
-        self.send_response(now, flow, outgoing);
+        Some(found.map(|candidates| Outgoing {
+            dev_eui,
+            dev_addr: None,
+            bytes,
+            counter: None,
+            priority: Priority::JoinAccept,
+            candidates,
+        }))
     }
 }
 

@@ -142,6 +142,10 @@ impl Mac {
             (body.join, body.join_accept) = (Some(join.clone()), join_accept);
             self.send_join_accept(now, devices, &mut flow, first_window);
             is_sent = matches!(flow.stage, Stage::Sending);
+            // The join is forgotten, so no later copy may get its join-accept.
+            if matches!(flow.stage, Stage::Waiting) {
+                self.done(now, &mut flow);
+            }
         }
         self.flows.put(id, flow);
         is_sent

@@ -2,5 +2,6 @@
 
 pub(super) mod dev_addr;
 mod join;
+mod late_paths;
 mod local_join;
 pub(super) mod rejoin;

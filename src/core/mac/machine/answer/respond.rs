@@ -423,7 +423,7 @@ impl Mac {
                 body.withheld = withheld;
                 (flow.stage, flow.deadline) = (Stage::Waiting, now.instant);
             }
-            Body::Data(_) | Body::Join(_) => self.done(now, flow),
+            Body::Data(_) | Body::Join(_) => self.end_answered(now, flow),
         }
     }
 

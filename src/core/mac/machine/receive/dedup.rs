@@ -36,7 +36,7 @@ impl RxInfo {
         strength(self.reception.known_rssi_dbm(), self.reception.known_snr_ddb())
     }
 
-    fn is_on_channel_of(&self, other: &Self) -> bool {
+    pub(crate) fn is_on_channel_of(&self, other: &Self) -> bool {
         is_one_channel(self.frequency_hz, other.frequency_hz)
             && same_rate(self.modulation, other.modulation)
     }

@@ -87,6 +87,7 @@ impl Mac {
             && let Some(flow) = self.flows.of_frame(&rx.phy_payload)
         {
             check_gateway(devices, rx.gateway, flow.key.dev_eui())?;
+            flow.keep_late_path(devices, &copy);
             let owner = flow.add_copy(copy);
             self.forward_copy(owner, &rx);
             return Ok(());

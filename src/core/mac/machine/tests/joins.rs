@@ -7,7 +7,7 @@ use lorawan::{
 };
 
 use super::super::{Effect, FrameOutcome, LocalJoinView, LogCode, NotSent};
-use super::world::{GATEWAY, World};
+use super::world::{GATEWAY, SECOND, World};
 use crate::fixtures::{DEV_EUI, bytes, lora};
 use crate::{JoinReply, MacVersion, SessionEpoch, SessionKeys, UplinkError};
 
@@ -39,6 +39,31 @@ fn read(hex: &str) -> JoinAccept {
     let accept = accept.decrypt(&key);
     assert!(accept.verify_1_0(&key));
     accept.fields().unwrap()
+}
+
+#[test]
+fn a_refused_join_accept_goes_to_a_gateway_whose_copy_was_late() {
+    let mut world = World::new("EU868");
+    world.state.gateways.insert(SECOND, true);
+    world.acks.extend([Some(TxStatus::CollisionPacket); 2]);
+    hear(&mut world, 1_000, &request(1)).unwrap();
+    world.hear(1_600, SECOND, 0, (868_100_000, lora(7, 125)), &request(1)).unwrap();
+    world.run_to(9_000);
+    let sent = world.downlinks();
+    let gateways: Vec<_> = sent.iter().map(|(_, gateway, _)| *gateway).collect();
+    assert_eq!(gateways, [GATEWAY, GATEWAY, SECOND]);
+    assert_eq!(sent[2].2, sent[0].2, "the same join-accept");
+    assert_eq!(world.seen.joins.len(), 1);
+}
+
+#[test]
+fn a_late_copy_of_an_answered_join_request_gets_no_second_join_accept() {
+    let mut world = World::new("EU868");
+    world.state.gateways.insert(SECOND, true);
+    hear(&mut world, 1_000, &request(1)).unwrap();
+    world.hear(1_600, SECOND, 0, (868_100_000, lora(7, 125)), &request(1)).unwrap();
+    world.run_to(9_000);
+    assert_eq!(world.downlinks().len(), 1);
 }
 
 #[test]
