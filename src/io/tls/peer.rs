@@ -137,8 +137,8 @@ impl PeerTls {
                 let flaw = self.reload(files);
                 if flaw.is_none() {
                     loaded = Some(now);
-                    let certificate = self.expiry().map(tracing::field::display);
-                    tracing::info!(certificate, "new links between nodes use TLS");
+                    let expiry = self.expiry().map(|text| format!("; the certificate {text}"));
+                    tracing::info!("new links between nodes use TLS{}", expiry.unwrap_or_default());
                 } else if flaw != logged_flaw {
                     let reason = flaw.as_deref();
                     tracing::warn!(reason, "the changed TLS files for other nodes are not used");

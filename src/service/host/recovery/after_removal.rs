@@ -26,8 +26,10 @@ const REQUEST_MAX: Duration = Duration::from_secs(5);
 /// The member waits two seconds for its disk, and then lets the next member try.
 const DISK_POLL: Duration = Duration::from_millis(20);
 const DISK_POLLS: u32 = 100;
-/// The node exits after this time, whatever is left.
-const HAND_OVER_MAX: Duration = Duration::from_secs(20);
+/// The node exits after this time, whatever is left. Its systemd unit gives a stop 60 s.
+const HAND_OVER_MAX: Duration = Duration::from_secs(45);
+/// A link that has just come back after a partition often breaks again.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Sends the buffered records to the first member that takes them, and logs the outcome.
 pub(crate) async fn hand_over<W: World>(peers: &Peers<W>, context: &MemberContext<W>) {
@@ -47,13 +49,10 @@ pub(crate) async fn hand_over<W: World>(peers: &Peers<W>, context: &MemberContex
     records.sort_by_cached_key(|(key, value)| node::buffered_join(key, value).is_none());
     let mut left = &records[..];
     let try_all = async {
-        for member in other_members(peers, context).await {
-            if let Err(why) = send(peers, context, &member, &mut left).await {
-                tracing::debug!(member = member.name, why, "it takes no buffered frames");
-            }
-            if left.is_empty() {
-                break;
-            }
+        for member in other_members(peers, context).await.iter().cycle() {
+            let Err(why) = send(peers, context, member, &mut left).await else { break };
+            tracing::debug!(member = member.name, why, "it takes no buffered frames");
+            W::Runtime::sleep(RETRY_AFTER).await;
         }
     };
     let _ = W::Runtime::timeout(HAND_OVER_MAX, try_all).await;
@@ -61,7 +60,12 @@ pub(crate) async fn hand_over<W: World>(peers: &Peers<W>, context: &MemberContex
     if left == 0 {
         tracing::info!(taken, "the cluster has taken this node's buffered joins and uplinks");
     } else {
-        tracing::warn!(taken, left, "no member takes the rest of the buffered joins and uplinks");
+        tracing::warn!(
+            taken,
+            left,
+            "no member takes the rest of the buffered joins and uplinks: start this node and run \
+             `tern cluster join`, or they are lost"
+        );
     }
 }
 

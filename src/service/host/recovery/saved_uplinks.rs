@@ -23,8 +23,8 @@ pub fn export_uplinks<W: World>(world: &W, disk: &W::Disk) -> Result<(), Bootstr
     }
     tracing::warn!(
         frames = frames.len(),
-        "frames wait in this storage: keep it; they become events when this node has joined its \
-         cluster again"
+        "frames or local downlinks wait in this storage: keep it; those that the cluster does not \
+         have yet become events when this node has joined it again"
     );
     let owned = |bytes: &Bytes| ByteVec::from(bytes.to_vec());
     let frames: Vec<_> = frames.iter().map(|(key, value)| (owned(key), owned(value))).collect();

@@ -450,8 +450,8 @@ fn recover(
 
 /// The warning that is printed after an unreachable node has been removed from the cluster.
 const MAY_HAVE_FRAMES: &str = "that node was not reached. It may have acknowledged readings that \
-     no other node has. Before you erase its disk, start it and let it join the cluster again: \
-     the readings then become events";
+     no other node has, and have answered joins and taken downlinks. Before you erase its disk, \
+     start it and let it join the cluster again: all of these then become events";
 
 fn remove(node: &str, client: &Client, out: &Printer) -> Result<(), CliError> {
     let before = client.call(ops::GetCluster)?;
