@@ -47,6 +47,7 @@ mod targets;
 mod unset_clock;
 mod upgrade;
 mod vacancy;
+mod values;
 mod wire;
 
 use std::path::PathBuf;

@@ -185,7 +185,7 @@ fn many_silent_devices_are_one_alert_and_two_log_entries() {
     site.send(120);
     let entries = site.node.log.len();
     site.pass(600);
-    assert_eq!(site.subjects(), ["Silent devices of tern: 120"]);
+    assert_eq!(site.subjects(), ["120 devices of tern are silent"]);
     let is_alert = |command: &Command| {
         matches!(command, Command::RecordAlerts(_) | Command::RecordAlertDelivery(..))
     };
@@ -194,7 +194,7 @@ fn many_silent_devices_are_one_alert_and_two_log_entries() {
     site.send(118);
     site.pass(60);
     let two = "2 raised, 0 cleared. Device device 118 is silent";
-    assert_eq!(site.subjects(), ["All clear: Silent devices of tern: 120", two]);
+    assert_eq!(site.subjects(), ["All clear: 120 devices of tern are silent", two]);
 }
 
 #[test]

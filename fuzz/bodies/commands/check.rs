@@ -325,6 +325,7 @@ fn identity(device: &Device) -> impl PartialEq {
         replaced_sessions: None,
         local_joins: None,
         local_queues: None,
+        values: None,
         last_epoch: SessionEpoch(0),
         queue: Vec::new(),
         status: None,

@@ -193,6 +193,7 @@ fn application(name: &str, value: &str) -> Application {
         name: name.to_owned(),
         description: value.to_owned(),
         tenant_id: TENANT.to_owned(),
+        thresholds: None,
         tags: tags(value),
     }
 }

@@ -4,6 +4,7 @@
 pub mod command_down;
 pub mod delivery;
 pub mod event_json;
+pub mod home_assistant;
 pub mod http_request;
 pub mod influxdb;
 mod line_protocol;

@@ -93,6 +93,9 @@ pub struct Target {
     pub timeout_s: u32,
     /// Whether events have only the fields that ChirpStack's have.
     pub is_strict: bool,
+    /// Whether a broker gets the messages of [`crate::home_assistant`] in place of events. `topic`
+    /// is then the discovery prefix.
+    pub is_home_assistant: bool,
 }
 
 impl core::fmt::Debug for Target {
@@ -112,6 +115,9 @@ impl Target {
             ("encoding", self.is_protobuf, kind == Kind::Http || kind.is_broker()),
             ("topic", !self.topic.is_empty(), kind.is_broker()),
             ("commandTopic", !self.command_topic.is_empty(), kind == Kind::Mqtt),
+            ("isHomeAssistant", self.is_home_assistant, kind == Kind::Mqtt),
+            ("encoding", self.is_protobuf, !self.is_home_assistant),
+            ("isStrict", self.is_strict, !self.is_home_assistant),
         ] {
             if is_set && !is_used {
                 return Err((field, "this kind of integration has no use for it".into()));
@@ -215,6 +221,7 @@ impl Target {
     pub fn has_place_of(&self, other: &Self) -> bool {
         (self.kind, &self.url, &self.topic, &self.command_topic)
             == (other.kind, &other.url, &other.topic, &other.command_topic)
+            && self.is_home_assistant == other.is_home_assistant
     }
 
     /// Seals the target of the integration `id`.
@@ -228,7 +235,9 @@ impl Target {
     }
 
     const fn event_kinds(&self) -> &'static [&'static str] {
-        if matches!(self.kind, Kind::InfluxDb | Kind::ThingsBoard) {
+        if self.is_home_assistant {
+            &["up"]
+        } else if matches!(self.kind, Kind::InfluxDb | Kind::ThingsBoard) {
             &["up", "status"]
         } else {
             &EVENT_KINDS
@@ -238,6 +247,7 @@ impl Target {
     /// Returns whether both get the same events in the same form.
     pub(crate) fn takes_events_of(&self, other: &Self) -> bool {
         (self.kind, &self.events, self.is_strict) == (other.kind, &other.events, other.is_strict)
+            && self.is_home_assistant == other.is_home_assistant
     }
 
     /// Returns whether events of this kind are delivered.

@@ -5,8 +5,8 @@
 use lorawan::DevEui;
 use store::{EventRecord, Id};
 
-use crate::event_json;
 use crate::target::{Kind, Target};
+use crate::{event_json, home_assistant};
 
 const EVENTS: &str = "application/{{application_id}}/device/{{dev_eui}}/event/{{event}}";
 const COMMANDS: &str = "application/{{application_id}}/device/{{dev_eui}}/command/{{command}}";
@@ -41,6 +41,9 @@ pub fn of_event(target: &Target, record: &EventRecord) -> String {
 pub fn command_filter(target: &Target, application: Id) -> Option<String> {
     let template = match target.command_topic.as_str() {
         "off" => return None,
+        "" if target.is_home_assistant => {
+            return Some(format!("{}/+/down", home_assistant::base_topic(target, application)));
+        }
         "" => COMMANDS,
         own => own,
     };
@@ -58,6 +61,14 @@ pub(crate) fn check(target: &Target) -> Result<(), (&'static str, String)> {
         let is_special = |letter: char| letter.is_control() || "{}#+$".contains(letter);
         text.len() <= BYTES_MAX && !text.contains(is_special)
     };
+    if target.is_home_assistant {
+        if !is_plain(&target.topic) || target.topic.ends_with('/') {
+            return Err(("topic", "the discovery prefix, like homeassistant".into()));
+        }
+        let is_known = matches!(target.command_topic.as_str(), "" | "off");
+        let why = "empty, or `off` for no buttons in Home Assistant";
+        return if is_known { Ok(()) } else { Err(("commandTopic", why.into())) };
+    }
     let events = of_parts(target, Default::default(), "status");
     if !is_plain(&events) {
         let why =

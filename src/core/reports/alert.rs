@@ -43,6 +43,8 @@ pub enum AlertKind {
     CodecFailing,
     /// A member has dropped frames in the last ten minutes.
     FramesDropped,
+    /// A decoded value of a device has passed a threshold of its application.
+    ValueOutOfRange,
 }
 
 /// How urgent an alert is.

@@ -6,7 +6,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::AlertSeverity;
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, crate::AlertKind); 16] = [
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 17] = [
     (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", crate::AlertKind::Disk),
@@ -27,6 +27,7 @@ pub const KINDS: [(AlertKind, &str, crate::AlertKind); 16] = [
     ),
     (AlertKind::CodecFailing, "codec_failing", crate::AlertKind::CodecFailing),
     (AlertKind::FramesDropped, "frames_dropped", crate::AlertKind::FramesDropped),
+    (AlertKind::ValueOutOfRange, "value_out_of_range", crate::AlertKind::ValueOutOfRange),
 ];
 
 /// Returns the name of a kind, like `gateway_silent`.
@@ -79,38 +80,54 @@ fn subject_of(key: &AlertKey) -> (crate::AlertSubject, String) {
     }
 }
 
-/// Replaces all that could end a line, so that a name cannot add a header to an e-mail.
+/// Replaces all that could end a line, so that a name cannot add a header to an e-mail. Removes the
+/// controls that would change the direction of the text behind a name (Unicode UAX #9).
 pub fn one_line(text: &str) -> String {
     let breaks = |letter: char| letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}');
-    text.chars().map(|letter| if breaks(letter) { ' ' } else { letter }).collect()
+    let turns = |letter: &char| matches!(letter, '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}');
+    let kept = text.chars().filter(|letter| !turns(letter));
+    kept.map(|letter| if breaks(letter) { ' ' } else { letter }).collect()
 }
 
 fn title_of(alert: &Alert) -> String {
     let (name, count) = (&alert.name, alert.count);
+    // The count and the tenant, with the noun before them and the verb behind them.
+    let some = |noun: &str, [one, many]: [&str; 2]| match count {
+        1 => format!("1 {noun} of {name} {one}"),
+        _ => format!("{count} {noun}s of {name} {many}"),
+    };
     match (alert.key.kind, alert.key.subject == AlertSubject::Group) {
         (AlertKind::NoMajority, _) => format!("Node {name} has no majority"),
         (AlertKind::MemberDown, _) => format!("Member {name} is down"),
         (AlertKind::Disk, _) => format!("The disk of {name} is running full"),
         (AlertKind::Overloaded, _) => format!("Member {name} is overloaded and drops frames"),
         (AlertKind::FramesDropped, _) => format!("Member {name} has dropped frames"),
-        (AlertKind::CodecFailing, _) => format!("Codecs of {name} that keep failing: {count}"),
+        (AlertKind::CodecFailing, _) => some("codec", ["keeps failing", "keep failing"]),
         (AlertKind::Clock, _) => format!("The clock of {name} is wrong"),
         (AlertKind::Certificate, _) => format!("The certificate of {name} is near its end"),
         (AlertKind::HistoryCopies, _) => "The history has too few copies".to_owned(),
-        (AlertKind::IntegrationBehind, _) => format!("Integrations of {name} that wait: {count}"),
+        (AlertKind::IntegrationBehind, _) => some("integration", ["cannot deliver"; 2]),
         (AlertKind::IntegrationSetAside, _) => {
-            format!("Integrations of {name} that have set events aside: {count}")
+            some("integration", ["has set events aside", "have set events aside"])
         }
         (AlertKind::GatewaySilent, false) => format!("Gateway {name} is silent"),
         (AlertKind::GatewayAirtime, false) => format!("Gateway {name} is out of air time"),
         (AlertKind::DeviceSilent, false) => format!("Device {name} is silent"),
         (AlertKind::BatteryLow, false) => format!("The battery of {name} is low"),
         (AlertKind::JoinsRefused, false) => format!("The joins of {name} are refused"),
-        (AlertKind::GatewaySilent, true) => format!("Silent gateways of {name}: {count}"),
-        (AlertKind::GatewayAirtime, true) => format!("Gateways of {name} out of air time: {count}"),
-        (AlertKind::DeviceSilent, true) => format!("Silent devices of {name}: {count}"),
-        (AlertKind::BatteryLow, true) => format!("Low batteries of {name}: {count}"),
-        (AlertKind::JoinsRefused, true) => format!("Devices of {name} that cannot join: {count}"),
+        (AlertKind::GatewaySilent, true) => some("gateway", ["is silent", "are silent"]),
+        (AlertKind::GatewayAirtime, true) => {
+            some("gateway", ["is out of air time", "are out of air time"])
+        }
+        (AlertKind::DeviceSilent, true) => some("device", ["is silent", "are silent"]),
+        (AlertKind::BatteryLow, true) => {
+            some("device", ["has a low battery", "have a low battery"])
+        }
+        (AlertKind::JoinsRefused, true) => some("device", ["cannot join"; 2]),
+        (AlertKind::ValueOutOfRange, false) => format!("A value of {name} is out of range"),
+        (AlertKind::ValueOutOfRange, true) => {
+            some("device", ["has a value out of range", "have a value out of range"])
+        }
     }
 }
 
@@ -138,6 +155,11 @@ pub fn describe(alert: &Alert, ended_at: Option<WallTime>) -> crate::Alert {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_cannot_end_or_turn_its_line() {
+        assert_eq!(one_line("a\r\nb\u{202E}c\u{2067}d"), "a  bcd");
+    }
 
     #[test]
     fn a_kind_has_one_name() {

@@ -19,6 +19,7 @@ mod member;
 mod member_report;
 pub mod metrics;
 mod node;
+pub mod position;
 pub mod question;
 pub mod schema;
 mod traffic;

@@ -192,6 +192,12 @@ features! {
         UnsetClock: "withholding AppTimeAns while the server's clock is not set",
         /// The command `SetTimeForward`, and [`crate::Lifetime`].
         ClockSteps: "expiry intervals and firmware updates that outlast a step of the clock",
+        /// [`crate::model::LatestValues`], units, thresholds and their alert.
+        LatestValues: "the latest values of devices, their units and their thresholds",
+        /// [`crate::model::SavedDownlink`].
+        SavedDownlinks: "downlinks that are saved in a device profile",
+        /// An older node would publish plain events to such a target.
+        HomeAssistant: "discovery by Home Assistant",
     }
 }
 

@@ -4,8 +4,9 @@
 //! during a failover, and the node that takes over ends the old one's connection. A downlink is
 //! acknowledged when it is in the device's queue.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -14,12 +15,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use host::integrations::{Batch, Downlink, DownlinkSink, TargetClient};
 use integration::delivery::{Cause, Outcome};
-use integration::topic;
+use integration::{home_assistant, topic};
 use mqtt::{
     Client, ClientConfig, ClientEvent, Delivery, Publish, Qos, ReasonCode, TopicName, Version,
 };
-use store::EventRecord;
 use store::integrations::Integration;
+use store::{Event, EventRecord, State};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, oneshot};
 
@@ -32,12 +33,15 @@ const SESSION_EXPIRY_S: u32 = 86_400;
 const DOWNLINKS_MAX: usize = 256;
 
 type Publication = (Publish, oneshot::Sender<Outcome>);
+/// By its topic, the hash of each discovery message that the broker has taken in this connection.
+type Announced = Arc<Mutex<BTreeMap<String, u64>>>;
 
 pub(crate) struct Mqtt {
     server: Server,
     /// The events of the requests that are under way.
     publications: mpsc::UnboundedSender<Publication>,
     error: Arc<Mutex<Option<String>>>,
+    announced: Announced,
     _task: OwnTask,
 }
 
@@ -50,6 +54,7 @@ struct Link {
     publications: mpsc::UnboundedReceiver<Publication>,
     unacknowledged: VecDeque<Publication>,
     error: Arc<Mutex<Option<String>>>,
+    announced: Announced,
     began: tokio::time::Instant,
     /// What the broker's CONNACK allows.
     packet_bytes_max: usize,
@@ -83,6 +88,7 @@ impl Mqtt {
         }
         let commands = topic::command_filter(&server.target, one.application_id).zip(downlinks);
         let ((to, publications), error) = (mpsc::unbounded_channel(), Arc::default());
+        let announced = Announced::default();
         let link = Link {
             server: server.clone(),
             config: if commands.is_some() { config.persistent(SESSION_EXPIRY_S) } else { config },
@@ -90,37 +96,89 @@ impl Mqtt {
             publications,
             unacknowledged: VecDeque::new(),
             error: Arc::clone(&error),
+            announced: Arc::clone(&announced),
             began: tokio::time::Instant::now(),
             packet_bytes_max: usize::MAX,
             qos: Qos::AtLeastOnce,
         };
-        Self { server, publications: to, error, _task: OwnTask(tokio::spawn(link.run())) }
+        Self {
+            server,
+            publications: to,
+            error,
+            announced,
+            _task: OwnTask(tokio::spawn(link.run())),
+        }
     }
 
-    fn publish(&self, record: &EventRecord) -> Result<oneshot::Receiver<Outcome>, Outcome> {
-        let name = TopicName::parse(&topic::of_event(&self.server.target, record));
-        let name = name.map_err(|error| Cause::Refused.because(error.to_string()))?;
-        let mut publish = Publish::new(name, self.server.payload(record)?);
-        publish.properties.user.push(("id".to_owned(), record.id.to_string()));
+    /// Queues the message at once, so that messages keep the order of the calls.
+    ///
+    /// * `id`: tells its acknowledgement from those of other messages.
+    fn publish(
+        &self,
+        (topic, payload): (&str, Result<Vec<u8>, Outcome>),
+        id: String,
+        retain: bool,
+    ) -> BoxFuture<'static, Outcome> {
         let (to, acknowledged) = oneshot::channel();
-        self.publications.send((publish, to)).ok();
-        Ok(acknowledged)
+        let name = TopicName::parse(topic).map_err(|why| Cause::Refused.because(why.to_string()));
+        match name.and_then(|name| Ok(Publish { retain, ..Publish::new(name, payload?) })) {
+            Ok(mut publish) => {
+                publish.properties.user.push(("id".to_owned(), id));
+                self.publications.send((publish, to)).ok();
+            }
+            Err(outcome) => _ = to.send(outcome),
+        }
+        let ended = |_| Cause::Unavailable.because("the connection has ended");
+        acknowledged.map(move |outcome| outcome.unwrap_or_else(ended)).boxed()
+    }
+
+    fn publish_event(&self, state: &State, record: &EventRecord) -> BoxFuture<'static, Outcome> {
+        let target = &self.server.target;
+        let topic = match (target.is_home_assistant, &record.event) {
+            (true, Event::Up(_)) => return self.publish_values(state, record),
+            (true, _) => home_assistant::test_topic(target, record),
+            (false, _) => topic::of_event(target, record),
+        };
+        let payload = self.server.payload(record);
+        self.publish((&topic, payload), record.id.to_string(), false)
+    }
+
+    /// The event is delivered when the broker has taken all its messages.
+    fn publish_values(&self, state: &State, record: &EventRecord) -> BoxFuture<'static, Outcome> {
+        let update = home_assistant::update(&self.server.target, state, record);
+        let described = update.discovery.as_ref().map(|message| {
+            let mut hasher = DefaultHasher::new();
+            message.payload.hash(&mut hasher);
+            (message.topic.clone(), hasher.finish())
+        });
+        let announced = Arc::clone(&self.announced);
+        let is_new = described.as_ref().is_some_and(|(topic, hash)| {
+            let mut known = announced.lock().unwrap_or_else(PoisonError::into_inner);
+            // Until the broker has taken the new one, it is not known which one it retains.
+            let is_new = known.get(topic) != Some(hash);
+            if is_new {
+                known.remove(topic);
+            }
+            is_new
+        });
+        let messages = update.discovery.filter(|_| is_new).into_iter().chain(update.states);
+        let sent = messages.enumerate().map(|(number, message)| {
+            let id = format!("{}.{number}", record.id);
+            self.publish((&message.topic, Ok(message.payload.into_bytes())), id, true)
+        });
+        let finish = move |outcomes: Vec<Outcome>| {
+            let failure = outcomes.into_iter().find(|one| *one != Outcome::Delivered);
+            let taken = described.filter(|_| is_new && failure.is_none());
+            announced.lock().unwrap_or_else(PoisonError::into_inner).extend(taken);
+            failure.unwrap_or(Outcome::Delivered)
+        };
+        join_all(sent).map(finish).boxed()
     }
 }
 
 impl TargetClient for Mqtt {
     fn send<'a>(&'a self, batch: Batch<'a>) -> BoxFuture<'a, Vec<Outcome>> {
-        let outcome = |record| {
-            let published = self.publish(record);
-            async move {
-                let ended = |_| Cause::Unavailable.because("the connection has ended");
-                match published {
-                    Ok(acknowledged) => acknowledged.await.unwrap_or_else(ended),
-                    Err(outcome) => outcome,
-                }
-            }
-        };
-        join_all(batch.events.iter().map(outcome)).boxed()
+        join_all(batch.events.iter().map(|record| self.publish_event(batch.state, record))).boxed()
     }
 
     fn connection_error(&self) -> Option<String> {
@@ -215,6 +273,8 @@ impl Link {
         match event {
             ClientEvent::Connected(connack) => {
                 self.report(None);
+                // A broker that has restarted may have lost its retained messages.
+                self.announced.lock().unwrap_or_else(PoisonError::into_inner).clear();
                 let limit = connack.properties.maximum_packet_size;
                 self.packet_bytes_max = limit.map_or(usize::MAX, |bytes| bytes as usize);
                 let has_qos_1 = connack.properties.maximum_qos != Some(0);

@@ -70,6 +70,7 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     ("battery", QueryType::Text, "Only devices with `OK`, `LOW`, `EXTERNAL` or `UNKNOWN`."),
     ("ended", QueryType::Bool, "`true`: the alerts that have ended, not the open ones."),
     ("kinds", QueryType::Text, "Only alerts of these kinds, like `disk,codec_failing`."),
+    ("withValues", QueryType::Bool, "`true`: with the latest values, of up to 1,000 devices."),
     ("silentFor", QueryType::Int64, "Only devices whose last frame is this many seconds old."),
     (
         "ifUpdatedAt",

@@ -164,6 +164,31 @@ const fn whole(number: f64) -> i64 {
     number as i64
 }
 
+/// Returns the unit of a decoded value by its path, like `temperatureSensor_3`; empty for none.
+///
+/// Source: the table of data types in the description of Cayenne LPP, and its extension in
+/// ElectronicCats/CayenneLPP.
+#[must_use]
+pub fn unit(key: &str) -> &'static str {
+    match key.split('_').next().unwrap_or(key) {
+        "temperatureSensor" => "°C",
+        "humiditySensor" | "percentage" => "%",
+        "illuminanceSensor" => "lx",
+        "barometer" => "hPa",
+        "accelerometer" => "g",
+        "gyrometer" => "°/s",
+        "voltage" => "V",
+        "current" => "A",
+        "frequency" => "Hz",
+        "altitude" | "distance" => "m",
+        "concentration" => "ppm",
+        "power" => "W",
+        "energy" => "kWh",
+        "direction" => "°",
+        _ => "",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -2,7 +2,7 @@
 //! downlink. This crate has the question, the answer and Cayenne LPP. Scripts run in `javascript`.
 
 pub mod cayenne_lpp;
-mod numbers;
+mod values;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-pub use numbers::numbers;
+pub use values::{PATH_BYTES_MAX, Scalar, numbers, values};
 
 /// Maximum length of a script in bytes. The longest known one has 101 kB.
 pub const SCRIPT_BYTES_MAX: usize = 256 << 10;

@@ -30,7 +30,7 @@ use client::{CliError, Client};
 pub use rest::PageFile;
 
 use crate::account::{login, tenant};
-use crate::application::{codec, integration};
+use crate::application::{codec, integration, threshold};
 use crate::args::{erl_flags, examples, help, switches};
 use crate::cluster::{backup, cookie, db, discovery};
 use crate::device::{fleet, profile};
@@ -153,6 +153,9 @@ enum Command {
     /// Deliver the events of an application to a webhook, a database or a broker.
     #[command(subcommand)]
     Integration(integration::IntegrationCommand),
+    /// Get an alert when a decoded value is too high or too low.
+    #[command(subcommand)]
+    Threshold(threshold::ThresholdCommand),
     /// Try a payload codec.
     #[command(subcommand, after_help = codec::HELP)]
     Codec(codec::CodecCommand),
@@ -309,6 +312,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Profile(_)
         | Command::ChannelPlan(_)
         | Command::Codec(_)
+        | Command::Threshold(_)
         | Command::Integration(_)
         | Command::Migrate(_)
         | Command::Device(_)
@@ -359,6 +363,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Application(command) => application::run(command, &client, &out),
         Command::Profile(command) => profile::profile(command, &client, &out),
         Command::ChannelPlan(command) => channel_plan::run(command, &client, &out),
+        Command::Threshold(command) => threshold::run(command, &client, &out),
         Command::Integration(command) => integration::run(command, &client, &out),
         Command::Migrate(command) => return migrate::run(command, &client, &out),
         Command::Codec(command) => return codec::run(command, &client, &out),

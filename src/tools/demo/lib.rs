@@ -11,6 +11,7 @@ pub mod bench;
 pub mod cases;
 mod connection;
 pub mod embedded;
+mod farm;
 mod firmware;
 pub mod fleet;
 mod fleet_gateway;

@@ -15,6 +15,7 @@ use runtime::world::random_bytes;
 use serde_json::{Value, json};
 
 use super::DemoError;
+use super::farm;
 use super::processes::Admin;
 use super::sensor::{Quantity, Sensor};
 use crate::fleet::FleetDevice;
@@ -159,6 +160,7 @@ fn profiles(
     let create = |name: &str, change: &dyn Fn(&mut DeviceProfile)| {
         let mut one = DeviceProfile { name: format!("demo {name}"), ..profile.clone() };
         change(&mut one);
+        farm::describe(name, &mut one);
         node.create("/api/device-profiles", &json!({"deviceProfile": one})).map(|made| id(&made))
     };
     Ok(Profiles {
@@ -211,6 +213,7 @@ fn register(
         name: name.clone(),
         application_id: application.to_owned(),
         device_profile_id: profiles.of(quantity).to_owned(),
+        tags: farm::position_tags(number),
         ..Device::default()
     };
     node.create("/api/devices", &json!({"device": device}))?;

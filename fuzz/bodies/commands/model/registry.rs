@@ -168,6 +168,7 @@ fn blank(value: &Device) -> Device {
         replaced_sessions: None,
         local_joins: None,
         local_queues: None,
+        values: None,
         earlier_replies: None,
         ..value.clone()
     }

@@ -114,6 +114,8 @@ impl Script<'_> {
                 codec: None,
                 app_layer: None,
                 local_downlinks: None,
+                measurements: None,
+                saved_downlinks: None,
             },
         ))
     }
@@ -248,6 +250,7 @@ impl Script<'_> {
             replaced_sessions: None,
             local_joins: None,
             local_queues: None,
+            values: None,
             earlier_replies: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,

@@ -59,6 +59,8 @@ fn registry() -> Vec<Command> {
         codec: None,
         app_layer: None,
         local_downlinks: None,
+        measurements: None,
+        saved_downlinks: None,
     };
     let sensor = Device {
         dev_eui: device(),
@@ -87,6 +89,7 @@ fn registry() -> Vec<Command> {
         replaced_sessions: None,
         local_joins: None,
         local_queues: None,
+        values: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         codec_failures: None,

@@ -20,7 +20,7 @@ use store::{Feature, Id, State};
 
 use super::joins::JOINS_KEPT;
 use super::rules::Finding;
-use super::{Findings, View, airtime};
+use super::{Findings, View, airtime, thresholds};
 
 /// Maximum number of alerts of one kind in one tenant that are about one device or gateway.
 pub(super) const SINGLES_MAX: usize = 100;
@@ -127,6 +127,7 @@ impl Search<'_> {
             let is_silent = activity.state(device) == DeviceState::Silent;
             let is_low = battery_of(device) == BatteryState::Low;
             self.count_codec_failures(device);
+            self.values(device);
             if !is_silent && !is_low {
                 continue;
             }
@@ -150,6 +151,17 @@ impl Search<'_> {
                 self.add(key, &device.name, || format!("Its last frame came at {seen_at}."));
             }
         }
+    }
+
+    fn values(&mut self, device: &Device) -> Option<()> {
+        let state = self.state;
+        // Most devices have no threshold, and need no further lookup.
+        device.values.as_ref().and_then(|_| state.thresholds_of(device).next())?;
+        let (tenant, kind) = (state.tenant_of(device.application_id), AlertKind::ValueOutOfRange);
+        let key = AlertKey { tenant, kind, subject: AlertSubject::Device(device.dev_eui) };
+        let passed = thresholds::passed(state, device, self.now, self.alerts.get(&key).is_some())?;
+        self.add(key, &device.name, || thresholds::detail(state, device, passed));
+        Some(())
     }
 
     /// Returns how far this node's wall clock has been set forward since the node started.

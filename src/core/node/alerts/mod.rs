@@ -16,6 +16,7 @@ mod members;
 mod notification;
 mod outbox;
 mod rules;
+mod thresholds;
 
 use std::collections::BTreeMap;
 

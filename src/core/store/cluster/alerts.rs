@@ -71,6 +71,9 @@ pub enum AlertKind {
     /// A member has dropped frames. Needs [`crate::Feature::LossAlerts`].
     #[n(15)]
     FramesDropped = 15,
+    /// A decoded value has passed a threshold. Needs [`crate::Feature::LatestValues`].
+    #[n(16)]
+    ValueOutOfRange = 16,
 }
 
 impl AlertKind {

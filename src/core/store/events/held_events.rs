@@ -133,8 +133,10 @@ impl State {
         HeldEvent { mut record, decoded, .. }: HeldEvent,
         applied: &mut Applied,
     ) {
-        if matches!(decoded, Some(Decoded::Failed(_))) {
-            self.count_codec_failure(record.device.dev_eui);
+        match &decoded {
+            Some(Decoded::Object(object)) => _ = self.note_values(&record, object),
+            Some(Decoded::Failed(_)) => self.count_codec_failure(record.device.dev_eui),
+            None => {}
         }
         let mut events = EventWriter::beside(self, applied, &record);
         match (decoded, &mut record.event) {

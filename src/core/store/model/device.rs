@@ -110,6 +110,9 @@ pub struct Device {
     /// `None` unless the device has had local downlinks.
     #[n(29)]
     pub local_queues: Option<Box<super::LocalQueues>>,
+    /// `None` until an uplink is decoded. Needs [`crate::Feature::LatestValues`].
+    #[n(30)]
+    pub values: Option<Box<super::LatestValues>>,
 }
 
 /// A device's root keys, and the nonces that have been used with these keys.

@@ -9,8 +9,10 @@ mod earlier_replies;
 mod ended_sessions;
 mod gateway;
 mod gateway_credentials;
+mod latest_values;
 mod local_joins;
 mod local_queues;
+mod measurement;
 mod profile;
 mod recent_uplinks;
 mod replaced_sessions;
@@ -28,12 +30,16 @@ pub use gateway::{Gateway, GatewayPlan, GatewayReport};
 pub use gateway_credentials::{
     Credential, CredentialChange, CredentialCheck, CredentialKind, GatewayCredentials,
 };
+pub(crate) use latest_values::Reading;
+pub use latest_values::{Crossing, LatestValue, LatestValues, VALUES_MAX};
 pub use local_joins::{LocalJoin, LocalJoins};
 pub use local_queues::LocalQueues;
 pub use lorawan::Location;
 pub(crate) use mac::transition::GapHorizon;
+pub use measurement::{Measurement, Number, Threshold};
 pub use profile::{
-    AppLayerParams, DeviceModel, DeviceProfile, Package, PayloadCodec, UnusedSettings,
+    AppLayerParams, DeviceModel, DeviceProfile, Package, PayloadCodec, SavedDownlink,
+    UnusedSettings,
 };
 pub use recent_uplinks::RecentUplinks;
 pub(crate) use replaced_sessions::REPLACED_MAX;

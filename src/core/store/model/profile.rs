@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use clock::WallTime;
 use mac::MacProfile;
 use minicbor::{Decode, Encode};
 
-use super::Tags;
+use super::{Measurement, Tags};
 use crate::Id;
 
 /// The settings that devices of one kind share.
@@ -61,6 +62,56 @@ pub struct DeviceProfile {
     /// `Some(true)` if a node without a quorum takes and sends downlinks.
     #[n(14)]
     pub local_downlinks: Option<bool>,
+    /// The measurements by their keys. Needs [`crate::Feature::LatestValues`].
+    #[n(15)]
+    pub measurements: Option<BTreeMap<String, Measurement>>,
+    /// Needs [`crate::Feature::SavedDownlinks`].
+    #[n(16)]
+    pub saved_downlinks: Option<Vec<SavedDownlink>>,
+}
+
+impl DeviceProfile {
+    /// Finds a measurement, also where an earlier version has stored it.
+    pub fn measurement(&self, key: &str) -> Option<Measurement> {
+        if let Some(all) = &self.measurements {
+            return all.get(key).cloned();
+        }
+        let (name, kind) = self.unused.as_ref()?.measurements.get(key)?.clone();
+        Some(Measurement { name, kind, unit: String::new() })
+    }
+
+    /// Returns whether uplinks of this port are messages of a package, and no readings.
+    pub fn is_package_port(&self, f_port: Option<u8>) -> bool {
+        let packages = self.app_layer.iter().flat_map(|all| [all.ts003, all.ts004, all.ts005]);
+        packages.flatten().any(|package| Some(package.f_port) == f_port)
+    }
+
+    /// Returns the keys of the measurements.
+    pub fn measurement_keys(&self) -> impl Iterator<Item = &String> {
+        let earlier = self.unused.iter().flat_map(|unused| unused.measurements.keys());
+        self.measurements.iter().flat_map(BTreeMap::keys).chain(earlier)
+    }
+}
+
+/// A downlink that the devices of a profile offer as a button.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SavedDownlink {
+    /// Its label.
+    #[n(0)]
+    pub name: String,
+    /// Its FPort; 0 lets the codec choose.
+    #[n(1)]
+    pub f_port: u8,
+    /// Whether the device must acknowledge it.
+    #[n(2)]
+    pub confirmed: bool,
+    /// Its payload, unless it has an object.
+    #[n(3)]
+    #[cbor(with = "mac::cbor_bytes")]
+    pub data: Bytes,
+    /// The JSON for the codec.
+    #[n(4)]
+    pub object: Option<String>,
 }
 
 /// Turns the payloads of a profile's devices into values, and commands into payloads.
@@ -94,8 +145,8 @@ pub struct UnusedSettings {
     /// ChirpStack's setting `allowRoaming`.
     #[n(3)]
     pub allow_roaming: bool,
-    /// `measurements`: the name and the kind of each measurement. The map key is the identifier of
-    /// the measurement.
+    /// The name and the kind of each measurement by its key, in a profile that was last saved
+    /// without [`crate::Feature::LatestValues`].
     #[n(4)]
     pub measurements: BTreeMap<String, (String, String)>,
     /// The model that the profile is for. Needs [`crate::Feature::DeviceModels`].

@@ -70,6 +70,11 @@ impl Command {
             {
                 (Write, Some(F::SetAside), Single)
             }
+            Self::RecordAlerts(steps)
+                if steps.iter().any(|step| step.kind() == AlertKind::ValueOutOfRange) =>
+            {
+                (Write, Some(F::LatestValues), Single)
+            }
             Self::RecordAlerts(steps) if steps.iter().any(|step| step.kind().is_about_loss()) => {
                 (Write, Some(F::LossAlerts), Single)
             }

@@ -287,6 +287,8 @@ fn profile(id: Id, tenant_id: Option<Id>, name: &str) -> DeviceProfile {
         codec: None,
         app_layer: None,
         local_downlinks: None,
+        measurements: None,
+        saved_downlinks: None,
     }
 }
 
@@ -318,6 +320,7 @@ fn device(dev_eui: DevEui) -> Device {
         replaced_sessions: None,
         local_joins: None,
         local_queues: None,
+        values: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
         codec_failures: None,

@@ -29,11 +29,12 @@ calls! {
 
     CreateDevice(device) => request().field("device", device);
     ListDevices(list) => request().queries(list);
-    FindDevices { query, state, battery, silent_for_s } => request()
+    FindDevices { query, state, battery, silent_for_s, with_values } => request()
         .queries(query)
         .query("state", state)
         .query("battery", battery)
-        .query("silentFor", silent_for_s);
+        .query("silentFor", silent_for_s)
+        .query("withValues", with_values);
     GetDevice(device) => request().at(device);
     GetDeviceState(device) => request().at(device);
     UpdateDevice(device, version) =>

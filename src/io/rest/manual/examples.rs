@@ -62,6 +62,20 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
     ("signingSecret", r#""""#),
     ("servedBy", r#""n1@10.0.0.11""#),
     ("position", "15230"),
+    ("devices.position", r#"{"latitude": 52.52, "longitude": 13.405}"#),
+    (
+        "devices.values",
+        r#"[{"key": "celsius", "name": "Temperature", "unit": "°C", "kind": "GAUGE",
+        "text": "21.5", "number": 21.5, "time": "2026-11-20T12:00:00Z", "isOutOfRange": false}]"#,
+    ),
+    (
+        "thresholds",
+        r#"[{"key": "celsius", "devEui": "", "above": 28, "below": null, "duration": 600}]"#,
+    ),
+    (
+        "savedDownlinks",
+        r#"[{"name": "Open", "fPort": 2, "confirmed": true, "data": "AQ==", "object": null}]"#,
+    ),
     ("latestSkipped", "[]"),
     ("unlistedSince", "null"),
     ("clientKey", r#""""#),

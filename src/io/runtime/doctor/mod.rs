@@ -78,6 +78,7 @@ pub fn examine(config: &Config) -> std::io::Result<Vec<Finding>> {
     let remark =
         |text: &&str| Verdict::Warning.of("settings", (*text).into(), "check these settings");
     findings.extend(config.warnings.iter().map(remark));
+    findings.extend(node.map(Node::alerts).unwrap_or_default());
     findings.extend(node.map(Node::dropped).unwrap_or_default());
     findings.extend(node.and_then(|node| history::examine(node.tables.as_ref()?)));
     findings.extend(node.map(Node::discovery).unwrap_or_default());

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use api::wire::{ClusterInfo, DbInfo, DropInfo, Health, NodeInfo, NodeState};
+use api::wire::{Alert, AlertList, ClusterInfo, DbInfo, DropInfo, Health, NodeInfo, NodeState};
 use client::{Client, Endpoint, SOCKET};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -17,6 +17,7 @@ use crate::port_owner::ports_of;
 /// Timeout for each request to the node. A node that has lost its quorum can take several seconds
 /// to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
+const ALERTS_SHOWN: usize = 20;
 
 /// The information that `tern doctor` has collected from a running node. The `info` and `cluster`
 /// fields are `None` while the node has not yet bootstrapped or joined a cluster.
@@ -28,6 +29,7 @@ pub(super) struct Node {
     pub(super) cluster: Option<ClusterInfo>,
     pub(super) discovery: Option<Discovery>,
     pub(super) tables: Option<DbInfo>,
+    alerts: Option<AlertList>,
 }
 
 /// The fields of the `GET /api/v1/discovery` response that the checks use.
@@ -83,6 +85,7 @@ impl Node {
             cluster: get(&client, "/api/v1/cluster"),
             discovery: get(&client, "/api/v1/discovery"),
             tables: get(&client, "/api/v1/tables"),
+            alerts: get(&client, &format!("/api/v1/alerts?limit={ALERTS_SHOWN}")),
         };
         (Some(node), state(&health, data))
     }
@@ -103,6 +106,21 @@ impl Node {
             || listen.mqtt != serve.mqtt.to_string()
             || !listen.gateways.iter().cloned().eq(serve.gateways.iter().map(ToString::to_string))
             || (!cluster_name.is_empty() && *cluster_name != serve.cluster_name)
+    }
+
+    /// Reports the open alerts of the cluster, in the words of the web page and of the e-mail.
+    pub(super) fn alerts(&self) -> Vec<Finding> {
+        let Some(AlertList { result, total_count, .. }) = &self.alerts else { return Vec::new() };
+        if result.is_empty() {
+            return vec![ok("alerts", "none is open".to_owned())];
+        }
+        let finding = |one: &Alert| Verdict::Warning.of("alerts", one.title.clone(), &one.detail);
+        let mut findings: Vec<_> = result.iter().map(finding).collect();
+        if usize::try_from(*total_count).is_ok_and(|all| all > result.len()) {
+            let text = format!("{total_count} are open in all");
+            findings.push(Verdict::Warning.of("alerts", text, "see `tern alert list`"));
+        }
+        findings
     }
 
     /// Reports the data that the node has dropped since its start, one entry for each reason.

@@ -4,6 +4,7 @@ use clock::{Duration, WallTime};
 use history::{Owner, tables};
 
 use super::Gaps;
+use super::measurements::apply_kinds;
 use super::series::{self, Line};
 use crate::ApiError;
 use crate::context::RequestContext;
@@ -64,7 +65,12 @@ impl RequestContext {
         owner: Owner,
         query: GraphQuery,
     ) -> Result<wire::Graph, ApiError> {
-        self.graph_of(owner, series::lines(owner), query).await
+        let mut graph = self.graph_of(owner, series::lines(owner), query).await?;
+        if let Owner::Device(dev_eui, _) = owner {
+            let profile = self.state.device(dev_eui).map(|device| device.device_profile_id);
+            apply_kinds(&mut graph, profile.and_then(|id| self.state.device_profile(id)));
+        }
+        Ok(graph)
     }
 
     /// Like [`Self::graph`], with other lines than the owner's usual ones.

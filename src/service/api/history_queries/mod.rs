@@ -9,6 +9,7 @@ mod coverage;
 mod frame;
 pub(crate) mod frames;
 pub(crate) mod graph;
+pub(crate) mod measurements;
 mod redecode;
 mod remedy;
 pub(crate) mod series;

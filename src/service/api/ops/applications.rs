@@ -5,6 +5,7 @@ use lorawan::DevEui;
 use store::model::Application;
 use store::{Command, Feature, Id, Put, Update};
 
+use super::devices::values::thresholds_to_wire;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
@@ -37,6 +38,7 @@ async fn create_application(
         name: checked_name("name", &application.name)?,
         description: application.description,
         tags: application.tags,
+        thresholds: cx.thresholds_of_wire(application.thresholds.as_deref(), None)?,
         ..Application::default()
     };
     let command = Command::PutApplication(Put { must_exist: Some(false), value });
@@ -90,6 +92,7 @@ async fn get_application(cx: RequestContext, id: String) -> ApiResult<wire::Appl
             description: one.description.clone(),
             tenant_id: one.tenant_id.to_string(),
             tags: one.tags.clone(),
+            thresholds: Some(thresholds_to_wire(one)),
         },
         created_at: Some(one.created_at),
         updated_at: Some(one.updated_at),
@@ -118,6 +121,7 @@ async fn update_application(
         name: checked_name("name", &application.name)?,
         description: application.description,
         tags: application.tags,
+        thresholds: cx.thresholds_of_wire(application.thresholds.as_deref(), Some(old))?,
         ..old.clone()
     };
     let update = Update::Application(Put { must_exist: Some(true), value });

@@ -4,11 +4,11 @@ use clock::WallTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Tags;
 use super::schema::{Time, needs};
+use super::{Tags, Threshold};
 
 /// An application: a group of devices that belong to one tenant.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(transform = needs("name"))]
 pub struct Application {
@@ -23,10 +23,15 @@ pub struct Application {
     /// Tags of the application: names and values that the user chooses. Every event of the
     /// application's devices contains the application's tags.
     pub tags: Tags,
+    /// Up to 32 ranges of decoded values that raise an alert. If it is left out, a stored
+    /// application keeps them. ChirpStack does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Vec<Threshold>", !skip_serializing_if)]
+    pub thresholds: Option<Vec<Threshold>>,
 }
 
 /// An application, with creation and modification timestamps.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApplicationDetails {
     /// The application's ID, name, description, tenant and tags.

@@ -6,7 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::Time;
-use super::{AdrDecision, BatteryState, DeviceState, DeviceStatus, Tags};
+use super::{
+    AdrDecision, BatteryState, DevicePosition, DeviceState, DeviceStatus, DeviceValue, Tags,
+};
 
 /// A device with its state.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -42,6 +44,12 @@ pub struct DeviceSummary {
     pub queued: u32,
     /// Tags of the device: names and values that the user chooses.
     pub tags: Tags,
+    /// The decoded position, or else that of the tags `latitude` and `longitude`; null for none.
+    pub position: Option<DevicePosition>,
+    /// The latest decoded values in the order of their keys. A list has them only on request.
+    pub values: Vec<DeviceValue>,
+    /// How many values of the last uplink are beyond the limit of 64.
+    pub values_omitted: u32,
 }
 
 /// The state of one device, with its MAC state and its counters.

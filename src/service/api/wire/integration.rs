@@ -67,6 +67,9 @@ pub struct Integration {
     pub timeout_seconds: u32,
     /// Whether events have only the fields that ChirpStack's have, for parsers that refuse others.
     pub is_strict: bool,
+    /// Whether an MQTT broker gets Home Assistant's discovery messages and values in place of
+    /// events. `topic` is then the discovery prefix, by default `homeassistant`.
+    pub is_home_assistant: bool,
     /// Whether events wait in the event log.
     pub is_paused: bool,
     /// The site of the target; empty for none. Nodes with this `node.site` deliver uplinks also

@@ -43,7 +43,7 @@ pub struct MetricDataset {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DeviceMetrics {
-    /// The means, by the path of the number in `object`.
+    /// The means by the path of the number in `object`, or the sums of an `ABSOLUTE` measurement.
     pub metrics: BTreeMap<String, AggregatedMetric>,
     /// Always empty: texts are not kept.
     pub states: super::Tags,

@@ -31,6 +31,7 @@ mod object_import;
 mod profile;
 mod summary;
 mod tenant;
+mod values;
 mod web;
 
 pub use reports::{
@@ -117,6 +118,7 @@ pub use summary::{BatteryCounts, DeviceCounts, GatewayCounts, SilenceCounts, Sum
 pub use tenant::{
     Tenant, TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,
 };
+pub use values::{DevicePosition, DeviceValue, SavedDownlink, Threshold};
 pub use web::{WebSession, WebSettings};
 
 use reports::schema;

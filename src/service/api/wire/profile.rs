@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::{Time, needs};
-use super::{AdrSettings, Tags, names};
+use super::{AdrSettings, SavedDownlink, Tags, names};
 
 /// A device profile. Most fields come from ChirpStack's API, and Tern either uses them or just
 /// stores them. The server rejects a profile that requires an unsupported feature, such as relays.
@@ -85,12 +85,10 @@ pub struct DeviceProfile {
     /// User-defined key-value tags for the profile. The profile's tags are included in every event
     /// from a device that uses the profile.
     pub tags: Tags,
-    /// Descriptions of the measurements contained in decoded payloads. The server stores and
-    /// returns this setting, but does not use it.
+    /// The names, units and kinds of decoded values, by their paths in the object.
     pub measurements: BTreeMap<String, Measurement>,
     /// Whether ChirpStack would automatically add newly seen payload fields, such as a temperature,
-    /// to the profile's `measurements`. The server stores and returns this setting, but does not
-    /// use it.
+    /// to the profile's `measurements`. The server only stores it: every decoded value is shown.
     pub auto_detect_measurements: bool,
     /// Whether the devices can use roaming. The server stores and returns this setting, but ignores
     /// it, because roaming is not supported yet.
@@ -146,6 +144,11 @@ pub struct DeviceProfile {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool", !skip_serializing_if)]
     pub local_downlinks: Option<bool>,
+    /// Up to 16 downlinks that the devices offer as buttons. If it is left out, a stored profile
+    /// keeps them. ChirpStack does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Vec<SavedDownlink>", !skip_serializing_if)]
+    pub saved_downlinks: Option<Vec<SavedDownlink>>,
     /// Periodic rejoin-requests of LoRaWAN 1.1. If it is left out, a stored profile keeps them.
     /// ChirpStack does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -204,6 +207,10 @@ pub struct Measurement {
     /// Type of the measurement: `UNKNOWN`, `COUNTER`, `ABSOLUTE`, `GAUGE` or `STRING`.
     #[serde(deserialize_with = "names::measurement_kind")]
     pub kind: String,
+    /// Its unit, like `°C`. If it is left out, a stored measurement keeps its unit. ChirpStack does
+    /// not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
 }
 
 /// A device profile, with creation and modification timestamps.

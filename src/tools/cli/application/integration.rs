@@ -48,6 +48,9 @@ pub(crate) struct TargetArgs {
     /// Whether events have only ChirpStack's fields, for parsers that refuse others.
     #[arg(long, value_name = "true|false")]
     strict: Option<bool>,
+    /// Whether an MQTT broker gets Home Assistant's discovery and values, in place of events.
+    #[arg(long, value_name = "true|false")]
+    home_assistant: Option<bool>,
     /// The site whose nodes deliver uplinks also without a quorum; "" for none.
     #[arg(long, value_name = "NAME")]
     site: Option<String>,
@@ -96,6 +99,7 @@ impl TargetArgs {
         set(&mut integration.client_key, self.target_key);
         set(&mut integration.timeout_seconds, self.target_timeout);
         set(&mut integration.is_strict, self.strict);
+        set(&mut integration.is_home_assistant, self.home_assistant);
         set(&mut integration.site, self.site);
     }
 }

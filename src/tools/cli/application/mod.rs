@@ -2,6 +2,7 @@
 
 pub(crate) mod codec;
 pub(crate) mod integration;
+pub(crate) mod threshold;
 
 use api::ops;
 use api::wire::{Application, ApplicationDetails, ListQuery};

@@ -62,6 +62,7 @@ pub(crate) fn list(args: DeviceListArgs, client: &Client, out: &Printer) -> Resu
         state: choice("state", state)?,
         battery: choice("battery", battery)?,
         silent_for_s: silent_for,
+        with_values: false,
     })?;
     out.page(&page, ["DEVICE", "NAME", "PROFILE", "LAST SEEN", "STATE", "BATTERY"], |device| {
         cells![

@@ -5,6 +5,7 @@ pub(crate) mod fleet;
 mod import;
 pub(crate) mod parents;
 pub(crate) mod profile;
+mod values;
 
 use api::ops;
 use api::wire::{
@@ -36,6 +37,8 @@ pub(crate) enum DeviceCommand {
     Get { device: String },
     /// Show what a device is doing: its state, MAC state and counters, without keys.
     State { device: String },
+    /// Show the latest decoded values of a device, or of many.
+    Values(values::ValuesArgs),
     /// Show the history of a device: frames, loss, signal and battery.
     #[command(after_help = history::HELP)]
     History {
@@ -287,6 +290,7 @@ pub(crate) fn device(
         C::List(args) => fleet::list(args, client, out),
         C::Unknown { tenant } => traffic::unknown_devices(tenant, client, out),
         C::State { device } => out.object(&client.call(ops::GetDeviceState(device))?.json),
+        C::Values(args) => values::show(args, client, out),
         C::Get { device } => out.object(&client.call(ops::GetDevice(device))?.json),
         C::History { device, args } => history::show(Of::Device(&device), &args, client, out),
         C::Note { device, args } => history::note(Of::Device(&device), &args, client, out),

@@ -1,7 +1,7 @@
 //! `tern queue`: the downlinks that wait for a device.
 
 use api::ops;
-use api::wire::QueueItem;
+use api::wire::{QueueItem, SavedDownlink};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand, value_parser};
@@ -31,7 +31,7 @@ pub(crate) struct PushArgs {
     device: String,
     /// FPort, 1 to 223. With --object, the codec can choose it.
     #[arg(long, value_parser = value_parser!(u32).range(1..=223))]
-    #[arg(required_unless_present = "object")]
+    #[arg(required_unless_present_any = ["object", "saved"])]
     fport: Option<u32>,
     /// JSON object, which the device's payload codec encodes.
     #[arg(long, value_name = "JSON", conflicts_with_all = ["hex", "base64"])]
@@ -39,6 +39,9 @@ pub(crate) struct PushArgs {
     object: Option<Value>,
     #[command(flatten)]
     payload: PayloadArgs,
+    /// Queue the downlink that the device's profile has saved under this name.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["fport", "object", "hex", "base64"])]
+    saved: Option<String>,
     /// The device must acknowledge the downlink.
     #[arg(long)]
     confirmed: bool,
@@ -84,20 +87,28 @@ pub(crate) fn run(command: QueueCommand, client: &Client, out: &Printer) -> Resu
             })
         }
         C::Push(args) => {
+            let (f_port, data, object, confirmed) = match &args.saved {
+                None => (args.fport.unwrap_or(0), args.payload.base64()?, args.object, false),
+                Some(name) => {
+                    let one = saved_downlink(&args.device, name, client)?;
+                    (one.f_port, one.data, one.object, one.confirmed)
+                }
+            };
             let item = QueueItem {
                 dev_eui: args.device.clone(),
-                f_port: args.fport.unwrap_or(0),
-                data: args.payload.base64()?,
-                object: args.object,
-                confirmed: args.confirmed,
+                f_port,
+                data,
+                object,
+                confirmed: confirmed || args.confirmed,
                 expires_at: args.expires_at.map(|one| one.at),
                 expires_in_seconds: args.expires_at.and_then(|one| one.in_seconds),
                 ..QueueItem::default()
             };
-            let queued = client.call(ops::Enqueue { item, flush: args.flush })?;
+            let queued = client.call(ops::Enqueue { item, flush: args.flush });
+            let queued = queued.map_err(with_local_downlinks)?;
             let note = match queued.local.as_deref() {
                 None => "",
-                Some("SENDABLE") => " (no quorum: only one node knows it, and will send it)",
+                Some("SENDABLE") => " (no quorum: only one node knows it, and tries to send it)",
                 Some(_) => " (no quorum: only one node knows it, and it waits for the quorum)",
             };
             out.done(&format!("queued for {}: {}{note}", args.device, queued.id), &queued.json)
@@ -112,6 +123,26 @@ pub(crate) fn run(command: QueueCommand, client: &Client, out: &Printer) -> Resu
             out.done(&text, &client.call(ops::FlushQueue(device))?.json)
         }
     }
+}
+
+/// Names the setting with which a node takes downlinks without a quorum.
+fn with_local_downlinks(error: CliError) -> CliError {
+    let CliError::Refused { status, mut message } = error else { return error };
+    if message.starts_with("no quorum") {
+        message += ". Downlinks need no quorum if the profile has `--local-downlinks true`";
+    }
+    CliError::Refused { status, message }
+}
+
+fn saved_downlink(device: &str, name: &str, client: &Client) -> Result<SavedDownlink, CliError> {
+    let id = client.call(ops::GetDevice(device.to_owned()))?.device.device_profile_id.clone();
+    let profile = client.call(ops::GetDeviceProfile(id))?;
+    let all = profile.device_profile.saved_downlinks.as_deref().unwrap_or_default();
+    all.iter().find(|one| one.name == name).cloned().ok_or_else(|| {
+        let names: Vec<_> = all.iter().map(|one| one.name.as_str()).collect();
+        let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        CliError::Usage(format!("the profile has no saved downlink {name}; it has {known}"))
+    })
 }
 
 /// Reads bytes from hexadecimal digits; ignores dashes, colons and spaces.

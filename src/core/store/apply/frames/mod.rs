@@ -13,3 +13,4 @@ mod queue;
 mod ranges_ahead;
 mod unchecked_f_cnt;
 mod uplink;
+mod values;

@@ -219,6 +219,8 @@ impl State {
         let record = events.record(&source, time, Event::Up(Box::new(up)), accepted.lost);
         let decoded = uplink.decoded.clone();
         let event = HeldEvent { record, decoded, awaits_codec: uplink.awaits_codec };
+        // The device would be copied for its values while it is shared.
+        drop(device);
         self.write_or_hold(event, applied);
     }
 

@@ -421,6 +421,7 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
         replaced_sessions: None,
         local_joins: None,
         local_queues: None,
+        values: None,
         ..value.clone()
     }
 }

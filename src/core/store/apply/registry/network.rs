@@ -30,7 +30,8 @@ impl State {
         if let Some(old) = old {
             self.index.application_names.remove(&(old.tenant_id, old.name.clone(), id));
         }
-        let application = Application { created_at, updated_at, ..value.clone() };
+        let mut application = Application { created_at, updated_at, ..value.clone() };
+        application.thresholds.take_if(|_| !self.supports(Feature::LatestValues));
         self.index.application_added(&application);
         self.applications.insert(id, Arc::new(application));
         Ok(Reply::Done)
@@ -99,6 +100,8 @@ impl State {
         }
         let mut profile = DeviceProfile { created_at, updated_at, ..value.clone() };
         profile.local_downlinks.take_if(|_| !self.supports(Feature::LocalDownlinks));
+        profile.measurements.take_if(|_| !self.supports(Feature::LatestValues));
+        profile.saved_downlinks.take_if(|_| !self.supports(Feature::SavedDownlinks));
         if let Some(plan) = plan {
             plan.copy_into(&mut profile.mac);
         }

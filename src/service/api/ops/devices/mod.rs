@@ -10,3 +10,4 @@ pub(super) mod queue;
 pub(super) mod registration;
 pub(super) mod rejoin;
 pub(super) mod status;
+pub(super) mod values;

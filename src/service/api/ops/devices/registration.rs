@@ -140,6 +140,7 @@ impl RequestContext {
             replaced_sessions: None,
             local_joins: None,
             local_queues: None,
+            values: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
             codec_failures: None,

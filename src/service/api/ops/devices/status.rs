@@ -9,12 +9,16 @@ use store::model::Device;
 use super::class::{class_name, class_status, ping_slots, queue_status};
 use super::link_state::{adr_decisions, adr_status, rejoin_status, tx_params};
 use super::registration::status_to_wire;
+use super::values::{position_of, values_to_wire};
 use crate::ApiError;
 use crate::context::{RequestContext, counted};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::wire::{self, BatteryState, DeviceState, List, ListQuery};
 
 const ORDERS: [&str; 5] = ["NAME", "DEV_EUI", "LAST_SEEN_AT", "DEVICE_PROFILE_NAME", "BATTERY"];
+
+/// A device can have 10 kB of values.
+const WITH_VALUES_MAX: u32 = 1_000;
 
 /// List devices with their state, across all applications that the caller can see.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +31,8 @@ pub struct FindDevices {
     pub battery: Option<BatteryState>,
     /// Only devices whose last frame is at least this many seconds old.
     pub silent_for_s: Option<u64>,
+    /// Whether the devices come with their latest values.
+    pub with_values: bool,
 }
 
 #[endpoint(PerObject, List, GET "/api/v1/devices" {
@@ -38,6 +44,7 @@ pub struct FindDevices {
         "state",
         "battery",
         "silentFor",
+        "withValues",
         "applicationId",
         "deviceProfileId",
         "tenantId",
@@ -52,6 +59,7 @@ pub struct FindDevices {
             state: params.choice("state")?,
             battery: params.choice("battery")?,
             silent_for_s: params.number("silentFor")?,
+            with_values: params.flag("withValues")?,
         })
     },
 })]
@@ -59,7 +67,10 @@ async fn find_devices(
     cx: RequestContext,
     find: FindDevices,
 ) -> ApiResult<List<wire::DeviceSummary>> {
-    let FindDevices { query, state: wanted, battery, silent_for_s } = find;
+    let FindDevices { query, state: wanted, battery, silent_for_s, with_values } = find;
+    if with_values && query.limit > WITH_VALUES_MAX {
+        return Err(ApiError::invalid("limit", format!("at most {WITH_VALUES_MAX} with values")));
+    }
     let order = query.order_by.as_str();
     if !order.is_empty() && !ORDERS.contains(&order) {
         return Err(ApiError::invalid("orderBy", format!("one of {}", ORDERS.join(", "))));
@@ -82,7 +93,8 @@ async fn find_devices(
         _ => filter.sorted(state, &query),
     };
     let found = found.into_iter().filter_map(|dev_eui| state.device(dev_eui));
-    let result = found.map(|one| summary_of(state, one, activity.state(one))).collect();
+    let result = found.map(|one| summary_of(state, one, activity.state(one), with_values));
+    let result = result.collect();
     Ok(List { total_count, result })
 }
 
@@ -99,7 +111,7 @@ async fn get_device_state(cx: RequestContext, id: String) -> ApiResult<wire::Dev
     let mac = profile.map(|profile| &profile.mac);
     let nonces = one.keys.iter().flat_map(|keys| &keys.dev_nonces);
     Ok(wire::DeviceStateDetails {
-        device: summary_of(state, one, state_of(state, one, cx.now.wall, silent_after)),
+        device: summary_of(state, one, state_of(state, one, cx.now.wall, silent_after), true),
         region: profile.map_or_else(String::new, |profile| profile.mac.region.clone()),
         supports_otaa: profile.is_some_and(|profile| profile.mac.supports_otaa),
         silent_after,
@@ -122,7 +134,12 @@ fn battery_rank(device: &Device) -> u16 {
     }
 }
 
-fn summary_of(state: &State, one: &Device, device_state: DeviceState) -> wire::DeviceSummary {
+fn summary_of(
+    state: &State,
+    one: &Device,
+    device_state: DeviceState,
+    with_values: bool,
+) -> wire::DeviceSummary {
     let application = state.application(one.application_id);
     let profile = state.device_profile(one.device_profile_id);
     let session = one.session.as_ref().or(one.unused_session());
@@ -141,6 +158,9 @@ fn summary_of(state: &State, one: &Device, device_state: DeviceState) -> wire::D
         dev_addr: session.map_or_else(String::new, |session| session.dev_addr.to_string()),
         queued: counted(one.queue.len()),
         tags: one.tags.clone(),
+        position: position_of(one),
+        values: if with_values { values_to_wire(state, one) } else { Vec::new() },
+        values_omitted: one.values.as_ref().map_or(0, |values| values.omitted()),
     }
 }
 

@@ -177,6 +177,7 @@ fn target_of_wire(one: &wire::Integration) -> ApiResult<Target> {
         client_key: one.client_key.trim().to_owned(),
         timeout_s: one.timeout_seconds,
         is_strict: one.is_strict,
+        is_home_assistant: one.is_home_assistant,
     };
     target.check().map_err(|(field, why)| ApiError::invalid(field, why))?;
     Ok(target)
@@ -251,6 +252,9 @@ impl RequestContext {
         if site.is_some() {
             self.need_feature(Feature::Sites)?;
         }
+        if target.is_home_assistant {
+            self.need_feature(Feature::HomeAssistant)?;
+        }
         let nonce = self.random_bytes();
         Ok(Integration {
             id,
@@ -309,6 +313,7 @@ impl RequestContext {
             client_key: target.client_key,
             timeout_seconds: target.timeout_s,
             is_strict: target.is_strict,
+            is_home_assistant: target.is_home_assistant,
             site: Some(one.site.map(|site| site.to_string()).unwrap_or_default()),
             is_paused: one.is_paused,
         };

@@ -128,15 +128,18 @@ impl RequestContext {
 
     fn compare_application(&self, one: wire::Application) -> Compared {
         check_text(&one.description, &[("tags", &one.tags)])?;
+        let id = id_of("id", &one.id)?;
+        let old = self.state.application(id);
         let value = Application {
-            id: id_of("id", &one.id)?,
+            id,
             tenant_id: id_of("tenantId", &one.tenant_id)?,
             name: checked_name("name", &one.name)?,
             description: one.description,
             tags: one.tags,
+            thresholds: self.thresholds_of_wire(one.thresholds.as_deref(), old)?,
             ..Application::default()
         };
-        compared!(Application, self.state.application(value.id), value, Update::Application)
+        compared!(Application, old, value, Update::Application)
     }
 
     fn compare_profile(&self, mut one: wire::DeviceProfile) -> Compared {

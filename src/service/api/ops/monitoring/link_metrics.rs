@@ -3,11 +3,14 @@
 //! Source: `get_link_metrics` in `chirpstack/src/api/device.rs` and `get_metrics` in
 //! `chirpstack/src/api/gateway.rs` of the chirpstack/chirpstack repository, for titles and labels.
 
+use store::model::{DeviceProfile, Measurement};
+
 use super::history::time_range;
 use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{ApiResult, endpoint};
 use crate::history_queries::graph::GraphQuery;
+use crate::history_queries::measurements::{MEANS, SUMS};
 use crate::http::Params;
 use crate::wire::{
     AggregatedMetric, DeviceLinkMetrics, DeviceMetrics, GatewayMetrics, Graph, GraphSeries,
@@ -42,8 +45,9 @@ async fn get_device_metrics(
     device: String,
     query: GraphQuery,
 ) -> ApiResult<DeviceMetrics> {
-    let owner = cx.device_owner(cx.device(&device)?.0)?;
-    cx.graph(owner, query).await.map(measurements)
+    let (device, _) = cx.device(&device)?;
+    let graph = cx.graph(cx.device_owner(device)?, query).await?;
+    Ok(measurements(graph, cx.state.device_profile(device.device_profile_id)))
 }
 
 /// Fetch the metrics of a gateway, by its EUI or name.
@@ -85,20 +89,23 @@ fn of_device(graph: Graph) -> DeviceLinkMetrics {
     }
 }
 
-fn measurements(graph: Graph) -> DeviceMetrics {
-    let gauge = |GraphSeries { key, values, .. }: GraphSeries| {
+fn measurements(graph: Graph, profile: Option<&DeviceProfile>) -> DeviceMetrics {
+    let metric = |GraphSeries { key, values, .. }: GraphSeries| {
+        let Measurement { name, kind, .. } = Measurement::of(profile, &key);
         let data = values.into_iter().map(|value| value.unwrap_or(0.0)).collect();
+        let is_kept = matches!(kind.as_str(), "COUNTER" | "ABSOLUTE");
         let metric = AggregatedMetric {
-            name: key.clone(),
+            name,
             timestamps: graph.times.clone(),
             datasets: vec![MetricDataset { label: key.clone(), data }],
-            kind: "GAUGE".to_owned(),
+            kind: if is_kept { kind } else { "GAUGE".to_owned() },
         };
         (key, metric)
     };
-    let measured = graph.series.into_iter().filter(|series| series.name == "measurements");
+    // The sums come after the means, and replace those of their keys.
+    let measured = graph.series.into_iter().filter(|one| one.name == MEANS || one.name == SUMS);
     DeviceMetrics {
-        metrics: measured.map(gauge).collect(),
+        metrics: measured.map(metric).collect(),
         coverage: graph.coverage,
         ..Default::default()
     }

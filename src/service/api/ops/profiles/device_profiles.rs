@@ -10,8 +10,10 @@ use store::{Command, Feature, Id, Put, Update};
 
 use super::codecs::{codec_of_wire, codec_to_wire};
 use super::device_models::{id_text, model_of, vendor_of};
+use super::measurements::measurements_to_wire;
 use super::packages::{packages_of_wire, packages_to_wire};
 use super::radio::revision_text;
+use super::saved_downlinks::saved_downlinks_to_wire;
 use crate::ApiError;
 use crate::context::{
     RequestContext, check_text, checked_name, contains, created, denied, page, small,
@@ -199,8 +201,13 @@ impl RequestContext {
         if let Some(PayloadCodec::JavaScript(_)) = codec {
             one.payload_codec_script.clear();
         }
+        let measurements = self.measurements_of_wire(&one.measurements, old)?;
+        if measurements.is_some() {
+            one.measurements.clear();
+        }
+        let saved_downlinks = self.saved_downlinks_of_wire(one.saved_downlinks.as_deref(), old)?;
         let unused = if self.state.supports(Feature::ExtendedMetadata) {
-            unused_of_wire(&one, self.model_of_wire(&one, old)?)?
+            unused_of_wire(&one, self.model_of_wire(&one, old)?)
         } else {
             None
         };
@@ -235,6 +242,8 @@ impl RequestContext {
             codec,
             app_layer,
             local_downlinks,
+            measurements,
+            saved_downlinks,
         })
     }
 
@@ -338,12 +347,7 @@ impl RequestContext {
 
 /// Extracts the profile settings that the server stores and reports but never acts on. Returns
 /// `None` if all these settings are at their defaults.
-fn unused_of_wire(
-    one: &wire::DeviceProfile,
-    model: Option<DeviceModel>,
-) -> ApiResult<Option<UnusedSettings>> {
-    let names = one.measurements.iter().map(|(key, of)| (key.clone(), of.name.clone())).collect();
-    check_text("", &[("measurements", &names)])?;
+fn unused_of_wire(one: &wire::DeviceProfile, model: Option<DeviceModel>) -> Option<UnusedSettings> {
     let measurements = one.measurements.iter();
     let measurements =
         measurements.map(|(key, of)| (key.clone(), (of.name.clone(), of.kind.clone())));
@@ -355,7 +359,7 @@ fn unused_of_wire(
         measurements: measurements.collect(),
         model: model.map(Box::new),
     };
-    Ok(Some(unused).filter(|unused| *unused != UnusedSettings::default()))
+    Some(unused).filter(|unused| *unused != UnusedSettings::default())
 }
 
 /// Resolves a conflict between the `channels` and `regionConfigId` fields in a request to update a
@@ -446,9 +450,6 @@ pub(crate) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
     let mac = &one.mac;
     let radio = mac.radio.clone().unwrap_or_default();
     let unused = one.unused.clone().unwrap_or_default();
-    let measurements = unused.measurements.into_iter();
-    let measurements =
-        measurements.map(|(key, (name, kind))| (key, wire::Measurement { name, kind }));
     let (runtime, script) = codec_to_wire(one.codec.as_ref());
     let abp = !mac.supports_otaa;
     let class_b = radio.class_b.unwrap_or_default();
@@ -463,7 +464,8 @@ pub(crate) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         adr_algorithm_id: "default".to_owned(),
         payload_codec_runtime: runtime.to_owned(),
         payload_codec_script: script.map_or(unused.payload_codec_script, str::to_owned),
-        measurements: measurements.collect(),
+        measurements: measurements_to_wire(one),
+        saved_downlinks: Some(saved_downlinks_to_wire(one)),
         auto_detect_measurements: unused.auto_detect_measurements,
         allow_roaming: unused.allow_roaming,
         region_config_id: unused.region_config_id,

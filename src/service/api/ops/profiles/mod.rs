@@ -4,5 +4,7 @@ pub(super) mod channel_plans;
 pub(super) mod codecs;
 pub(super) mod device_models;
 pub(super) mod device_profiles;
+mod measurements;
 mod packages;
 mod radio;
+mod saved_downlinks;

@@ -1,7 +1,9 @@
 //! `tern profile`: the settings that devices of one kind share.
 
+mod downlink;
 mod features;
 mod import;
+mod measurement;
 
 use api::ops;
 use api::wire::{DeviceProfile, ListQuery};
@@ -192,6 +194,10 @@ pub(crate) enum ProfileCommand {
         #[command(flatten)]
         mac: ProfileArgs,
     },
+    /// Give a decoded value a name, a unit and a kind.
+    Measurement(measurement::MeasurementArgs),
+    /// Save a downlink as a button of the profile's devices.
+    Downlink(downlink::DownlinkArgs),
     /// Delete a device profile that no device uses.
     Delete {
         name: String,
@@ -227,6 +233,8 @@ pub(crate) fn profile(
             out.done(&format!("device profile {name}: {}", created.id), &created.json)
         }
         C::Import(args) => import::run(&args, client, out),
+        C::Measurement(args) => measurement::run(args, client, out),
+        C::Downlink(args) => downlink::run(args, client, out),
         C::Update { name, rename, mac } => {
             let reply = client.update(ops::GetDeviceProfile(name.clone()), |read| {
                 let mut profile = read.device_profile;

@@ -1,0 +1,42 @@
+//! Keeps the values of a decoded uplink as the latest ones of its device.
+
+use std::sync::Arc;
+
+use crate::model::{Device, Reading, Threshold};
+use crate::{Event, EventRecord, Feature, State};
+
+impl State {
+    /// Returns the thresholds that hold for a device.
+    pub fn thresholds_of(&self, device: &Device) -> impl Iterator<Item = &Threshold> + use<'_> {
+        let (application, dev_eui) = (self.application(device.application_id), device.dev_eui);
+        let all = application.into_iter().flat_map(|one| one.thresholds.iter().flatten());
+        all.filter(move |one| one.covers(dev_eui))
+    }
+
+    pub(crate) fn note_values(&mut self, record: &EventRecord, object: &str) -> Option<()> {
+        let Event::Up(up) = &record.event else { return None };
+        let dev_eui = record.device.dev_eui;
+        // While an event waits for its codec, another tenant can register the DevEUI.
+        let serial = record.history.as_ref().map_or(0, |facts| facts.serial);
+        if !self.supports(Feature::LatestValues) || self.device_serial(dev_eui) != Some(serial) {
+            return None;
+        }
+        let device = Arc::make_mut(self.devices.get_mut(&dev_eui)?);
+        let profile = self.device_profiles.get(&device.device_profile_id)?;
+        if profile.is_package_port(up.f_port) {
+            return None;
+        }
+        let all = self.applications.get(&device.application_id)?.thresholds.iter().flatten();
+        let thresholds: Vec<_> = all.filter(|one| one.covers(dev_eui)).collect();
+        let reading = Reading {
+            values: codec::values(object),
+            at: record.time,
+            f_port: up.f_port.unwrap_or(0),
+            is_late: up.late,
+            codec_at: profile.updated_at.max(device.updated_at),
+        };
+        let is_named = |key: &str| profile.measurement(key).is_some();
+        device.values.get_or_insert_default().take(reading, &thresholds, is_named);
+        Some(())
+    }
+}
