@@ -77,7 +77,9 @@ test.firstTier('an event that is set aside is shown and sent again', async (worl
     return (await button(page, 'Resend all').count()) > 0;
   });
   const overview = await world.open('/', { user: await site.user('reader') });
-  await overview.getByRole('heading', { name: /have set events aside: 1$/ }).waitFor();
+  await overview
+    .getByRole('heading', { name: /^1 integration of .* has set events aside$/ })
+    .waitFor();
   await assertAccessible(overview);
   await overview.goto(page.url());
   await overview.getByRole('cell', { name: 'status 400' }).waitFor();

@@ -223,7 +223,7 @@ test.firstTier(
     const overview = await world.open(`/devices/${device.devEui}`);
     await until('an uplink has its values', async () => {
       await radio.send(device);
-      return (await overview.getByRole('row', { name: 'room.length' }).count()) > 0;
+      return (await overview.getByRole('row', { name: 'room_length' }).count()) > 0;
     });
 
     await page.bringToFront();

@@ -53,6 +53,7 @@ test.firstTier('an empty server leads from the first login to a reading by MQTT'
   const sent = radio.send(device, { hex: 'c0ffee' });
   await page.getByText('c0ffee').waitFor();
 
+  await page.getByRole('button', { name: 'Go on without values' }).click();
   await page.getByRole('button', { name: 'Make the account' }).click();
   const command = await page.getByText(/^mosquitto_sub /).innerText();
   const subscriber = promisify(execFile)('sh', ['-c', `exec ${command} -C 1 -W 60`]);

@@ -106,7 +106,7 @@ async function addWebhook(page: Page, receiver: Terminal, port: string): Promise
     await field(dialog, label).fill(entry(label).replace(RECEIVER_PORT, port));
   }
   await finish(dialog, bold('Save'));
-  await receiver.shows(/^water-meter-1 None$/m);
+  await receiver.shows(/^water-meter-1 \{'water': 118\.\d+\}$/m);
   await receiver.shows(/^soil-1 \{'moisture': \d\d\}$/m);
 }
 

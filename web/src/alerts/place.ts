@@ -10,9 +10,10 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
   gateway_airtime: link(['gateways']),
   device_silent: link(['devices'], { state: 'SILENT' }),
   battery_low: link(['devices'], { battery: 'LOW' }),
-  integration_behind: link(['applications']),
-  integration_set_aside: link(['applications']),
-  codec_failing: link(['profiles']),
+  value_out_of_range: link(['applications']),
+  integration_behind: link(['integrations']),
+  integration_set_aside: link(['integrations']),
+  codec_failing: link(['codecs']),
   joins_refused: link(['frames'], { tab: 'past', kind: 'join', outcome: 'refused' }),
 };
 

@@ -20,6 +20,7 @@ import {
   pageQuery,
   Table,
 } from '../ui/index.ts';
+import { valueColumns } from '../values/value.tsx';
 import { DeleteDialog, MoveDialog } from './BatchDialog.tsx';
 import type { Selection } from './batch.ts';
 import { ClearFilters, currentFilter, Filters, isFiltered } from './Filters.tsx';
@@ -47,6 +48,14 @@ const COLUMNS: Column<Device>[] = [
     cell: (one) => <Name value={one.deviceProfileName} />,
   },
 ];
+
+const VALUE_COLUMNS_MAX = 3;
+
+/** The values stand behind the name, and take the room of the DevEUI. */
+function columnsOf(devices: readonly Device[]): Column<Device>[] {
+  const values = valueColumns(devices, VALUE_COLUMNS_MAX);
+  return values.length === 0 ? COLUMNS : [...COLUMNS.slice(0, 1), ...values, ...COLUMNS.slice(2)];
+}
 
 function AddButtons() {
   if (!may('devices')) return null;
@@ -135,7 +144,7 @@ function useChosen(filter: string) {
 export function DeviceList() {
   const filter = currentFilter();
   const order = { orderBy: queryParam('orderBy'), orderByDesc: queryParam('desc') === 'true' };
-  const query = { ...filter, ...order, ...pageQuery() };
+  const query = { ...filter, ...order, ...pageQuery(), withValues: true };
   const list = useQuery(
     (signal) => api.GET('/api/v1/devices', { params: { query }, signal }),
     [query],
@@ -182,7 +191,7 @@ export function DeviceList() {
             <>
               <Table
                 label="Devices"
-                columns={COLUMNS}
+                columns={columnsOf(rows)}
                 rows={rows}
                 rowKey={(row) => row.devEui}
                 empty={<NoDevices />}

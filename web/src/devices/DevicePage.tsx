@@ -1,13 +1,13 @@
 // One device: its head with the actions, and the tab that the address names.
 import { Pencil, Trash2 } from 'lucide-preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useCallback, useEffect, useState } from 'preact/hooks';
 import { api, call } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { go, link } from '../app/router.ts';
 import { FramesTab } from '../frames/FrameList.tsx';
 import { Graphs } from '../history/Graphs.tsx';
 import { devicePanels } from '../history/panels.ts';
-import { deviceSource } from '../history/sources.ts';
+import { deviceSource, type Graph } from '../history/sources.ts';
 import { tern } from '../text/command.ts';
 import { count } from '../text/format.ts';
 import { className } from '../text/radio.ts';
@@ -24,6 +24,7 @@ import {
   tabsOf,
   toast,
 } from '../ui/index.ts';
+import { valuePanels } from '../values/panels.ts';
 import { Downlinks } from './Downlinks.tsx';
 import { EditDialog } from './EditDialog.tsx';
 import { EventList } from './EventList.tsx';
@@ -70,6 +71,18 @@ function DeleteDialog({ device, onClose }: { device: Device; onClose: () => void
       </p>
     </ConfirmDialog>
   );
+}
+
+function DeviceGraphs({ device: { devEui, values } }: { device: Device }) {
+  // The graphs are drawn anew for a new name or unit, but not for each new value.
+  const described = JSON.stringify(
+    values.map(({ key, name, unit, kind }) => ({ key, name, unit, kind })),
+  );
+  const panels = useCallback(
+    (graph: Graph) => [...valuePanels(graph, JSON.parse(described)), ...devicePanels(graph)],
+    [described],
+  );
+  return <Graphs source={deviceSource(devEui)} panels={panels} />;
 }
 
 interface Props {
@@ -122,10 +135,8 @@ function Found({ details, isStale, onEvent }: Props) {
               <Overview details={details} events={events} onEdit={() => setDialog('edit')} />
             )}
             {tab === 'frames' && <FramesTab devEui={device.devEui} />}
-            {tab === 'graphs' && (
-              <Graphs source={deviceSource(device.devEui)} panels={devicePanels} />
-            )}
-            {tab === 'events' && <EventList events={events} />}
+            {tab === 'graphs' && <DeviceGraphs device={device} />}
+            {tab === 'events' && <EventList events={events} known={device.values} />}
             {tab === 'downlinks' && <Downlinks details={details} events={events} />}
             {tab === 'session' && <Session details={details} />}
             {tab === 'keys' && <Keys details={details} />}

@@ -4,6 +4,10 @@ import { useRef, useState } from 'preact/hooks';
 import { api, call } from '../api/client.ts';
 import { useAction } from '../api/useAction.ts';
 import { useQuery } from '../api/useQuery.ts';
+import { mayChange } from '../codecs/codec.ts';
+import type { Open } from '../manage/parts.tsx';
+import { useDialog } from '../manage/parts.tsx';
+import { useProfile } from '../manage/queries.ts';
 import { tern } from '../text/command.ts';
 import { count, sentence } from '../text/format.ts';
 import { hexOfBase64 } from '../text/hex.ts';
@@ -27,6 +31,7 @@ import {
   toast,
   useValues,
 } from '../ui/index.ts';
+import { DownlinkButtons, SaveDialog } from '../values/SavedDownlinks.tsx';
 import { type Delivery, deliveries, type Stage } from './delivery.ts';
 import { type Attempt, type Content, enqueue, newAttempt } from './enqueue.ts';
 import type { Events } from './events.ts';
@@ -68,7 +73,9 @@ function remember(id: string, content: Content): void {
   if (contents.size > CONTENTS_MAX && oldest) contents.delete(oldest);
 }
 
-function QueueForm({ devEui }: { devEui: string }) {
+function QueueForm({ device, open }: { device: Details['device']; open: Open }) {
+  const { devEui, deviceProfileId } = device;
+  const profile = useProfile(deviceProfileId).data?.deviceProfile;
   const { values, bind } = useValues({
     format: 'hex' as Format,
     data: '',
@@ -108,11 +115,26 @@ function QueueForm({ devEui }: { devEui: string }) {
       Queue it once more
     </Button>
   );
+  const save = content && typed && profile && mayChange(profile) && (
+    <Button
+      kind="quiet"
+      onClick={() =>
+        open((close) => <SaveDialog profileId={profile.id} content={content} onClose={close} />)
+      }
+    >
+      Save as button
+    </Button>
+  );
   return (
     <Form
       submit="Queue downlink"
       onSubmit={async () => (isQueued ? toast('This downlink has been queued already') : send())}
-      actions={again}
+      actions={
+        <>
+          {again}
+          {save}
+        </>
+      }
       command={tern('queue push', [devEui], { fport: fPort, ...option, confirmed })}
     >
       <Choice label="Format" options={FORMATS} {...bind('format')} />
@@ -209,6 +231,7 @@ function EmptyQueue({ devEui, waiting }: { devEui: string; waiting: number }) {
 
 export function Downlinks({ details, events }: { details: Details; events: Events }) {
   const { devEui } = details.device;
+  const [dialog, open] = useDialog();
   const queue = useQuery(
     (signal) => api.GET('/api/devices/{devEui}/queue', { params: { path: { devEui } }, signal }),
     [devEui, events.newest],
@@ -222,7 +245,9 @@ export function Downlinks({ details, events }: { details: Details; events: Event
     <div class="columns">
       {details.canChange && (
         <Card title="New downlink">
-          <QueueForm devEui={devEui} />
+          <DownlinkButtons device={details.device} />
+          <QueueForm device={details.device} open={open} />
+          {dialog}
         </Card>
       )}
       <Card

@@ -109,7 +109,11 @@ function Fields({ device, opened, onClose }: Props & { opened: Schema<'DeviceDet
         hint="For an ABP device that begins at 0 after each reset. Recorded uplinks can then be replayed."
         {...bind('skipFcntCheck')}
       />
-      <TagsField label="Tags" hint="Every event contains them." {...bind('tags')} />
+      <TagsField
+        label="Tags"
+        hint="Every event contains them. The tags latitude and longitude put the device on the map."
+        {...bind('tags')}
+      />
       <TagsField label="Variables" hint="No event contains them." {...bind('variables')} />
     </EditForm>
   );

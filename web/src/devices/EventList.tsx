@@ -20,6 +20,8 @@ import {
   Table,
   type Tone,
 } from '../ui/index.ts';
+import { Decoded, hasValues } from '../values/Decoded.tsx';
+import type { Value } from '../values/value.tsx';
 import { type DeviceEvent, EVENTS_MAX, type Events } from './events.ts';
 
 export function kindOf({ event, body }: DeviceEvent): [label: string, tone: Tone] {
@@ -46,14 +48,26 @@ function power({ body }: DeviceEvent): string {
   return `Battery ${Math.floor(body.batteryLevel ?? 0)} %`;
 }
 
-export function Content({ item }: { item: DeviceEvent }) {
+/** The values whose names and units are known. */
+type Known = readonly Value[];
+
+function Payload({ item: { body }, known }: { item: DeviceEvent; known: Known }) {
+  if (hasValues(body.object)) return <Decoded object={body.object} known={known} />;
+  return (
+    <>
+      {body.data ? <Hex value={hexOfBase64(body.data)} /> : 'No payload'}
+      {asText(body.data ?? '')}
+    </>
+  );
+}
+
+export function Content({ item, known = [] }: { item: DeviceEvent; known?: Known }) {
   const { body } = item;
   switch (item.event) {
     case 'up':
       return (
         <>
-          {body.data ? <Hex value={hexOfBase64(body.data)} /> : 'No payload'}
-          {asText(body.data ?? '')}{' '}
+          <Payload item={item} known={known} />{' '}
           <span class="muted">
             {`port ${body.fPort}, FCnt ${body.fCnt}, ${count(body.rxInfo?.length ?? 0, 'gateway')}`}
           </span>
@@ -81,7 +95,8 @@ export function Content({ item }: { item: DeviceEvent }) {
   }
 }
 
-export function EventTable({ events, limit }: { events: Events; limit?: number }) {
+export function EventTable(props: { events: Events; known: Known; limit?: number }) {
+  const { events, known, limit } = props;
   const [opened, open] = useState<DeviceEvent>();
   const columns: Column<DeviceEvent>[] = [
     {
@@ -92,7 +107,7 @@ export function EventTable({ events, limit }: { events: Events; limit?: number }
       },
     },
     { title: 'Time', cell: (item) => <Ago time={item.body.time} /> },
-    { title: 'Content', cell: (item) => <Content item={item} /> },
+    { title: 'Content', cell: (item) => <Content item={item} known={known} /> },
     {
       title: 'JSON',
       kind: 'actions',
@@ -127,7 +142,15 @@ export function EventTable({ events, limit }: { events: Events; limit?: number }
       </Loaded>
       {opened && (
         <Dialog title={`Event ${opened.sequence}`} isWide onClose={() => open(undefined)}>
-          <Facts facts={[['MQTT topic', <Hex key="topic" value={opened.topic} />]]} />
+          <Facts
+            facts={[
+              ['MQTT topic', <Hex key="topic" value={opened.topic} />],
+              [
+                'Payload',
+                opened.body.data && <Hex key="data" value={hexOfBase64(opened.body.data)} />,
+              ],
+            ]}
+          />
           <Code text={JSON.stringify(opened.body, null, 2)} what="the event" />
         </Dialog>
       )}
@@ -135,12 +158,12 @@ export function EventTable({ events, limit }: { events: Events; limit?: number }
   );
 }
 
-export function EventList({ events }: { events: Events }) {
+export function EventList({ events, known }: { events: Events; known: Known }) {
   const older = useAction(events.readOlder);
   const isFull = (events.query.data?.length ?? 0) >= EVENTS_MAX;
   return (
     <Card isFlush>
-      <EventTable events={events} />
+      <EventTable events={events} known={known} />
       {events.hasOlder && (
         <div class="pager">
           {older.error && <span role="alert">{sentence(older.error.message)}</span>}

@@ -9,10 +9,11 @@ import { Note } from '../history/Note.tsx';
 import { NameLink } from '../manage/parts.tsx';
 import { dateAndTime, duration, number } from '../text/format.ts';
 import { Ago, Button, Card, Facts, Hex, Loaded, Name, Notice, Stat, Tags } from '../ui/index.ts';
+import { LatestValues } from '../values/LatestValues.tsx';
+import { DownlinkButtons } from '../values/SavedDownlinks.tsx';
 import { EventTable } from './EventList.tsx';
 import { bestReception, type Events } from './events.ts';
 import { batteryText, type Details } from './state.tsx';
-import { Values } from './Values.tsx';
 
 const EVENTS_SHOWN = 5;
 const GROUPS_SHOWN = 100;
@@ -191,8 +192,9 @@ export function Overview({ details, events, onEdit }: Props) {
   return (
     <>
       <Advice details={details} onEdit={onEdit} />
+      {details.canChange && <DownlinkButtons device={details.device} />}
+      <LatestValues device={details.device} />
       <Figures details={details} events={events} />
-      <Values events={events.query.data ?? []} />
       <Note kind="device" id={devEui} canChange={details.canChange} />
       <div class="columns device-cards">
         <Card title="Signal">
@@ -203,7 +205,7 @@ export function Overview({ details, events, onEdit }: Props) {
         </Card>
       </div>
       <Card title="Recent events" isFlush actions={events.newest > 0 && all}>
-        <EventTable events={events} limit={EVENTS_SHOWN} />
+        <EventTable events={events} known={details.device.values} limit={EVENTS_SHOWN} />
       </Card>
     </>
   );

@@ -92,7 +92,7 @@ function Cards({ graph, panels }: { graph: Graph; panels: Panels }) {
         <div class="graphs">
           {shown.map((panel) => (
             <div
-              key={`${panel.title} ${panel.note}`}
+              key={`${panel.title} ${panel.note} ${panel.key}`}
               class={panel.isWide ? 'graph-wide' : undefined}
             >
               <Card

@@ -5,6 +5,8 @@ import type { Graph } from './sources.ts';
 
 export interface Panel {
   title: string;
+  /** Tells it from a panel with the same title. */
+  key?: string;
   /** `shares` compares the sums of the series, where there are too many for colours. */
   kind: 'bars' | 'counts' | 'levels' | 'shares';
   /** Only those that have something to show. */
@@ -29,12 +31,12 @@ function rest(whole: Values, ...parts: Values[]): Values {
   return whole.map((all, at) => Math.max((all ?? 0) - sum(parts.map((one) => one[at] ?? 0)), 0));
 }
 
-function counted(label: string, tone: Colour, values: Values, unit?: string): Series[] {
+export function counted(label: string, tone: Colour, values: Values, unit?: string): Series[] {
   const total = sum(values);
   return total > 0 ? [{ label, tone, values, unit, summary: amount(total, unit) }] : [];
 }
 
-function measured(label: string, tone: Colour, values: Values, unit?: string): Series[] {
+export function measured(label: string, tone: Colour, values: Values, unit?: string): Series[] {
   const given = values.filter((one) => one !== null);
   if (given.length === 0) return [];
   const [low, high] = [Math.min(...given), Math.max(...given)];
@@ -99,16 +101,7 @@ export function devicePanels(graph: Graph): Panel[] {
     counted(key, 4 + at, values),
   );
   const battery = measured('Charge', 2, valuesOf(graph, 'battery'), '%');
-  const decoded = keyed(graph, 'measurements').map(
-    ({ key, values }): Panel => ({
-      title: key,
-      kind: 'levels',
-      series: measured('Mean', 2, values),
-      note: 'Decoded',
-    }),
-  );
   return [
-    ...decoded,
     {
       ...bars(graph, 'Uplinks', ['uplinks', 'Received', 0], ['lost', 'Lost', 'bad']),
       note: loss,

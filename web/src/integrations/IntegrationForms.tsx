@@ -20,7 +20,7 @@ type Integration = Schema<'Integration'>;
 type Kind = Integration['kind'];
 
 /** Each kind with its name, and the form of its URL. */
-export const KINDS: Record<Kind, readonly [string, string]> = {
+const KINDS: Record<Kind, readonly [string, string]> = {
   HTTP: ['Web hook', 'https://HOST/PATH'],
   INFLUX_DB: ['InfluxDB', 'http://HOST:8086/write?db=NAME'],
   THINGS_BOARD: ['ThingsBoard', 'https://HOST'],
@@ -29,6 +29,10 @@ export const KINDS: Record<Kind, readonly [string, string]> = {
   AMQP: ['AMQP', 'amqp://USER:PASSWORD@HOST/VHOST'],
   KAFKA: ['Kafka', 'kafka://HOST:9092/TOPIC'],
 };
+
+export function kindName({ kind, isHomeAssistant }: Integration): string {
+  return isHomeAssistant ? 'Home Assistant' : KINDS[kind][0];
+}
 
 const BLANK: Integration = {
   id: '',
@@ -47,6 +51,7 @@ const BLANK: Integration = {
   clientKey: '',
   timeoutSeconds: 0,
   isStrict: false,
+  isHomeAssistant: false,
   isPaused: false,
 };
 
@@ -62,7 +67,9 @@ function withoutUnused(one: Integration): Integration {
     ...(!isHttp(kind) && { headers: {}, signingSecret: '' }),
     ...(!hasEncoding(kind) && { encoding: 'JSON' }),
     ...(!isBroker(kind) && { topic: '' }),
-    ...(kind !== 'MQTT' && { commandTopic: '' }),
+    ...(kind !== 'MQTT' && { commandTopic: '', isHomeAssistant: false }),
+    ...(kind === 'MQTT' &&
+      one.isHomeAssistant && { encoding: 'JSON', isStrict: false, events: [] }),
   };
 }
 
@@ -75,6 +82,7 @@ function optionsOf(one: Integration) {
     'command-topic': one.commandTopic,
     'target-timeout': one.timeoutSeconds > 0 && String(one.timeoutSeconds),
     strict: one.isStrict && 'true',
+    'home-assistant': one.isHomeAssistant && 'true',
     site: one.site ?? '',
   } as const;
 }
@@ -146,6 +154,21 @@ function FieldsOfKind({ kind, bind }: { kind: Kind; bind: Bind }) {
           {...bind('isStrict')}
         />
       )}
+    </>
+  );
+}
+
+function HomeAssistantFields({ bind }: { bind: Bind }) {
+  const commands = bind('commandTopic');
+  return (
+    <>
+      <TextField label="Discovery prefix" placeholder="homeassistant" isCode {...bind('topic')} />
+      <CheckField
+        label="Buttons"
+        hint="Home Assistant can queue the saved downlinks of a device’s profile."
+        value={commands.value !== 'off'}
+        onChange={(isOn) => commands.onChange(isOn ? '' : 'off')}
+      />
     </>
   );
 }
@@ -227,12 +250,25 @@ export function IntegrationDialog(props: {
           isCode
           {...bind('url')}
         />
-        <TextField
-          label="Events"
-          hint="Some of up, join, ack, txack, status, log. Empty: all."
-          {...bind('events')}
-        />
-        <FieldsOfKind kind={values.kind} bind={bind} />
+        {values.kind === 'MQTT' && (
+          <CheckField
+            label="Home Assistant"
+            hint="It finds the devices and their values by itself. The broker gets no events."
+            {...bind('isHomeAssistant')}
+          />
+        )}
+        {integration.isHomeAssistant ? (
+          <HomeAssistantFields bind={bind} />
+        ) : (
+          <>
+            <TextField
+              label="Events"
+              hint="Some of up, join, ack, txack, status, log. Empty: all."
+              {...bind('events')}
+            />
+            <FieldsOfKind kind={values.kind} bind={bind} />
+          </>
+        )}
         <ConnectionFields bind={bind} />
       </Form>
     </Dialog>

@@ -19,7 +19,7 @@ import {
   Table,
 } from '../ui/index.ts';
 import { Actions } from './Actions.tsx';
-import { type Details, KINDS } from './IntegrationForms.tsx';
+import { type Details, kindName } from './IntegrationForms.tsx';
 import { SetAside } from './SetAside.tsx';
 import { EVERY_MS, lagText, State } from './state.tsx';
 
@@ -55,14 +55,14 @@ function Progress({ details }: { details: Details }) {
 }
 
 function Settings({ details, application }: { details: Details; application: string }) {
-  const { kind, url, events, site, applicationId } = details.integration;
+  const { url, events, site, applicationId } = details.integration;
   const href = link(['applications', applicationId]);
   return (
     <Card title="Details">
       <Facts
         facts={[
           ['Application', application && <NameLink name={application} href={href} />],
-          ['Kind', KINDS[kind][0]],
+          ['Kind', kindName(details.integration)],
           ['Target', <Name key="target" value={schemeAndHost(url)} />],
           ['Events', events.join(', ') || 'all'],
           ['Site', site && <Name value={site} />],

@@ -20,7 +20,7 @@ import {
   pageQuery,
   Table,
 } from '../ui/index.ts';
-import { type Details, IntegrationDialog, KINDS } from './IntegrationForms.tsx';
+import { type Details, IntegrationDialog, kindName } from './IntegrationForms.tsx';
 import { EVERY_MS, lagText, State } from './state.tsx';
 
 /** A cluster has no more than these. */
@@ -46,7 +46,7 @@ function Undelivered({ setAside, expired, lost }: Details) {
 const COLUMNS: Column<Details>[] = [
   {
     title: 'Kind',
-    cell: (row) => <span class="nowrap">{KINDS[row.integration.kind][0]}</span>,
+    cell: (row) => <span class="nowrap">{kindName(row.integration)}</span>,
     isMinor: true,
   },
   {

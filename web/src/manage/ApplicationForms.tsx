@@ -17,7 +17,7 @@ import {
 import { asOperand, commandOf, option, tagOptions } from './commands.ts';
 import { tenantName } from './parts.tsx';
 
-type Fields = Omit<Schema<'Application'>, 'id'>;
+type Fields = Omit<Schema<'Application'>, 'id' | 'thresholds'>;
 
 const BLANK: Fields = { name: '', description: '', tenantId: '', tags: {} };
 const SPELLINGS = { description: option('description'), tags: tagOptions };
@@ -59,7 +59,10 @@ export function AddApplication({ onClose }: { onClose: () => void }) {
 
 type Details = Schema<'ApplicationDetails'>;
 
-const versionOf = ({ application, updatedAt }: Details) => ({ value: application, updatedAt });
+/** The server keeps the thresholds if they are left out. */
+function versionOf({ application: { thresholds: _, ...value }, updatedAt }: Details) {
+  return { value, updatedAt };
+}
 
 export function EditApplication({ details, onClose }: { details: Details; onClose: () => void }) {
   const path = { id: details.application.id };

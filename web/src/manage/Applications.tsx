@@ -23,6 +23,8 @@ import {
   Page,
   Tags,
 } from '../ui/index.ts';
+import { Board } from '../values/Board.tsx';
+import { Thresholds } from '../values/Thresholds.tsx';
 import { AddApplication, EditApplication } from './ApplicationForms.tsx';
 import { DeleteDialog } from './DeleteDialog.tsx';
 import {
@@ -190,6 +192,8 @@ export function ApplicationPage({ id }: { id: string }) {
       <Loaded query={query}>
         {(details) => (
           <>
+            <Board applicationId={details.application.id} />
+            <Thresholds application={details.application} open={open} />
             <About details={details} />
             <Data application={details.application} open={open} />
             <Integrations application={details.application} open={open} />

@@ -27,6 +27,8 @@ import {
   Tags,
   toast,
 } from '../ui/index.ts';
+import { Measurements } from '../values/Measurements.tsx';
+import { SavedDownlinks } from '../values/SavedDownlinks.tsx';
 import { AddProfile, EditProfile } from './ProfileForms.tsx';
 import { packagesText } from './packages.ts';
 import {
@@ -257,6 +259,8 @@ export function ProfilePage({ id }: { id: string }) {
               <About details={details} />
             </div>
             <CodecEditor details={details} />
+            <Measurements profile={details.deviceProfile} open={open} />
+            <SavedDownlinks profile={details.deviceProfile} open={open} />
             <Command text={tern('profile get', [details.deviceProfile.id])} />
           </>
         )}

@@ -9,11 +9,13 @@ import { AddDeviceForm } from '../devices/add/AddDeviceForm.tsx';
 import { useGateways } from '../gateways/queries.ts';
 import type { ListedGateway } from '../gateways/state.tsx';
 import { Button, Card, Loaded, Name, Page } from '../ui/index.ts';
+import { valueText } from '../values/value.tsx';
 import { clusterProblems } from './findings.tsx';
 import { MqttStep } from './MqttStep.tsx';
 import { ProblemList } from './Problems.tsx';
 import { GUIDE_MS, useCluster } from './queries.ts';
 import { GatewayStep, hasSent, ReadingStep } from './steps.tsx';
+import { CodecStep, TargetStep } from './ValueSteps.tsx';
 
 interface Step {
   title: string;
@@ -71,6 +73,8 @@ interface ProgressProps {
 
 function Progress({ gateways, device, onLeave }: ProgressProps) {
   const [account, setAccount] = useState<Schema<'MqttUserCreated'>>();
+  const [isCodecPassed, setCodecPassed] = useState(false);
+  const [value] = device?.values ?? [];
   const online = gateways.find((one) => one.state === 'ONLINE');
   const hasReading = device !== undefined && hasSent(device);
   const named = (name: string, rest: string) => [<Name key="name" value={name} />, rest];
@@ -93,17 +97,41 @@ function Progress({ gateways, device, onLeave }: ProgressProps) {
       title: 'See its first reading',
       note: hasReading ? 'A reading has arrived.' : 'The device joins, and then sends an uplink.',
       isDone: hasReading,
-      staysOpen: hasReading,
+      staysOpen: hasReading && !value,
       body: <ReadingStep device={device} />,
     },
     {
-      title: 'Receive readings by MQTT',
+      title: 'Decode its values',
+      note: value ? named(`${value.name}: ${valueText(value)}`, '') : 'A codec reads the bytes.',
+      isDone: value !== undefined,
+      isPassed: value !== undefined || isCodecPassed,
+      staysOpen: value !== undefined,
+      body: device ? (
+        <>
+          <CodecStep device={device} />
+          {!value && !isCodecPassed && (
+            <div class="row">
+              <Button onClick={() => setCodecPassed(true)}>Go on without values</Button>
+            </div>
+          )}
+        </>
+      ) : (
+        <p class="muted">Add a device first.</p>
+      ),
+    },
+    {
+      title: 'Send the readings to your system',
       note: account
         ? named(account.name, ' may subscribe.')
-        : 'This is how your programs get them.',
+        : 'By a webhook, into a database, or by MQTT.',
       isDone: account !== undefined,
       staysOpen: account !== undefined,
-      body: <MqttStep device={device} account={account} onMade={setAccount} />,
+      body: (
+        <>
+          {device && <TargetStep device={device} />}
+          <MqttStep device={device} account={account} onMade={setAccount} />
+        </>
+      ),
     },
   ];
   return (
@@ -125,7 +153,13 @@ function Progress({ gateways, device, onLeave }: ProgressProps) {
 
 export function Guide({ onLeave }: { onLeave: (hasReading: boolean) => void }) {
   const gateways = useGateways({}, GUIDE_MS);
-  const query = { limit: 1, orderBy: 'LAST_SEEN_AT', orderByDesc: true, tenantId: tenantId.value };
+  const query = {
+    limit: 1,
+    orderBy: 'LAST_SEEN_AT',
+    orderByDesc: true,
+    tenantId: tenantId.value,
+    withValues: true,
+  };
   const devices = useQuery(
     (signal) => api.GET('/api/v1/devices', { params: { query }, signal }),
     [query],
@@ -133,7 +167,11 @@ export function Guide({ onLeave }: { onLeave: (hasReading: boolean) => void }) {
   );
   const problems = clusterProblems(useCluster().data).filter((one) => one.tone !== 'info');
   return (
-    <Page title="Welcome to Tern" subtitle="Four steps from here to your first reading." isNarrow>
+    <Page
+      title="Welcome to Tern"
+      subtitle="Five steps from here to a value in your own system."
+      isNarrow
+    >
       {problems.length > 0 && (
         <Card isFlush>
           <ProblemList problems={problems} />

@@ -200,7 +200,7 @@ function deliveryProblems({ result, totalCount }: Schema<'AlertList'>): Problem[
     key: 'more alerts',
     tone: 'warning',
     title: `${subject(totalCount - result.length, 'more alert', 'is', 'are')} open`,
-    cause: 'Readings or their values do not reach a target.',
+    cause: 'Readings do not reach a target, or their values are out of range.',
     remedy: ['See the alerts', link(['alerts'])],
   };
   return totalCount > result.length ? [...problems, rest] : problems;

@@ -35,9 +35,10 @@ function useTraffic(): QueryState<Schema<'Traffic'>> {
   return useQuery(read, [query], { everyMs: LIVE_MS });
 }
 
-/** The alerts that keep readings or their values from a target. No other read shows these. */
+/** The alerts that keep readings or their values from a target, and those about values. No other read shows these. */
 function useDeliveryAlerts(): QueryState<Schema<'AlertList'>> {
-  const kinds = 'frames_dropped,codec_failing,integration_behind,integration_set_aside';
+  const kinds =
+    'frames_dropped,codec_failing,integration_behind,integration_set_aside,value_out_of_range,gateway_airtime';
   const query = { kinds, limit: ROWS_MAX, tenantId: tenantId.value };
   const read = (signal: AbortSignal) => api.GET('/api/v1/alerts', { params: { query }, signal });
   return useQuery(read, [query], { everyMs: LIVE_MS });

@@ -15,7 +15,7 @@ import { unknownDevices } from './findings.tsx';
 import { ProblemList } from './Problems.tsx';
 import { GUIDE_MS, useHeardDevices } from './queries.ts';
 
-function Waiting({ children }: { children: ComponentChildren }) {
+export function Waiting({ children }: { children: ComponentChildren }) {
   return (
     <p class="guide-waiting" role="status">
       <LoaderCircle size={16} class="spin" aria-hidden="true" />

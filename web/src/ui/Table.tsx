@@ -10,6 +10,8 @@ const PAGE_SIZE = 50;
 
 export interface Column<Row> {
   title: string;
+  /** Tells it from a column with the same title. */
+  id?: string;
   cell: (row: Row) => ComponentChildren;
   /** `number` aligns to the right; `actions` also hides the title. */
   kind?: 'number' | 'actions';
@@ -75,7 +77,7 @@ export function Table<Row>({ label, rows, rowKey, empty, selection, ...props }: 
               <td class="select">{box('Select all on this page', rows.map(rowKey))}</td>
             )}
             {columns.map((column) => (
-              <Heading key={column.title} column={column} />
+              <Heading key={column.id ?? column.title} column={column} />
             ))}
           </tr>
         </thead>
@@ -83,9 +85,9 @@ export function Table<Row>({ label, rows, rowKey, empty, selection, ...props }: 
           {rows.map((row) => (
             <tr key={rowKey(row)}>
               {selection && <td class="select">{box(`Select ${rowKey(row)}`, [rowKey(row)])}</td>}
-              {columns.map(({ title, cell, kind, isMinor }, index) => (
+              {columns.map(({ id, title, cell, kind, isMinor }, index) => (
                 <td
-                  key={title}
+                  key={id ?? title}
                   class={[kind, isMinor && 'minor', index === 0 && 'first']
                     .filter(Boolean)
                     .join(' ')}

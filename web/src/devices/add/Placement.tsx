@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks';
 import { ApiError, api, call, type Schema } from '../../api/client.ts';
 import { useQuery } from '../../api/useQuery.ts';
+import { findRegion, regionOptions } from '../../app/regions.ts';
 import { may, tenantId, tenants } from '../../app/session.ts';
 import { tern } from '../../text/command.ts';
 import { naturalOrder } from '../../text/format.ts';
@@ -99,6 +100,27 @@ function useMaker(all: readonly Profile[], onChange: () => void) {
   return { maker, field };
 }
 
+/** A server without a default region needs one for each new profile. */
+function useRegion(isNeeded: boolean) {
+  const [chosen, setChosen] = useState('');
+  const { data } = useQuery((signal) => api.GET('/api/v1/node', { signal }), [], {
+    everyMs: Number.POSITIVE_INFINITY,
+    isEnabled: isNeeded,
+  });
+  const isAsked = isNeeded && data !== undefined && !data.region;
+  const field = isAsked && (
+    <SelectField
+      label="Region"
+      hint="The data sheet names it. Europe has EU868, and North America US915."
+      isRequired
+      options={[['', 'Choose…'], ...regionOptions()]}
+      value={chosen}
+      onChange={setChosen}
+    />
+  );
+  return { region: isAsked ? findRegion(chosen)?.name : undefined, field };
+}
+
 function useProfile(tenant: string | undefined, isOtaa: boolean | undefined) {
   const [chosen, setChosen] = useState('');
   const query = { limit: LIMIT, tenantId: tenant || undefined };
@@ -114,10 +136,11 @@ function useProfile(tenant: string | undefined, isOtaa: boolean | undefined) {
   const isMissing = all !== undefined && (chosen === NEW || fitting.length === 0);
   const found = isMissing ? undefined : (fitting.find((one) => one.id === chosen) ?? only);
   const name = found?.name ?? freeName(isOtaa === false ? 'abp' : DEFAULT_NAME, all ?? []);
+  const { region, field: regionField } = useRegion(isMissing);
 
   const ensure = async () => {
     if (!isMissing) return found?.id ?? '';
-    const deviceProfile = { name, tenantId: tenant, supportsOtaa: isOtaa ?? true };
+    const deviceProfile = { name, region, tenantId: tenant, supportsOtaa: isOtaa ?? true };
     const made = await call(api.POST('/api/device-profiles', { body: { deviceProfile } }));
     setChosen(made.id);
     return made.id;
@@ -128,7 +151,7 @@ function useProfile(tenant: string | undefined, isOtaa: boolean | undefined) {
   const field = (
     <SelectField
       label={maker ? 'Model' : 'Device profile'}
-      hint={isMissing && 'LoRaWAN 1.0.3, in the region of the server.'}
+      hint={isMissing && `LoRaWAN 1.0.3${regionField ? '' : ', in the region of the server'}.`}
       error={all ? undefined : list.error?.message}
       isRequired
       options={options}
@@ -145,6 +168,8 @@ function useProfile(tenant: string | undefined, isOtaa: boolean | undefined) {
     ensure,
     field,
     makerField,
+    region,
+    regionField,
   };
 }
 
@@ -163,7 +188,12 @@ export function usePlacement({ isOtaa, applicationId = '' }: Options = {}) {
   const addsApplication = application.isMissing && Boolean(tenant);
   const commands = [
     addsApplication && tern('application add', [application.name], { tenant }),
-    profile.isMissing && tern('profile add', [profile.name], { abp: isOtaa === false, tenant }),
+    profile.isMissing &&
+      tern('profile add', [profile.name], {
+        abp: isOtaa === false,
+        tenant,
+        region: profile.region,
+      }),
   ];
   return {
     /** What exists and has been chosen. An id is empty otherwise. */
@@ -191,6 +221,7 @@ export function usePlacement({ isOtaa, applicationId = '' }: Options = {}) {
         {application.field}
         {profile.makerField}
         {profile.field}
+        {profile.regionField}
       </div>
     ),
   };
