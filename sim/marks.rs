@@ -151,6 +151,8 @@ marks! {
     HistoryRepaired "history-repaired": "the history had all its copies again after a lost node";
     AlertRaised "alert-raised": "a mail reported a silent gateway";
     AlertCleared "alert-cleared": "a mail reported that a silent gateway is back";
+    TenantMailed "tenant-mailed": "a mail went to the recipients of the tenant";
+    ValueAlert "value-alert": "a mail reported a value beyond its threshold";
     Backlog "backlog": "a gateway kept an uplink in its backlog";
     SetAsideResent "set-aside-resent": "an operator asked for the events that were set aside";
     DeliveredEarly "delivered-early": "a node without a quorum delivered an uplink at its site";

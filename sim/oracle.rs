@@ -329,6 +329,8 @@ pub enum Fact {
     Fuota(FuotaFact),
     /// A node has sent a mail with these alerts and all-clears.
     Notified(Vec<api::wire::Alert>),
+    /// The same to the recipients of the tenant.
+    TenantNotified(Vec<api::wire::Alert>),
     /// Reports a step in a node's handling of an uplink. For example, the node has buffered the
     /// uplink on disk, lost it, or applied the log entry that accepts it. An uplink is buffered on
     /// disk until the cluster commits it.

@@ -4,7 +4,8 @@
 //! The checker reads the mail of all nodes. Nor may one problem have two open alerts. A mail may be
 //! repeated if a node, a disk or a link fails within 20 s of it, because its sender may then be
 //! unable to record it. A node without a majority reports that by itself, which is not checked.
-//! The alert for a group is sent again when its count has doubled.
+//! The alert for a group is sent again when its count has doubled. The same holds for the mail to a
+//! tenant, which has no alert about the cluster.
 //!
 //! Source: docs/operate/alerts.md.
 
@@ -23,30 +24,43 @@ const RECORDED_WITHIN: Duration = Duration::from_secs(20);
 /// Checks that alerts are sent once (invariant S31).
 #[derive(Debug, Default)]
 pub struct AlertsOnce {
+    operator: Inbox,
+    tenant: Inbox,
+    faults: u32,
+    cases: Cases,
+}
+
+/// What one audience has got.
+#[derive(Debug, Default)]
+struct Inbox {
     /// By id and whether it is the all-clear: when it was last sent, and whether it may come again.
     sent: BTreeMap<(String, bool), (Duration, bool)>,
     /// The count with which each alert was last sent.
     counts: BTreeMap<String, u32>,
     open: Vec<Alert>,
-    faults: u32,
-    cases: Cases,
 }
 
-impl AlertsOnce {
-    fn notified(&mut self, at: Duration, alerts: &[Alert]) -> Vec<String> {
+impl Inbox {
+    fn notified(
+        &mut self,
+        at: Duration,
+        alerts: &[Alert],
+        has_fault: bool,
+        cases: &mut Cases,
+    ) -> Vec<String> {
         let mut wrong = Vec::new();
         let mut alerts: Vec<_> =
             alerts.iter().filter(|a| a.kind != AlertKind::NoMajority).collect();
         alerts.sort_by_key(|alert| alert.ended_at.is_none());
         for alert in alerts {
             let key = (alert.id.clone(), alert.ended_at.is_some());
-            let earlier = self.sent.insert(key, (at, self.faults > 0));
+            let earlier = self.sent.insert(key, (at, has_fault));
             let is_open = alert.ended_at.is_none();
             let count =
                 is_open.then(|| self.counts.insert(alert.id.clone(), alert.count)).flatten();
             let has_doubled = count.is_some_and(|count| alert.count >= 2 * count.max(1));
             let may_repeat = earlier.is_some_and(|(_, may_repeat)| may_repeat);
-            self.cases.count(Rule::Alerts, Exemption::UnrecordedMail.when(may_repeat), 1);
+            cases.count(Rule::Alerts, Exemption::UnrecordedMail.when(may_repeat), 1);
             if let Some((before, _)) = earlier {
                 let is_wrong = !may_repeat && !has_doubled;
                 wrong.extend(is_wrong.then(|| format!("sent at {before:?}, too: {alert:?}")));
@@ -77,17 +91,26 @@ impl Invariant for AlertsOnce {
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         match &seen.fact {
             Fact::Notified(alerts) => {
-                let wrong = self.notified(seen.at, alerts);
+                let wrong =
+                    self.operator.notified(seen.at, alerts, self.faults > 0, &mut self.cases);
+                return wrong.into_iter().map(|text| violation("S31", seen, text)).collect();
+            }
+            Fact::TenantNotified(alerts) => {
+                let mut wrong =
+                    self.tenant.notified(seen.at, alerts, self.faults > 0, &mut self.cases);
+                let foreign = alerts.iter().filter(|alert| alert.tenant_id.is_empty());
+                wrong.extend(foreign.map(|alert| format!("the tenant gets {alert:?}")));
                 return wrong.into_iter().map(|text| violation("S31", seen, text)).collect();
             }
             Fact::Fault { kind: FaultKind::GatewayOff, .. } => return Vec::new(),
             Fact::Fault { begins: true, .. } => self.faults += 1,
             Fact::Fault { begins: false, .. } => self.faults = self.faults.saturating_sub(1),
             Fact::Down { .. } => {}
-            Fact::DiskLost { .. } => (self.sent, self.open) = Default::default(),
+            Fact::DiskLost { .. } => (self.operator, self.tenant) = Default::default(),
             _ => return Vec::new(),
         }
-        for (at, may_repeat) in self.sent.values_mut() {
+        for (at, may_repeat) in self.operator.sent.values_mut().chain(self.tenant.sent.values_mut())
+        {
             *may_repeat |= seen.at <= *at + RECORDED_WITHIN;
         }
         Vec::new()

@@ -31,6 +31,8 @@ use crate::runtime::{MadsimRuntime, locked};
 
 const ONE_WAY: Range<Duration> = Duration::from_millis(1)..Duration::from_millis(60);
 const SCRIPT_TAKES: Range<Duration> = Duration::ZERO..Duration::from_millis(220);
+/// The key of a decoded value from 0 to 3, which changes from uplink to uplink.
+pub(super) const LEVEL: &str = "level";
 /// The share of the scripts that find no turn.
 const BUSY_SHARE: f64 = 0.05;
 /// One event of so many is refused.
@@ -80,7 +82,9 @@ pub(super) fn of_node(
 }
 
 fn object_of(payload: &[u8]) -> Object {
-    Object::from_iter([("hex".to_owned(), hex::encode(payload).into())])
+    let level = payload.iter().fold(0, |sum, byte| sum ^ byte) % 4;
+    let values = [("hex", hex::encode(payload).into()), (LEVEL, level.into())];
+    Object::from_iter(values.map(|(key, value)| (key.to_owned(), value)))
 }
 
 impl Applications for Outside {

@@ -247,12 +247,23 @@ impl Operator {
         scenario: &scenario::Scenario,
     ) -> Result<(), String> {
         let tenant_id = TENANT.to_owned();
+        let threshold = wire::Threshold {
+            key: super::integrations::LEVEL.to_owned(),
+            above: Some(1.0),
+            duration: 10,
+            ..wire::Threshold::default()
+        };
         let application = Application {
             name: APPLICATION.to_owned(),
+            thresholds: scenario.nodes.alerts.then(|| vec![threshold]),
             tenant_id: tenant_id.clone(),
             ..Application::default()
         };
         self.make(&ops::CreateApplication(application).into()).await?;
+        if scenario.nodes.alerts {
+            let addresses = vec!["tenant@example.org".to_owned()];
+            self.make(&ops::SetAlertRecipients(tenant_id.clone(), addresses).into()).await?;
+        }
         if !scenario.nodes.takes_backlogs {
             let settings =
                 wire::ClusterSettings { late_max: Some("0".into()), ..Default::default() };

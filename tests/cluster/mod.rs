@@ -35,6 +35,7 @@ mod readings;
 mod restart;
 mod retention;
 mod routes;
+mod scheduled_backups;
 mod schema;
 mod sessions;
 mod sites;

@@ -2,8 +2,8 @@
 
 use api::wire::{HistoryReport, MemberAlert, MemberDetails, MemberInfo, MemberReport};
 use clock::Duration;
-use node::alerts::{Findings, Notification, Outbox, Rules, Settings, View};
-use store::alerts::{ALERT_STEPS_MAX, AlertChannel};
+use node::alerts::{Audience, Findings, Notification, Outbox, Rules, Settings, View};
+use store::alerts::{ALERT_CHANGES_MAX, ALERT_STEPS_MAX, AlertChannel, AlertStep};
 use store::{Command, Put};
 use tests::loopback::{Abp, GATEWAY, Loopback};
 
@@ -41,7 +41,7 @@ impl Site {
             has_gateway: true,
             members: Vec::new(),
             rules: Rules::new(settings.delay),
-            outbox: Outbox::new(MAIL, &settings),
+            outbox: Outbox::new(Audience::Operator(MAIL), &settings),
             answer: Ok(()),
             sent: Vec::new(),
         }
@@ -81,8 +81,8 @@ impl Site {
                 self.outbox.handle_result(&view, &batch, self.answer.clone());
                 self.sent.extend(self.answer.is_ok().then_some(batch.notification));
             }
-            if let Some(delivery) = self.outbox.poll_record(&view) {
-                self.node.commit(Command::RecordAlertDelivery(MAIL, delivery));
+            if let Some(command) = self.outbox.poll_record(&view) {
+                self.node.commit(command);
             }
         }
     }
@@ -90,7 +90,8 @@ impl Site {
     /// Forgets what only the leader knew.
     fn change_leader(&mut self) {
         let settings = Settings::default();
-        (self.rules, self.outbox) = (Rules::new(settings.delay), Outbox::new(MAIL, &settings));
+        (self.rules, self.outbox) =
+            (Rules::new(settings.delay), Outbox::new(Audience::Operator(MAIL), &settings));
     }
 
     /// Takes the subjects of the notifications so far.
@@ -144,7 +145,7 @@ fn a_step_of_the_clock_makes_no_device_silent() {
 }
 
 #[test]
-fn a_silent_gateway_that_is_registered_again_was_never_heard() {
+fn a_silent_gateway_that_is_registered_again_has_not_connected() {
     let mut site = Site::new(0);
     site.pass(10);
     site.has_gateway = false;
@@ -156,7 +157,38 @@ fn a_silent_gateway_that_is_registered_again_was_never_heard() {
     assert_eq!(site.subjects().len(), 1, "the all-clear");
     site.node.commit(Command::PutGateway(Box::new(Put { must_exist: None, value })));
     site.pass(120);
-    assert_eq!(site.subjects(), [""; 0]);
+    assert_eq!(site.subjects(), ["1 gateway of tern has not connected"]);
+}
+
+#[test]
+fn a_tenant_is_mailed_its_own_alerts_once_and_told_of_those_that_were_not_kept() {
+    let mut site = Site::new(1);
+    let tenant = site.view().state.tenants().next().unwrap().id;
+    let new_outbox = || Outbox::new(Audience::Tenant(tenant), &Settings::default());
+    site.outbox = new_outbox();
+    site.node.commit(Command::SetAlertRecipients(tenant, vec!["farm@example.org".into()]));
+    site.member(&[MemberAlert::Disconnected]);
+    site.send(1);
+    site.pass(300);
+    site.outbox = new_outbox();
+    site.pass(60);
+    assert_eq!(site.sent[0].to, ["farm@example.org"]);
+    assert_eq!(site.subjects(), ["Device device 0 is silent"]);
+
+    site.answer = Err("451 try later".to_owned());
+    site.send(1);
+    site.pass(20);
+    let down = site.view().state.alerts().open().next().unwrap().clone();
+    let flap = [AlertStep::Clear(down.key, down.since), AlertStep::Raise(down)];
+    for _ in 0..ALERT_CHANGES_MAX / ALERT_STEPS_MAX + 1 {
+        let steps = flap.iter().cycle().take(ALERT_STEPS_MAX).cloned();
+        site.node.commit(Command::RecordAlerts(steps.collect()));
+    }
+    site.answer = Ok(());
+    site.pass(60);
+    let [mail] = &site.sent[..] else { panic!("{:?}", site.sent) };
+    assert_eq!((mail.alerts.len(), mail.omitted), (0, 1));
+    assert_eq!(site.view().state.tenant_delivery(tenant).waiting, 0);
 }
 
 #[test]
@@ -208,10 +240,10 @@ fn a_short_problem_is_no_alert_and_an_unknown_state_no_all_clear() {
     assert_eq!(site.subjects(), ["3 raised, 0 cleared. The disk of n2 is running full"]);
     site.member(&[Disconnected]);
     site.pass(60);
-    assert_eq!(site.subjects(), ["Member n2 is down"]);
+    assert_eq!(site.subjects(), ["Node n2 is unreachable"]);
     site.member(&[]);
     site.pass(10);
-    assert_eq!(site.subjects(), ["0 raised, 4 cleared. All clear: Member n2 is down"]);
+    assert_eq!(site.subjects(), ["0 raised, 4 cleared. All clear: Node n2 is unreachable"]);
     let history = HistoryReport { file_error: "no file".to_owned(), ..HistoryReport::default() };
     site.members[0].report = Some(MemberReport { history: Some(history), ..Default::default() });
     site.pass(60);
@@ -232,7 +264,7 @@ fn what_the_limit_or_an_error_holds_back_comes_as_a_digest() {
     flap(&mut site, 5);
     assert_eq!(site.subjects().len(), 5, "the burst");
     site.pass(100);
-    assert_eq!(site.subjects(), ["2 raised, 3 cleared. All clear: Member n2 is down"]);
+    assert_eq!(site.subjects(), ["2 raised, 3 cleared. All clear: Node n2 is unreachable"]);
 
     site.answer = Err("451 try later".to_owned());
     flap(&mut site, 51);

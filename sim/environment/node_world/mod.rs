@@ -233,6 +233,7 @@ impl World for NodeWorld {
         self.has_alerts.then(|| alerts::Settings {
             delay: ALERT_DELAY,
             targets: [(AlertChannel::Mail, "the operator".to_owned())].into(),
+            mails_tenants: true,
             ..alerts::Settings::default()
         })
     }

@@ -148,6 +148,15 @@ impl Onlooker for NodeOnlooker {
     }
 
     fn notified(&self, notification: &Notification) {
+        if !notification.to.is_empty() {
+            self.record.hit(Mark::TenantMailed);
+            let fact = Fact::TenantNotified(notification.alerts.clone());
+            let text = format!("mails the tenant: {}", notification.subject);
+            return self.record.fact(&self.node, &text, fact);
+        }
+        if notification.alerts.iter().any(|one| one.kind == AlertKind::ValueOutOfRange) {
+            self.record.hit(Mark::ValueAlert);
+        }
         for alert in notification.alerts.iter().filter(|one| one.kind == AlertKind::GatewaySilent) {
             self.record.hit(alert.ended_at.map_or(Mark::AlertRaised, |_| Mark::AlertCleared));
         }

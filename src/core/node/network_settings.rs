@@ -30,7 +30,14 @@ pub struct NetworkSettings {
     pub stations: gateway::station::StationSettings,
 }
 
-/// Returns the channels of a gateway: those of its plan, or else those of the node's region.
+impl NetworkSettings {
+    /// Returns the cluster's default region, or else this node's; empty if neither has one.
+    pub fn default_region(&self, state: &State) -> String {
+        state.cluster_settings().region.unwrap_or_else(|| self.region.clone())
+    }
+}
+
+/// Returns the channels of a gateway: those of its plan, or else those of the default region.
 pub fn radio_plan(
     state: &State,
     settings: &NetworkSettings,
@@ -40,10 +47,13 @@ pub fn radio_plan(
     let plan = match &gateway.channel_plan {
         Some(of) if of.plan.is_built_in => built_in(&of.plan.name),
         Some(of) => state.channel_plans().find(|one| one.name == of.plan.name).cloned(),
-        None => built_in(&settings.region.to_lowercase()).or_else(|| {
-            let (region, channels) = (settings.region.clone(), Some(settings.channels?));
-            Some(ChannelPlan { region, channels, ..ChannelPlan::default() })
-        }),
+        None => {
+            let region = settings.default_region(state);
+            let channels = settings.channels.filter(|_| region == settings.region);
+            built_in(&region.to_lowercase()).or_else(|| {
+                Some(ChannelPlan { region, channels: Some(channels?), ..Default::default() })
+            })
+        }
     };
     let plan = plan.ok_or(NO_PLAN)?;
     Ok(RadioPlan {

@@ -1,5 +1,7 @@
 //! The API's data types for alerts. MQTT messages and the web hook carry the same [`Alert`].
 
+use std::collections::BTreeMap;
+
 use clock::WallTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -45,6 +47,20 @@ pub enum AlertKind {
     FramesDropped,
     /// A decoded value of a device has passed a threshold of its application.
     ValueOutOfRange,
+    /// Gateways send without being registered.
+    GatewayUnknown,
+    /// No running node has ever heard some gateways of a tenant.
+    GatewayNotConnected,
+    /// Devices of a tenant have neither root keys nor a session.
+    DeviceWithoutKeys,
+    /// More than a tenth of a tenant's recent downlinks were not sent.
+    DownlinksFailing,
+    /// A member has dropped MQTT messages or other data in the last ten minutes.
+    DataDropped,
+    /// A member does not hear another one that runs.
+    LinkDown,
+    /// A member's scheduled backup has failed.
+    BackupFailed,
 }
 
 /// How urgent an alert is.
@@ -140,6 +156,37 @@ pub struct AlertList {
     pub warnings: Vec<String>,
 }
 
+/// What is wrong now, the worst first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ProblemList {
+    /// Number of all problems.
+    pub total_count: u32,
+    /// Up to five of each kind. One that has not become an alert yet has an empty `id`.
+    pub result: Vec<Alert>,
+    /// By kind, how many more there are.
+    pub omitted: BTreeMap<String, u32>,
+    /// What could not be checked.
+    pub warnings: Vec<String>,
+}
+
+/// Who gets a tenant's alerts by e-mail.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AlertRecipients {
+    /// Up to ten e-mail addresses.
+    pub addresses: Vec<String>,
+    /// Whether the responding node has a mail server that it may use for tenants.
+    pub has_mail_server: bool,
+    /// Number of changes that the limit or an error holds back.
+    pub waiting: u32,
+    /// When the last mail was sent; after a test, the time of the test if it has passed.
+    #[schemars(with = "Option<Time>")]
+    pub sent_at: Option<WallTime>,
+    /// Why the last try, or the test, has failed; empty if it has not.
+    pub error: String,
+}
+
 /// The response to an acknowledgement, or to taking one back.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -186,4 +233,16 @@ pub struct RefusedJoins {
     pub dev_eui: String,
     /// Why the last one was refused.
     pub reason: String,
+}
+
+/// A tenant for which a node has often failed to send downlinks in the last ten minutes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FailingDownlinks {
+    /// The tenant.
+    pub tenant_id: String,
+    /// Downlinks that were due but not sent.
+    pub failed: u64,
+    /// Downlinks that a gateway accepted.
+    pub sent: u64,
 }

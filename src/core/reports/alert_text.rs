@@ -6,7 +6,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::AlertSeverity;
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, crate::AlertKind); 17] = [
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 24] = [
     (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", crate::AlertKind::Disk),
@@ -28,6 +28,17 @@ pub const KINDS: [(AlertKind, &str, crate::AlertKind); 17] = [
     (AlertKind::CodecFailing, "codec_failing", crate::AlertKind::CodecFailing),
     (AlertKind::FramesDropped, "frames_dropped", crate::AlertKind::FramesDropped),
     (AlertKind::ValueOutOfRange, "value_out_of_range", crate::AlertKind::ValueOutOfRange),
+    (AlertKind::GatewayUnknown, "gateway_unknown", crate::AlertKind::GatewayUnknown),
+    (
+        AlertKind::GatewayNotConnected,
+        "gateway_not_connected",
+        crate::AlertKind::GatewayNotConnected,
+    ),
+    (AlertKind::DeviceWithoutKeys, "device_without_keys", crate::AlertKind::DeviceWithoutKeys),
+    (AlertKind::DownlinksFailing, "downlinks_failing", crate::AlertKind::DownlinksFailing),
+    (AlertKind::DataDropped, "data_dropped", crate::AlertKind::DataDropped),
+    (AlertKind::LinkDown, "link_down", crate::AlertKind::LinkDown),
+    (AlertKind::BackupFailed, "backup_failed", crate::AlertKind::BackupFailed),
 ];
 
 /// Returns the name of a kind, like `gateway_silent`.
@@ -89,6 +100,14 @@ pub fn one_line(text: &str) -> String {
     kept.map(|letter| if breaks(letter) { ' ' } else { letter }).collect()
 }
 
+/// Removes the numbers like ` (os error 111)` that Rust adds to the system's own words.
+pub fn without_error_numbers(text: &str) -> String {
+    let mut parts = text.split(" (os error ");
+    let first = parts.next().unwrap_or_default();
+    let rest = parts.map(|part| part.split_once(')').map_or(part, |(_, rest)| rest));
+    [first].into_iter().chain(rest).collect()
+}
+
 fn title_of(alert: &Alert) -> String {
     let (name, count) = (&alert.name, alert.count);
     // The count and the tenant, with the noun before them and the verb behind them.
@@ -98,10 +117,10 @@ fn title_of(alert: &Alert) -> String {
     };
     match (alert.key.kind, alert.key.subject == AlertSubject::Group) {
         (AlertKind::NoMajority, _) => format!("Node {name} has no majority"),
-        (AlertKind::MemberDown, _) => format!("Member {name} is down"),
+        (AlertKind::MemberDown, _) => format!("Node {name} is unreachable"),
         (AlertKind::Disk, _) => format!("The disk of {name} is running full"),
-        (AlertKind::Overloaded, _) => format!("Member {name} is overloaded and drops frames"),
-        (AlertKind::FramesDropped, _) => format!("Member {name} has dropped frames"),
+        (AlertKind::Overloaded, _) => format!("Node {name} is overloaded and drops frames"),
+        (AlertKind::FramesDropped, _) => format!("Node {name} has dropped frames"),
         (AlertKind::CodecFailing, _) => some("codec", ["keeps failing", "keep failing"]),
         (AlertKind::Clock, _) => format!("The clock of {name} is wrong"),
         (AlertKind::Certificate, _) => format!("The certificate of {name} is near its end"),
@@ -110,6 +129,18 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::IntegrationSetAside, _) => {
             some("integration", ["has set events aside", "have set events aside"])
         }
+        (AlertKind::GatewayUnknown, _) if count == 1 => {
+            "1 gateway sends without being registered".to_owned()
+        }
+        (AlertKind::GatewayUnknown, _) => format!("{count} gateways send without being registered"),
+        (AlertKind::GatewayNotConnected, _) => {
+            some("gateway", ["has not connected", "have not connected"])
+        }
+        (AlertKind::DeviceWithoutKeys, _) => some("device", ["has no keys", "have no keys"]),
+        (AlertKind::DownlinksFailing, _) => format!("Downlinks of {name} are not sent"),
+        (AlertKind::DataDropped, _) => "Messages were dropped".to_owned(),
+        (AlertKind::LinkDown, _) => format!("Node {name} does not reach all others"),
+        (AlertKind::BackupFailed, _) => format!("The backup on {name} has failed"),
         (AlertKind::GatewaySilent, false) => format!("Gateway {name} is silent"),
         (AlertKind::GatewayAirtime, false) => format!("Gateway {name} is out of air time"),
         (AlertKind::DeviceSilent, false) => format!("Device {name} is silent"),
@@ -143,7 +174,7 @@ pub fn describe(alert: &Alert, ended_at: Option<WallTime>) -> crate::Alert {
         name: alert.name.clone(),
         tenant_id: alert.key.tenant.map(|id| id.to_string()).unwrap_or_default(),
         title: one_line(&title_of(alert)),
-        detail: one_line(&alert.detail),
+        detail: one_line(&without_error_numbers(&alert.detail)),
         count: alert.count,
         since: alert.since,
         ended_at,
@@ -159,6 +190,11 @@ mod tests {
     #[test]
     fn a_name_cannot_end_or_turn_its_line() {
         assert_eq!(one_line("a\r\nb\u{202E}c\u{2067}d"), "a  bcd");
+    }
+
+    #[test]
+    fn an_error_of_the_system_loses_its_number() {
+        assert_eq!(without_error_numbers("refused (os error 111). Retry"), "refused. Retry");
     }
 
     #[test]

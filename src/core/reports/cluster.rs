@@ -150,6 +150,9 @@ pub struct ClusterSettings {
     /// For how long a gateway may bring an uplink that newer ones have overtaken, like `1d`; up to
     /// `7d`. With `0` it is 30 s. Omit this field to keep the current value.
     pub late_max: Option<String>,
+    /// The default region, like `EU868`. If it is empty, each node uses its setting `region`. Omit
+    /// this field to keep the current value.
+    pub region: Option<String>,
     /// The most topics with a retained message.
     pub max_retained_messages: Option<u64>,
     /// The most bytes of all retained messages.

@@ -83,6 +83,8 @@ pub struct Frame {
     /// The payload in base64 as in the event `up`, if the MIC was right.
     #[schemars(extend("format" = "byte"))]
     pub data: Option<String>,
+    /// The first six values that the codec has decoded. A frame of the past has only numbers.
+    pub values: Vec<FrameValue>,
     /// The bytes on the air in base64. They are empty for a gateway that is not registered, and in
     /// the second record of a buffered uplink.
     #[schemars(extend("format" = "byte"))]
@@ -95,6 +97,16 @@ pub struct Frame {
     pub receptions: Vec<FrameReception>,
     /// The downlink that answered the frame, or should have. Null if none was due.
     pub answer: Option<FrameAnswer>,
+}
+
+/// One decoded value of an uplink.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FrameValue {
+    /// The name of its measurement, or else its key.
+    pub name: String,
+    /// The value with its unit, like `21.5 °C`.
+    pub text: String,
 }
 
 /// The fields of a PHYPayload that can be read without a key.

@@ -12,6 +12,24 @@ use crate::FrameFields;
 const FREE_AIRTIME: &str =
     "add gateways, or use ADR, a faster RX2 data rate and fewer confirmed uplinks";
 
+/// Maximum number of values in the record of a frame.
+pub const VALUES_MAX: usize = 6;
+
+/// Gives the decoded values of a device's uplink the names and units of its profile.
+pub fn values<'a>(
+    state: &store::State,
+    dev_eui: Option<lorawan::DevEui>,
+    values: impl Iterator<Item = (&'a str, impl core::fmt::Display)>,
+) -> Vec<crate::FrameValue> {
+    let device = dev_eui.and_then(|dev_eui| state.device(dev_eui));
+    let profile = device.and_then(|device| state.device_profile(device.device_profile_id));
+    let values = values.take(VALUES_MAX).map(|(key, value)| {
+        let measurement = store::model::Measurement::of(profile, key);
+        crate::FrameValue { text: measurement.with_unit(value), name: measurement.name }
+    });
+    values.collect()
+}
+
 /// Returns the time on the air in milliseconds, if the frame's bytes are known.
 pub fn airtime_ms(modulation: Modulation, phy_payload: &[u8]) -> Option<f64> {
     let length = u8::try_from(phy_payload.len()).ok().filter(|length| *length > 0)?;

@@ -5,6 +5,7 @@
 
 mod alert;
 pub mod alert_text;
+mod backup;
 mod cluster;
 mod cursor;
 mod db;
@@ -27,8 +28,9 @@ mod upgrade;
 
 pub use self::alert::{
     Acknowledgement, Alert, AlertChannel, AlertChannels, AlertKind, AlertList, AlertReceipt,
-    AlertSeverity, AlertSubject, RefusedJoins,
+    AlertRecipients, AlertSeverity, AlertSubject, FailingDownlinks, ProblemList, RefusedJoins,
 };
+pub use self::backup::BackupStatus;
 pub use self::cluster::{
     Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, MemberInfo, MembershipResponse,
     PartitionInfo, PartitionView,
@@ -41,7 +43,7 @@ pub use self::device_activity::{BatteryState, DeviceState};
 pub use self::discovery::{DiscoveryAttempt, DiscoveryInfo};
 pub use self::frame::{
     ClusterWatchItem, ClusterWatchPage, Frame, FrameAnswer, FrameAttempt, FrameFields, FrameKind,
-    FramePage, FrameReception, FrameResult,
+    FramePage, FrameReception, FrameResult, FrameValue,
 };
 pub use self::gateway::{GatewayFailure, GatewayProtocol, UnknownGateway};
 pub use self::integration::IntegrationTestResult;

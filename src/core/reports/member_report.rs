@@ -111,6 +111,8 @@ pub struct MemberReport {
     pub overloaded: bool,
     /// Which frames it has dropped in the last ten minutes; empty if none.
     pub recent_loss: String,
+    /// Which other data it has dropped in the last ten minutes; empty if none.
+    pub recent_drops: String,
     /// Where the member serves HTTP, like `http://10.0.0.11:8080`; empty if that is not known.
     pub url: String,
     /// Whether the member knows a leader.
@@ -136,6 +138,12 @@ pub struct MemberReport {
     pub history: Option<HistoryReport>,
     /// The devices whose last three join-requests the member has refused; at most 256.
     pub refused_joins: Vec<super::RefusedJoins>,
+    /// EUIs of the unregistered gateways that have sent to it in the last two minutes; at most 16.
+    pub unknown_gateways: Vec<String>,
+    /// The tenants whose downlinks it often fails to send; at most 256.
+    pub failing_downlinks: Vec<super::FailingDownlinks>,
+    /// Its scheduled backups, or null if it writes none.
+    pub backups: Option<super::BackupStatus>,
     /// The last 50 minutes since the member started, oldest first, and then the present minute.
     pub performance: Vec<PerformanceMinute>,
 }

@@ -56,6 +56,10 @@ pub struct Health {
     /// when the node is ready.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// The number of the cluster's open alerts of each kind. They do not change `ready`. This field
+    /// is omitted when none is open.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub alerts: BTreeMap<String, u32>,
 }
 
 /// The addresses that the node listens on.

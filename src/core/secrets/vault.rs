@@ -119,6 +119,9 @@ pub fn aad_fuota(deployment: [u8; 16]) -> Vec<u8> {
     [&b"fuot:"[..], &deployment].concat()
 }
 
+/// The associated data for the passphrase of scheduled backups.
+pub const AAD_BACKUPS: &[u8] = b"back:";
+
 fn aad(purpose: &[u8; 5], dev_eui: DevEui) -> [u8; 13] {
     let mut aad = [0; 13];
     aad[..5].copy_from_slice(purpose);

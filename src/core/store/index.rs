@@ -8,6 +8,7 @@ use imbl::{OrdMap, OrdSet};
 use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::RequestId;
 use mac::SessionEpoch;
+use user_text::Natural;
 
 use crate::broker::client_session::ClientSession;
 use crate::broker::queue_bytes::QueueBytes;
@@ -38,7 +39,7 @@ pub(crate) struct Index {
     pub(crate) ended_addresses: OrdSet<(DevAddr, DevEui)>,
     pub(crate) devices_of: OrdSet<(Id, DevEui)>,
     /// The application of each device. The map key consists of the device's name and DevEUI.
-    pub(crate) device_names: OrdMap<(Arc<str>, DevEui), Id>,
+    pub(crate) device_names: OrdMap<(Natural<Arc<str>>, DevEui), Id>,
     /// The application of each device. Unlike the devices themselves, frames do not change it.
     pub(crate) application_of: OrdMap<DevEui, Id>,
     /// Number of devices in each application.
@@ -149,11 +150,11 @@ impl Index {
             return;
         }
         if let Some(before) = before {
-            self.device_names.remove(&(before.name.as_str().into(), before.dev_eui));
+            self.device_names.remove(&(Natural(before.name.as_str().into()), before.dev_eui));
             self.application_of.remove(&before.dev_eui);
         }
         if let Some(after) = after {
-            let key = (after.name.as_str().into(), after.dev_eui);
+            let key = (Natural(after.name.as_str().into()), after.dev_eui);
             self.device_names.insert(key, after.application_id);
             self.application_of.insert(after.dev_eui, after.application_id);
         }

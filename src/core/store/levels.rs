@@ -198,6 +198,14 @@ features! {
         SavedDownlinks: "downlinks that are saved in a device profile",
         /// An older node would publish plain events to such a target.
         HomeAssistant: "discovery by Home Assistant",
+        /// The kinds of alert from `GatewayUnknown` to `BackupFailed`.
+        SetupAlerts: "alerts about unknown gateways, missing keys, failing downlinks and links",
+        /// [`crate::alert_recipients`].
+        TenantRecipients: "e-mail recipients of a tenant's alerts",
+        /// [`crate::ClusterSettings::region`].
+        DefaultRegion: "the default region of the cluster",
+        /// [`crate::BackupSchedule`].
+        BackupSchedule: "scheduled backups",
     }
 }
 

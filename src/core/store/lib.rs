@@ -58,13 +58,14 @@ pub use broker::qos2::{Qos2Ack, Qos2Publish, Qos2State};
 pub use broker::retained::{RetainedDiff, RetainedScan, ScanStep};
 pub use broker::shares::{ShareGroup, ShareStrategy};
 pub use clock_step::{ClockStep, Lifetime};
-pub use cluster::alerts;
+pub use cluster::backup_schedule::BackupSchedule;
 pub use cluster::history_layout::LayoutUpdate;
 pub use cluster::inventory::Inventory;
 pub use cluster::member::{ClusterSettings, Member, MemberStatus, NodeIdentity};
 pub use cluster::merge::MergedDevice;
 pub use cluster::schema::{RAM_MEMBERS_MAX, SchemaCopy};
 pub use cluster::site::{ParseSiteError, SiteName};
+pub use cluster::{alert_recipients, alerts};
 pub use delivery::{integrations, redecode, set_aside};
 pub use events::event::{
     DeviceInfo, Event, EventHistory, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent,

@@ -343,13 +343,13 @@ impl State {
     /// Returns the name, DevEUI and application of every device, sorted by name.
     pub fn device_names(&self) -> impl DoubleEndedIterator<Item = (&str, DevEui, Id)> {
         let names = self.index.device_names.iter();
-        names.map(|((name, dev_eui), application)| (name.as_ref(), *dev_eui, *application))
+        names.map(|((name, dev_eui), application)| (name.0.as_ref(), *dev_eui, *application))
     }
 
     /// The devices with exactly this name.
     pub fn devices_named(&self, name: &str) -> impl Iterator<Item = &Device> {
-        let name: Arc<str> = name.into();
-        let lowest = (Arc::clone(&name), DevEui::from_be_bytes([0; 8]));
+        let name = user_text::Natural(Arc::<str>::from(name));
+        let lowest = (name.clone(), DevEui::from_be_bytes([0; 8]));
         let names = self.index.device_names.range(lowest..);
         let names = names.take_while(move |((of, _), _)| *of == name);
         names.filter_map(|((_, dev_eui), _)| self.device(*dev_eui))

@@ -11,6 +11,7 @@ use mac::multicast::KeyFingerprint;
 use mac::{ChannelPlan, NodeId, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
+use crate::alert_recipients::TenantDelivery;
 use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
 use crate::broker::client_session::{ClientSession, Retained, StoredMessage};
 use crate::cluster::history_layout::HistoryLayout;
@@ -133,6 +134,9 @@ pub(crate) struct Core {
     /// The holder of each [`mac::JoinLane`] from 1 on; `None` until the cluster has two members.
     #[n(17)]
     pub(crate) join_lanes: Option<Vec<Option<NodeId>>>,
+    /// See [`State::backup_schedule`].
+    #[n(18)]
+    pub(crate) backup_schedule: Option<crate::BackupSchedule>,
 }
 
 /// The downlink frame counters of a session that has ended. The counters are saved because a later
@@ -201,6 +205,9 @@ pub struct State {
     pub(crate) open_alerts: OrdMap<AlertKey, Arc<Alert>>,
     pub(crate) alert_changes: OrdMap<u64, Arc<AlertChange>>,
     pub(crate) alert_deliveries: OrdMap<AlertChannel, AlertDelivery>,
+    /// By tenant, e-mail addresses. No list is empty.
+    pub(crate) alert_recipients: OrdMap<Id, Arc<Vec<String>>>,
+    pub(crate) tenant_deliveries: OrdMap<Id, TenantDelivery>,
     /// Replies that are cached for retried requests, oldest first.
     pub(crate) replies: OrdMap<u64, (RequestId, Arc<Reply>)>,
     pub(crate) events: EventLog,
@@ -242,10 +249,12 @@ tables! {
         Counted("retained message"), Keep;
     wills: 16, Values(|one: &MqttWill| one.message.publisher.clone()), Counted("will"), Clear;
     retired: 15, Pairs, Uncounted("frame counters of ended sessions"), Adjust;
+    alert_recipients: 43, SharedPairs, Uncounted("recipients of alerts"), Keep;
     // A restored cluster has other members, and finds its own problems.
     open_alerts: 30, Values(|one: &Alert| one.key), Nothing, Clear;
     alert_changes: 31, SharedPairs, Nothing, Clear;
     alert_deliveries: 32, Pairs, Nothing, Clear;
+    tenant_deliveries: 44, Pairs, Nothing, Clear;
     // A restored cluster never receives retries of the old cluster's requests.
     replies: 14, Replies, Nothing, Clear;
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Api, CallResult, Credentials, Operation};
+use api::{Api, CallResult, Credentials, Operation, Process};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::service::{Addresses, Handle};
@@ -17,8 +17,8 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    pub(crate) fn new(handle: Handle<RealWorld>) -> Self {
-        Self { api: Api::new(Arc::new(handle.clone())), handle }
+    pub(crate) fn new(handle: Handle<RealWorld>, process: Option<Arc<dyn Process>>) -> Self {
+        Self { api: Api::new(Arc::new(handle.clone())).with_process(process), handle }
     }
 
     /// Calls an API operation and waits for the response.

@@ -19,7 +19,7 @@ use crate::world::random_bytes;
 
 /// ID of the data key, which is used to encrypt the keys held in storage. Each encrypted key
 /// records the ID of the data key that is needed to decrypt it.
-const DATA_KEY: u32 = 1;
+pub(crate) const DATA_KEY: u32 = 1;
 
 /// * `data`: the path of the opened data folder.
 #[deny(unused_variables)]
@@ -40,7 +40,7 @@ pub(crate) fn node_config(
         // `start` uses these.
         schema_in_ram: _,
         data: _, connections_max: _, reserve_bytes: _, cluster: _,
-        alerts: _, connectors: _, peer_certificates: _,
+        alerts: _, backups: _, connectors: _, peer_certificates: _,
         // The command `serve` uses these.
         https: _, tls: _, http_connections_max: _, log_level: _, map_tiles: _, map_attribution: _,
     } = settings;

@@ -3,10 +3,11 @@
 //! node can serve traffic.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::wire::{Health, NodeState};
-use api::{Credentials, Outcome, ops};
+use api::{Credentials, Outcome, Process, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use host::env::disk::Disk as _;
@@ -85,6 +86,15 @@ impl Prepared {
         &self.folder
     }
 
+    /// Lets a simulated partition block the node's connections to its peers.
+    #[must_use]
+    pub fn with_link_filter(mut self, filter: Option<LinkFilter>) -> Self {
+        if let Some(filter) = filter {
+            self.world = self.world.with_link_filter(filter);
+        }
+        self
+    }
+
     /// Returns the storage in the data folder.
     pub(crate) fn disk(&self) -> &FileDisk {
         &self.disk
@@ -114,11 +124,7 @@ pub fn start(
     link_filter: Option<LinkFilter>,
 ) -> LocalBoxFuture<'_, Result<Running, ServeError>> {
     let starting = async {
-        let mut prepared = prepare(settings)?;
-        if let Some(filter) = link_filter {
-            prepared.world = prepared.world.with_link_filter(filter);
-        }
-        let begun = begin(settings, prepared).await?;
+        let begun = begin(settings, prepare(settings)?.with_link_filter(link_filter), None).await?;
         let handle = begun.node.handle.clone();
         tokio::select! {
             biased;
@@ -160,7 +166,8 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let world = world.with_tls(settings.tls.clone()).with_alerts(settings.alerts.clone());
     let world =
         world.with_connectors(settings.connectors.clone()).with_stations(&settings.stations);
-    let world = world.with_names(settings.cluster.names.clone());
+    let world =
+        world.with_names(settings.cluster.names.clone()).with_backups(settings.backups.clone());
     // A member's storage file counts, whatever the settings say.
     let open = || match in_memory && !folder.has_data() {
         true => FileDisk::in_memory(folder.path()),
@@ -230,6 +237,7 @@ fn cookie_of_member(
 pub(crate) async fn begin(
     settings: &ServeSettings,
     prepared: Prepared,
+    process: Option<Arc<dyn Process>>,
 ) -> Result<Started, ServeError> {
     let Prepared { folder, cookie, world, disk } = prepared;
     // A previous run might have generated the admin password, but exited before the node became
@@ -278,7 +286,7 @@ pub(crate) async fn begin(
         }),
     };
     let handle = service::start(world, disk, settings).await?;
-    Ok(Started { node: LocalNode::new(handle), folder, password, founder })
+    Ok(Started { node: LocalNode::new(handle, process), folder, password, founder })
 }
 
 impl Started {

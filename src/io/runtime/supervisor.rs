@@ -9,14 +9,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use api::wire::{Health, MembershipResponse, NodeState};
-use api::{ApiError, Credentials, Operation, Outcome, Unavailable, ops};
+use api::{ApiError, Credentials, Operation, Outcome, Process, Unavailable, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture, join};
+use host::env::disk::Disk as _;
 use host::service::{self, StartError, StopReason};
 use reports::metrics::catalog::READY;
 use secrets::Secret;
 
 use crate::backup::history::take_waiting;
+use crate::backup::schedule;
 use crate::backup::take::{BackupOptions, Chunks, take};
 use crate::bootstrap_status::{log_waiting, why_starting, why_waiting};
 use crate::config::ServeSettings;
@@ -41,14 +43,15 @@ pub struct Supervisor {
     /// The reason why the node is not yet participating in its cluster.
     reason: Arc<Mutex<WaitReason>>,
     seen: Arc<LastSeen>,
+    process: Arc<dyn Process>,
 }
 
 impl Supervisor {
     /// Prepares to run a node with `settings`, but does not start the node yet.
-    pub fn new(settings: ServeSettings) -> Self {
+    pub fn new(settings: ServeSettings, process: Arc<dyn Process>) -> Self {
         let seen = Arc::new(LastSeen::read(&settings.data));
         let (current, reason) = (Arc::default(), Arc::default());
-        Self { settings: Arc::new(settings), current, reason, seen }
+        Self { settings: Arc::new(settings), current, reason, seen, process }
     }
 
     fn current(&self) -> Option<LocalNode> {
@@ -176,11 +179,14 @@ impl Supervisor {
             *self.reason.lock().unwrap_or_else(PoisonError::into_inner) = prepared.reason();
             let begun = tokio::select! {
                 biased;
-                begun = start::begin(&self.settings, prepared) => begun,
+                begun = start::begin(&self.settings, prepared, Some(Arc::clone(&self.process))) => begun,
                 never = log_waiting(&self.settings.cluster) => match never {},
             };
             let ended = match begun {
-                Ok(begun) => self.serve(begun, ready).await,
+                Ok(begun) => {
+                    let has_room = !self.settings.rules.witness && !disk.database().is_in_memory();
+                    self.serve(begun, ready, has_room).await
+                }
                 Err(ServeError::Start(StartError::Ended(ended))) => ended,
                 Err(error) => return Err(error),
             };
@@ -208,7 +214,7 @@ impl Supervisor {
     }
 
     /// Runs a node until it stops, and returns the reason why it stopped.
-    async fn serve(&self, begun: Started, ready: &OnReady<'_>) -> StopReason {
+    async fn serve(&self, begun: Started, ready: &OnReady<'_>, writes_backups: bool) -> StopReason {
         let node = begun.node.clone();
         let handle = node.handle.clone();
         self.become_current(Some(node.clone()));
@@ -220,9 +226,13 @@ impl Supervisor {
             self.seen.save_periodically(&node).await;
         };
         let serving = join(take_waiting(&handle, &self.settings.data), serving);
+        let ServeSettings { backups, cluster, .. } = &*self.settings;
         let ended = tokio::select! {
             biased;
             ended = handle.ended() => ended,
+            never = schedule::run(self, &handle, backups, &cluster.name), if writes_backups => {
+                match never {}
+            }
             ((), ()) = serving => StopReason::Failed("the node serves no more".to_owned()),
         };
         handle.stop().await;

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use api::wire::{DiskUsage, MemberLog, MemoryUsage};
+use api::wire::{BackupStatus, DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
 use cluster::identity::{NodeName, PeerAddress};
@@ -20,6 +20,7 @@ use tokio::net::TcpStream;
 use zeroize::Zeroizing;
 
 use crate::alerts::AlertOptions;
+use crate::backup::folder::BackupFolder;
 use crate::cookies::Cookies;
 use crate::data_folder::DataFolder;
 use crate::disk::FileDisk;
@@ -58,6 +59,7 @@ pub struct RealWorld {
     tls: Option<Tls>,
     peer_policy: Option<Arc<CertificatePolicy>>,
     alerts: Option<Arc<AlertOptions>>,
+    backups: Option<BackupFolder>,
     connectors: Arc<connectors::Connectors>,
     has_history_file: bool,
     names: Option<Names>,
@@ -140,6 +142,7 @@ impl RealWorld {
             tls: None,
             peer_policy: None,
             alerts: None,
+            backups: None,
             connectors: Arc::default(),
             has_history_file: true,
             names: None,
@@ -219,6 +222,12 @@ impl RealWorld {
     #[must_use]
     pub fn with_alerts(self, alerts: Option<AlertOptions>) -> Self {
         Self { alerts: alerts.map(Arc::new), ..self }
+    }
+
+    /// Lets the node report its scheduled backups.
+    #[must_use]
+    pub fn with_backups(self, backups: BackupFolder) -> Self {
+        Self { backups: Some(backups), ..self }
     }
 
     /// Enables the node to take part in rotating the cluster cookie.
@@ -404,6 +413,10 @@ impl World for RealWorld {
     fn certificate_expires_at(&self) -> Option<WallTime> {
         let of_links = self.peer_policy.as_ref().and_then(|policy| policy.tls().expires_at());
         self.tls.as_ref().and_then(Tls::expires_at).into_iter().chain(of_links).min()
+    }
+
+    fn backup_status(&self) -> Option<BackupStatus> {
+        self.backups.as_ref()?.status()
     }
 
     fn alert_settings(&self) -> Option<host::alerts::Settings> {

@@ -15,14 +15,15 @@ use secrets::Vault;
 use store::levels::FINISH_FIRST;
 use store::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
 use store::{Command, Feature, Id, Reply, State, Update};
+use user_text::Natural;
 
-use crate::ApiError;
 use crate::auth::{Principal, Rights};
 use crate::call::Credentials;
 use crate::endpoint::{Access, Kind};
 use crate::login_throttle::{ClientIp, source_of};
 use crate::memory::Memory;
-use crate::wire::{Created, Empty, Tags};
+use crate::wire::{Created, Empty, ListQuery, Tags};
+use crate::{ApiError, Process};
 
 /// Maximum number of items on one page of a list of objects, which is made outside the node's loop.
 pub(super) const LIST_MAX: u32 = 100_000;
@@ -55,6 +56,7 @@ pub struct RequestContext {
     pub(super) allows_equal_name: bool,
     pub(super) backend: Arc<dyn Backend>,
     pub(super) memory: Arc<Memory>,
+    pub(super) process: Option<Arc<dyn Process>>,
     kind: Kind,
     rng: Mutex<ChaCha20Rng>,
 }
@@ -80,6 +82,7 @@ impl RequestContext {
             allows_equal_name: false,
             backend,
             memory,
+            process: None,
             kind,
             rng: Mutex::new(ChaCha20Rng::from_seed(snapshot.seed)),
         }
@@ -93,6 +96,12 @@ impl RequestContext {
     /// Returns the operations on the cluster and its members.
     pub(super) fn membership(&self) -> Result<&dyn Membership, ApiError> {
         self.backend.membership()
+    }
+
+    /// Returns the program around the node.
+    pub(super) fn process(&self) -> Result<&dyn Process, ApiError> {
+        let lacks = || ApiError::Unimplemented("only `tern serve` can do this".to_owned());
+        self.process.as_deref().ok_or_else(lacks)
     }
 
     /// Has the cluster commit these commands in order. The first that fails ends the series.
@@ -421,6 +430,17 @@ pub(super) fn page<T>(limit: u32, offset: u32, all: impl Iterator<Item = T>) -> 
         seen += 1;
     }
     (u32::try_from(seen).unwrap_or(u32::MAX), items)
+}
+
+/// Like [`page`], in the natural order of the items' names.
+pub(super) fn page_by_name<'a, T: 'a>(
+    query: &ListQuery,
+    all: impl IntoIterator<Item = &'a T>,
+    name: impl Fn(&'a T) -> &'a str,
+) -> (u32, Vec<&'a T>) {
+    let mut all: Vec<_> = all.into_iter().collect();
+    all.sort_by_key(|one| Natural(name(one)));
+    page(query.limit, query.offset, all.into_iter())
 }
 
 /// Returns whether any of the strings in `texts` contains `search`. The comparison is

@@ -13,7 +13,7 @@ use crate::context::RequestContext;
 use crate::endpoint::{Access, Kind};
 use crate::memory::Memory;
 use crate::ops::{Operation, Outcome};
-use crate::{ApiError, Unavailable};
+use crate::{ApiError, Process, Unavailable};
 
 /// The response to any call.
 pub type CallResult = Result<Outcome, ApiError>;
@@ -23,6 +23,7 @@ pub type CallResult = Result<Outcome, ApiError>;
 pub struct Api {
     backend: Arc<dyn Backend>,
     memory: Arc<Memory>,
+    process: Option<Arc<dyn Process>>,
 }
 
 impl core::fmt::Debug for Api {
@@ -34,7 +35,13 @@ impl core::fmt::Debug for Api {
 impl Api {
     /// Creates the API of a node that has just started.
     pub fn new(backend: Arc<dyn Backend>) -> Self {
-        Self { backend, memory: Arc::default() }
+        Self { backend, memory: Arc::default(), process: None }
+    }
+
+    /// Adds the operations that need the program around the node.
+    #[must_use]
+    pub fn with_process(self, process: Option<Arc<dyn Process>>) -> Self {
+        Self { process, ..self }
     }
 
     /// Performs an operation. Dropping the future ends the call, but a change that was proposed by
@@ -84,6 +91,7 @@ impl Api {
         };
         let (backend, memory) = (Arc::clone(&self.backend), Arc::clone(&self.memory));
         let mut cx = RequestContext::new(backend, memory, snapshot, caller, credentials, kind);
+        cx.process.clone_from(&self.process);
         if let Credentials::Password { name, password, .. } = credentials {
             let user = cx.user_with_password(name, password.clone()).await?;
             let (is_admin, user) = (user.is_admin, Some(user.id));

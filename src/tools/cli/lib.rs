@@ -33,10 +33,10 @@ use crate::account::{login, tenant};
 use crate::application::{codec, integration, threshold};
 use crate::args::{erl_flags, examples, help, switches};
 use crate::cluster::{backup, cookie, db, discovery};
-use crate::device::{fleet, profile};
+use crate::device::{fleet, profile, simulated};
 use crate::downlink::{fuota, multicast, queue};
 use crate::gateway::channel_plan;
-use crate::monitor::{alert, events, history, traffic};
+use crate::monitor::{alert, events, history, problems, traffic};
 use crate::node::{bench, doctor, install, names, reset, serve, signals};
 use crate::print::Printer;
 
@@ -122,6 +122,12 @@ enum Command {
     Login(login::LoginArgs),
     /// Log out.
     Logout,
+    /// List what is wrong now, as the overview of the web page does.
+    Problems {
+        /// Only this tenant.
+        #[arg(long)]
+        tenant: Option<String>,
+    },
     /// Count devices and gateways by their state.
     Summary(fleet::SummaryArgs),
     /// Count the frames of the whole cluster by minute.
@@ -162,6 +168,9 @@ enum Command {
     /// Manage devices: registration, keys, activation, import.
     #[command(subcommand)]
     Device(device::DeviceCommand),
+    /// Try a running server without hardware.
+    #[command(subcommand)]
+    SimulatedDevice(simulated::SimulatedCommand),
     /// Manage gateways.
     #[command(subcommand)]
     Gateway(gateway::GatewayCommand),
@@ -293,8 +302,11 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         Command::Completions(args) => return install::completions(&args, &out).map(|()| ok()),
         Command::Man(args) => return install::man(&args, &out).map(|()| ok()),
         Command::Restore(args) => return backup::restore(&args, &common, &out).map(|()| ok()),
-        Command::Backup(backup::BackupArgs { command: Some(command), .. }) => {
-            return backup::verify(&command, &out).map(|()| ok());
+        Command::Backup(backup::BackupArgs {
+            command: Some(backup::BackupCommand::Verify { from, passphrase }),
+            ..
+        }) => {
+            return backup::verify(&from, &passphrase, &out).map(|()| ok());
         }
         Command::Cluster(cluster::ClusterCommand::Cookie { command }) => {
             return cookie::cookie(command.as_ref(), &common, &out).map(|()| ok());
@@ -303,6 +315,8 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
             return reset::run(args, &common, &out).map(|()| ok());
         }
         Command::Watch(_)
+        | Command::Problems { .. }
+        | Command::SimulatedDevice(_)
         | Command::Summary(_)
         | Command::Traffic(_)
         | Command::History { .. }
@@ -353,6 +367,8 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
 fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitCode, CliError> {
     match command {
         Command::Watch(args) => events::watch(&args, &client, &out),
+        Command::Problems { tenant } => problems::run(tenant, &client, &out),
+        Command::SimulatedDevice(command) => simulated::run(command, &client, &out),
         Command::Summary(args) => fleet::summary(args, &client, &out),
         Command::Traffic(args) => traffic::minutes(args, &client, &out),
         Command::History { tenant, args } => {

@@ -21,6 +21,9 @@ const MEASUREMENTS: [(&str, [&str; 4]); 5] = [
     ("lamp", ["energy", "Energy", "Wh", "COUNTER"]),
     ("valve", ["irrigation", "Irrigation", "l", "COUNTER"]),
 ];
+/// The one thing that is wrong: this device reports a charge of 11 %.
+pub(super) const WEAK_DEVICE: &str = "front-door-1";
+pub(super) const WEAK_BATTERY: u8 = 30;
 /// Between the gateways.
 const YARD: (f64, f64) = (53.556, 9.985);
 

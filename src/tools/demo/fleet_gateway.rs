@@ -173,7 +173,9 @@ impl Gateway {
 }
 
 async fn socket(server: SocketAddr) -> io::Result<Arc<UdpSocket>> {
-    let socket = UdpSocket::bind(("127.0.0.1", 0)).await?;
+    // The server is on this machine.
+    let own = if server.is_ipv4() { "127.0.0.1:0" } else { "[::1]:0" };
+    let socket = UdpSocket::bind(own).await?;
     socket.connect(server).await?;
     // Until tokio has seen that a new socket is writable, `try_send` fails with `WouldBlock`. Wait
     // until the socket is writable, or the first datagram would be lost.

@@ -10,6 +10,7 @@
 pub mod bench;
 pub mod cases;
 mod connection;
+pub mod control;
 pub mod embedded;
 mod farm;
 mod firmware;
@@ -27,6 +28,8 @@ mod radio;
 mod sensor;
 mod split;
 mod stats;
+pub mod thermometer;
+mod webhook;
 
 use std::io;
 use std::path::PathBuf;

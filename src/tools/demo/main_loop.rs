@@ -6,6 +6,7 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use api::wire::DemoStatus;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::{GpsTime, Instant, Now};
@@ -25,6 +26,7 @@ use super::processes::{Node, Nodes};
 use super::provision::{GATEWAYS, Provisioned, provision};
 use super::sensor::{Quantity, Sensor};
 use super::stats::Stats;
+use super::webhook::Webhook;
 use super::{DemoArgs, DemoError};
 use crate::fleet::{Fleet, FleetConfig, FleetEvent};
 
@@ -60,6 +62,7 @@ struct Demo {
     sensors: Vec<Sensor>,
     lamps: Option<Lamps>,
     update: FirmwareUpdate,
+    webhook: Webhook,
     application: String,
     client: ClientConfig,
     /// The MQTT connection on which events arrive; `None` while the subscriber is reconnecting.
@@ -89,8 +92,9 @@ pub(super) async fn run(args: &DemoArgs, output: Output) -> Result<(), DemoError
         provision(&nodes.all[0].admin(), nodes.all.len(), region, args.devices, false)?;
     let reset = nodes.all[0].admin().post("/api/v1/users/admin/reset-password", &json!({}))?;
     let password = reset["password"].as_str().unwrap_or_default();
+    let webhook = Webhook::create(&nodes.all[0].admin(), &provisioned.application).await?;
     let (report, events) = mpsc::channel(FLEET_EVENTS_MAX);
-    let mut demo = Demo::open(nodes, provisioned, region, output, report)?;
+    let mut demo = Demo::open(nodes, provisioned, webhook, region, output, report)?;
     demo.greet(region, password, args.duration.is_none())?;
     demo.run(args.duration, events, interrupted).await?;
     demo.close()
@@ -100,6 +104,7 @@ impl Demo {
     fn open(
         nodes: Nodes,
         mut provisioned: Provisioned,
+        webhook: Webhook,
         region: &'static Region,
         output: Output,
         report: mpsc::Sender<FleetEvent>,
@@ -149,6 +154,7 @@ impl Demo {
             sensors: provisioned.sensors,
             lamps,
             update,
+            webhook,
             application: provisioned.application,
             client: client.persistent(SESSION_S),
             link: None,
@@ -269,6 +275,16 @@ impl Demo {
         if self.stats_at <= now {
             self.show_stats(Some(now))?;
         }
+        if outage.is_on() {
+            self.stats.outage_at = Some(now);
+        }
+        self.nodes.control.shared().status = DemoStatus {
+            is_running: true,
+            nodes: self.nodes.all.iter().map(|node| node.short.clone()).collect(),
+            outage: outage.describe(&self.nodes),
+            posted: self.webhook.posted(),
+            ..self.stats.status(now)
+        };
         Ok(())
     }
 

@@ -1,7 +1,10 @@
 //! Simulates the failure of one node during `tern demo`. The demo kills the cluster's leader. The
 //! gateways that used the killed node stop receiving responses, and switch to the next node. The
 //! demo later restarts the killed node, which then catches up with the cluster.
+//!
+//! The web page can ask for further failures: a node is killed in the same way, or cut off.
 
+use api::wire::{DemoFault, DemoOrder};
 use clock::{Duration, Instant};
 use serde_json::{Value, json};
 
@@ -15,6 +18,8 @@ const EARLIEST: Duration = Duration::from_secs(10);
 const SILENCE: Duration = Duration::from_secs(2);
 /// How long the killed node stays down before it is restarted.
 const DEAD: Duration = Duration::from_secs(6);
+/// How long a node stays cut off. The others give it up after `cluster.ticktime`, 10 s.
+const CUT: Duration = Duration::from_secs(20);
 /// Minimum time between the node's restart and the end of the demo. If the demo is too short to
 /// allow for this time, no node is killed.
 const REST: Duration = Duration::from_secs(4);
@@ -26,6 +31,8 @@ enum Stage {
     Silent { since: Instant },
     Dead { since: Instant },
     Returning { since: Instant, started: Instant },
+    Cut { until: Instant },
+    Healing,
     Over,
 }
 
@@ -70,6 +77,43 @@ impl Outage {
         !matches!(self.stage, Stage::Calm { .. } | Stage::Over)
     }
 
+    /// Says what is under way; empty if nothing is.
+    pub(super) fn describe(&self, nodes: &Nodes) -> String {
+        let name = &nodes.all[self.victim].short;
+        match self.stage {
+            Stage::Calm { .. } | Stage::Over => String::new(),
+            Stage::Silent { .. } | Stage::Dead { .. } => {
+                format!("{name} is dead, and restarts soon")
+            }
+            Stage::Cut { .. } => format!("{name} is cut off for {} seconds", CUT.as_secs()),
+            Stage::Returning { .. } | Stage::Healing => format!("{name} is back, and catches up"),
+        }
+    }
+
+    /// Begins the failure that the web page has asked for, in place of the scripted one.
+    fn obey(
+        &mut self,
+        now: Instant,
+        order: &DemoOrder,
+        nodes: &mut Nodes,
+        silent: impl Fn(usize) -> Vec<&'static str>,
+    ) -> Option<OutageStep> {
+        self.victim = nodes.all.iter().position(|node| node.short == order.node)?;
+        if order.fault == DemoFault::Kill {
+            self.stage = Stage::Silent { since: now };
+            let leads = leader(nodes) == Some(self.victim);
+            return Some(kill(&mut nodes.all[self.victim], leads, &silent(self.victim)));
+        }
+        self.stage = Stage::Cut { until: now + CUT };
+        nodes.control.shared().isolated = Some(nodes.all[self.victim].peers);
+        Some(self.tell("cut off", nodes))
+    }
+
+    fn tell(&self, note: &str, nodes: &Nodes) -> OutageStep {
+        let json = json!({"note": note, "node": nodes.all[self.victim].short});
+        OutageStep { text: self.describe(nodes), json, point: None }
+    }
+
     /// Performs the next step of the simulated node failure, if that step is due.
     ///
     /// * `silent`: a callback that lists the gateways affected by killing a node. The callback
@@ -81,6 +125,10 @@ impl Outage {
         nodes: &mut Nodes,
         silent: impl Fn(usize) -> Vec<&'static str>,
     ) -> Result<Option<OutageStep>, DemoError> {
+        let order = nodes.control.shared().order.take_if(|_| !self.is_on());
+        if let Some(order) = order {
+            return Ok(self.obey(now, &order, nodes, silent));
+        }
         let (victim, count) = (self.victim, nodes.all.len());
         let next = (victim + 1) % count;
         match self.stage {
@@ -124,9 +172,20 @@ impl Outage {
                     json!({"note": "caught up", "node": name, "seconds": took.as_secs_f64()});
                 Ok(Some(OutageStep { text, json, point: Some((victim, victim)) }))
             }
-            Stage::Calm { .. } | Stage::Silent { .. } | Stage::Dead { .. } | Stage::Over => {
+            Stage::Cut { until } if until <= now => {
+                (self.stage, nodes.control.shared().isolated) = (Stage::Healing, None);
+                Ok(Some(self.tell("joined", nodes)))
+            }
+            Stage::Healing if is_caught_up(nodes, victim) => {
+                self.stage = Stage::Over;
                 Ok(None)
             }
+            Stage::Calm { .. }
+            | Stage::Silent { .. }
+            | Stage::Dead { .. }
+            | Stage::Cut { .. }
+            | Stage::Healing
+            | Stage::Over => Ok(None),
         }
     }
 }

@@ -19,8 +19,11 @@ use runtime::world::random_bytes;
 use serde_json::{Value, json};
 
 use super::DemoError;
+use super::control::Control;
 use super::embedded::Folder;
 
+/// File name of the demo's socket, beside the folders of the nodes.
+const CONTROL: &str = "demo.sock";
 /// How long to wait for the nodes to form a cluster.
 const READY_WITHIN: Duration = Duration::from_secs(30);
 /// Interval at which the nodes are polled for readiness.
@@ -46,6 +49,8 @@ pub(super) struct Node {
     pub(super) station: SocketAddr,
     /// TCP address of the API and the web page.
     pub(super) http: SocketAddr,
+    /// TCP address to which the other nodes connect.
+    pub(super) peers: SocketAddr,
     folder: PathBuf,
     child: Option<Child>,
 }
@@ -55,6 +60,7 @@ pub(super) struct Node {
 pub(super) struct Nodes {
     /// The nodes in order: `n1`, `n2`, and so on.
     pub(super) all: Vec<Node>,
+    pub(super) control: Control,
     _reserved: UdpSocket,
     // Keep `_folder` as the last field: Rust drops fields in declaration order, so the folder is
     // deleted after the processes are killed.
@@ -77,10 +83,11 @@ impl Nodes {
             let own = folder.path().join(&short);
             let text = ports.config(&short, &own, region, &cookie, &seeds);
             io_at("the demonstration's folder", write_config(&own, &text))?;
-            let Ports { udp, mqtt, station, http, .. } = *ports;
-            all.push(Node { short, udp, mqtt, station, http, folder: own, child: None });
+            let Ports { udp, mqtt, station, http, peers } = *ports;
+            all.push(Node { short, udp, mqtt, station, http, peers, folder: own, child: None });
         }
-        let mut nodes = Self { all, _reserved: reserved, _folder: folder };
+        let control = io_at("the demo's socket", Control::listen(&folder.path().join(CONTROL)))?;
+        let mut nodes = Self { all, control, _reserved: reserved, _folder: folder };
         for node in &mut nodes.all {
             node.spawn()?;
         }
@@ -141,6 +148,8 @@ impl Node {
         command
             .args(["serve", "--until-stdin-ends", "--config"])
             .arg(self.folder.join("tern.toml"))
+            .arg("--demo-socket")
+            .arg(self.folder.with_file_name(CONTROL))
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)

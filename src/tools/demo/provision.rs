@@ -165,7 +165,10 @@ fn profiles(
     };
     Ok(Profiles {
         sensor: create("sensor", &|_| {})?,
-        sensor_1_1: create("sensor 1.1", &|one| one.mac_version = "LORAWAN_1_1_0".into())?,
+        sensor_1_1: create("sensor 1.1", &|one| {
+            one.mac_version = "LORAWAN_1_1_0".into();
+            one.device_status_req_interval = 1;
+        })?,
         thermometer: create("thermometer", &|one| {
             // An update is planned with it. The last device reports least often.
             one.uplink_interval = 6 + u32::from(count) / 2;
@@ -234,6 +237,9 @@ fn register(
             keys.app_key = hex::encode(second_key);
             let [nwk_key, app_key] = [key, second_key].map(Key::from_bytes);
             config.version = DeviceVersion::V1_1;
+            if name == farm::WEAK_DEVICE {
+                config.battery = farm::WEAK_BATTERY;
+            }
             config.activation = Activation::Otaa1_1 { nwk_key, app_key };
         }
         Quantity::Moisture => {}

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::wire::DemoStatus;
 use bytes::Bytes;
 use clock::{Duration, Instant};
 use serde_json::{Value, json};
@@ -31,6 +32,8 @@ pub(super) struct Stats {
     pub(super) heard: u32,
     /// Event ids of the confirmed downlinks that the devices have acknowledged.
     pub(super) acknowledged: BTreeSet<String>,
+    /// When a node was last dead or cut off. Uplinks can wait that long.
+    pub(super) outage_at: Option<Instant>,
     on_air: BTreeMap<Bytes, Uplink>,
     accepted: BTreeMap<Uplink, Instant>,
     delivered: BTreeMap<Uplink, String>,
@@ -78,7 +81,8 @@ impl Stats {
     ///   uplink is counted as lost. While the demo is running, an undelivered uplink only counts as
     ///   lost after a grace period (`EVENT_WAIT_MAX`).
     pub(super) fn lost(&self, now: Option<Instant>) -> usize {
-        self.open().filter(|at| now.is_none_or(|now| now.since(**at) > EVENT_WAIT_MAX)).count()
+        let waiting_since = self.open().map(|at| self.outage_at.map_or(*at, |end| end.max(*at)));
+        waiting_since.filter(|at| now.is_none_or(|now| now.since(*at) > EVENT_WAIT_MAX)).count()
     }
 
     /// Formats the counters as one human-readable line.
@@ -91,6 +95,18 @@ impl Stats {
             self.accepted.len(),
             self.accepted.len() - open - lost,
         )
+    }
+
+    /// Returns the counters for the web page.
+    pub(super) fn status(&self, now: Instant) -> DemoStatus {
+        let accepted = self.accepted.len() as u64;
+        let delivered = accepted - self.open().count() as u64;
+        DemoStatus {
+            accepted,
+            delivered,
+            lost: self.lost(Some(now)) as u64,
+            ..DemoStatus::default()
+        }
     }
 
     /// Returns the counters as JSON.

@@ -228,3 +228,36 @@ fn a_self_signed_mail_server_refuses_one_recipient_and_the_other_gets_the_mail()
     );
     assert_eq!(inbox.mails.lock().unwrap().len(), 1);
 }
+
+#[test]
+fn the_recipients_of_a_tenant_get_its_alerts_and_no_others() {
+    reproduce("alerts::the_recipients_of_a_tenant");
+    let (inbox, files, mut node) = (Arc::new(Inbox::default()), Files::new(), prepared(1));
+    for (name, value) in [
+        ("delay", "1s"),
+        ("ca_file", &*files.path("ca.pem")),
+        ("mail.server", &mocks::mail_server(&inbox, &files, "ca", true).to_string()),
+        ("mail.user", USER),
+        ("mail.password", PASSWORD),
+        ("mail.from", "tern@example.org"),
+    ] {
+        node.set(&format!("alerts.{name}"), value);
+    }
+    node.start_again();
+    let tenants = [("north", "0016c001ff10a201"), ("south", "0016c001ff10a202")];
+    for (tenant, gateway) in tenants {
+        node.ok(&["tenant", "add", tenant]);
+        node.ok(&["alert", "recipients", tenant, "--set", &format!("{tenant}@example.org")]);
+        node.ok(&["gateway", "add", gateway, "--tenant", tenant]);
+    }
+    let mails = eventually("a mail for each", PATIENCE, || {
+        Some(inbox.mails.lock().unwrap().clone()).filter(|mails| mails.len() >= 2)
+    });
+    for (own, other) in [("north", "south"), ("south", "north")] {
+        let mail = mails.iter().find(|it| it.contains(&format!("To: {own}@example.org"))).unwrap();
+        assert!(mail.contains(&format!("1 gateway of {own} has not connected")), "{mail}");
+        assert!(!mail.contains(other), "{mail}");
+    }
+    node.ok(&["alert", "recipients", "north", "--test"]);
+    assert_eq!(inbox.mails.lock().unwrap().len(), 3);
+}

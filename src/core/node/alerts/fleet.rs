@@ -11,12 +11,11 @@ use clock::{Duration, WallTime};
 use imbl::OrdMap;
 use lorawan::{DevEui, GatewayEui};
 use mac::AirtimeUse;
-use planted_bugs::Bug;
 use reports::device_activity::{Activity, battery_of};
 use reports::{BatteryState, DeviceState, MemberAlert, MemberDetails};
 use store::alerts::{ALERTS_MAX, AlertKey, AlertKind, AlertSubject, Alerts};
 use store::model::Device;
-use store::{Feature, Id, State};
+use store::{Id, State};
 
 use super::joins::JOINS_KEPT;
 use super::rules::Finding;
@@ -24,8 +23,8 @@ use super::{Findings, View, airtime, thresholds};
 
 /// Maximum number of alerts of one kind in one tenant that are about one device or gateway.
 pub(super) const SINGLES_MAX: usize = 100;
-/// A codec keeps failing if its devices together have so many recent failures.
-const CODEC_FAILURES_MIN: u32 = 3;
+/// Each device adds this to the time between two searches: a minute for a million.
+pub const PAUSE_PER_DEVICE: Duration = Duration::from_micros(60);
 /// About the longest time between a gateway's last message and the `since` of its alert.
 const NOTICED_WITHIN: Duration = Duration::from_secs(300);
 
@@ -51,9 +50,9 @@ struct Bucket {
     first: Vec<(AlertKey, Finding)>,
 }
 
-struct Search<'a> {
+pub(super) struct Search<'a> {
     fleet: &'a Fleet,
-    state: &'a State,
+    pub(super) state: &'a State,
     now: WallTime,
     alerts: Alerts,
     findings: &'a mut Findings,
@@ -65,7 +64,7 @@ struct Search<'a> {
     /// From when to when gateways had alerts.
     outages: BTreeMap<WallTime, WallTime>,
     /// By tenant and profile, the recent failures of the codec.
-    codec_failures: BTreeMap<(Id, Id), u32>,
+    pub(super) codec_failures: BTreeMap<(Id, Id), u32>,
     /// The gateways that no node has heard since its start, but whose devices are silent.
     missed: BTreeSet<GatewayEui>,
 }
@@ -98,6 +97,7 @@ impl Fleet {
         search.gateways();
         search.airtime();
         search.joins(members);
+        search.downlinks(members);
         search.integrations();
         search.set_aside();
         search.codecs();
@@ -124,7 +124,14 @@ impl Search<'_> {
         let running = now.since(boots.min().unwrap_or(now));
         let step = self.clock_step();
         for device in state.devices().filter(|device| !device.is_disabled) {
-            let is_silent = activity.state(device) == DeviceState::Silent;
+            let device_state = activity.state(device);
+            if device_state == DeviceState::NoKeys {
+                let tenant = state.tenant_of(device.application_id);
+                self.add_to_group(AlertKind::DeviceWithoutKeys, tenant, || {
+                    format!("No frame of {} can be accepted. Enter its keys.", device.name)
+                });
+            }
+            let is_silent = device_state == DeviceState::Silent;
             let is_low = battery_of(device) == BatteryState::Low;
             self.count_codec_failures(device);
             self.values(device);
@@ -148,7 +155,10 @@ impl Search<'_> {
             } else if !is_clock_right || is_due_to_step || running < limit / 3 {
                 self.findings.uncertain.insert(AlertKey { subject: AlertSubject::Group, ..key });
             } else if !self.lacks_gateway(device, seen_at, limit) {
-                self.add(key, &device.name, || format!("Its last frame came at {seen_at}."));
+                self.add(key, &device.name, || {
+                    let at = WallTime::from_unix_secs(seen_at.unix_micros() / 1_000_000);
+                    format!("Its last frame came at {at}. Check its battery and its coverage.")
+                });
             }
         }
     }
@@ -170,29 +180,6 @@ impl Search<'_> {
         let own = self.state.live_members().find(|(id, _)| *id == view.node);
         let by_wall = own.map_or(Duration::ZERO, |(_, own)| self.now.since(own.booted_at));
         by_wall.saturating_sub(Duration::from_micros(view.now.instant.as_micros()))
-    }
-
-    fn count_codec_failures(&mut self, device: &Device) -> Option<()> {
-        let failures = Some(self.state.codec_failures(device)).filter(|count| *count > 0)?;
-        let tenant = self.state.tenant_of(device.application_id)?;
-        let sum = self.codec_failures.entry((tenant, device.device_profile_id)).or_default();
-        *sum = sum.saturating_add(failures);
-        Some(())
-    }
-
-    fn codecs(&mut self) {
-        for ((tenant, profile), failures) in core::mem::take(&mut self.codec_failures) {
-            let profile = self.state.device_profile(profile);
-            let Some(profile) = profile.filter(|_| failures >= CODEC_FAILURES_MIN) else {
-                continue;
-            };
-            let detail = format!(
-                "Uplinks of the profile {} lack their values. Their `log` events say why. Mend the \
-                 codec, and run `tern codec redecode`.",
-                profile.name
-            );
-            self.add_to_group(AlertKind::CodecFailing, Some(tenant), detail);
-        }
     }
 
     /// Returns whether a gateway's silence explains that of a device. After the gateway's return,
@@ -233,17 +220,19 @@ impl Search<'_> {
                     self.add(key, &gateway.name, || detail.to_owned());
                 }
                 // It was never connected, or the cluster has forgotten it in a restart.
-                None => {}
+                None => self.add_to_group(AlertKind::GatewayNotConnected, Some(tenant), || {
+                    format!(
+                        "Nothing has come from {} since the nodes have started. Check its power, \
+                         and the server's address in its settings.",
+                        gateway.name
+                    )
+                }),
             }
         }
     }
 
     fn airtime(&mut self) {
         let (state, fleet) = (self.state, self.fleet);
-        // Members of an older version cannot read this kind.
-        if !state.supports(Feature::AirtimeAlerts) {
-            return;
-        }
         for (id, uses) in &fleet.airtime {
             let gateway = state.gateway(*id).filter(|one| one.enforce_duty_cycle != Some(false));
             let Some(gateway) = gateway else { continue };
@@ -300,51 +289,38 @@ impl Search<'_> {
         }
     }
 
-    fn integrations(&mut self) {
-        let state = self.state;
-        for one in state.integrations() {
-            let why = if state.will_drop_event(one.progress.next) {
-                "the event log will drop what it has not delivered"
-            } else if one.is_paused || one.progress.error.is_empty() {
-                continue;
-            } else {
-                &one.progress.error
-            };
-            let detail = format!("{}: {why}. See `tern integration list`.", one.name);
-            let tenant = state.tenant_of(one.application_id);
-            self.add_to_group(AlertKind::IntegrationBehind, tenant, detail);
+    fn downlinks(&mut self, members: &[MemberDetails]) {
+        let reports = members.iter().filter_map(|member| member.report.as_ref());
+        let mut sums = BTreeMap::<Id, (u64, u64)>::new();
+        for one in reports.flat_map(|report| &report.failing_downlinks) {
+            let tenant = one.tenant_id.parse().ok().filter(|id| self.state.tenant(*id).is_some());
+            if let Some((failed, all)) = tenant.map(|id| sums.entry(id).or_default()) {
+                (*failed, *all) = (*failed + one.failed, *all + one.failed + one.sent);
+            }
+        }
+        for (tenant, (failed, all)) in sums {
+            self.add_to_group(AlertKind::DownlinksFailing, Some(tenant), || {
+                format!(
+                    "Within ten minutes, {failed} of {all} found no gateway that could send them. \
+                     The frames say why."
+                )
+            });
         }
     }
 
-    fn set_aside(&mut self) {
-        for one in self.state.integrations() {
-            let Some(list) = one.set_aside.as_ref().filter(|list| !list.is_empty()) else {
-                continue;
-            };
-            let unlisted = if list.expired > 0 {
-                "the event log has dropped them"
-            } else {
-                "too many to list"
-            };
-            let why = list.events.values().next().map_or(unlisted, |it| &it.reason);
-            let mut detail = format!("{}: {why}. See `tern integration set-aside`.", one.name);
-            if let Some(since) = list.unlisted_since {
-                detail =
-                    format!("{detail} A replay since {since} sends those that are not listed.");
-            }
-            let tenant = self.state.tenant_of(one.application_id);
-            if !planted_bugs::planted(Bug::SetAsideUntold) {
-                self.add_to_group(AlertKind::IntegrationSetAside, tenant, detail);
-            }
-        }
-    }
-
-    /// The integrations of a tenant share one alert of each kind, and so do its codecs.
-    fn add_to_group(&mut self, kind: AlertKind, tenant: Option<Id>, detail: String) {
-        let name = tenant.and_then(|id| self.state.tenant(id)).map(|one| one.name.clone());
-        let first = Finding { name: name.unwrap_or_default(), detail, count: 0 };
+    /// For kinds of which a tenant has one alert. It names the first case, and counts all.
+    pub(super) fn add_to_group(
+        &mut self,
+        kind: AlertKind,
+        tenant: Option<Id>,
+        detail: impl FnOnce() -> String,
+    ) {
+        let first = || {
+            let name = tenant.and_then(|id| self.state.tenant(id)).map(|one| one.name.clone());
+            Finding { name: name.unwrap_or_default(), detail: detail(), count: 0 }
+        };
         let key = AlertKey { tenant, kind, subject: AlertSubject::Group };
-        self.findings.found.entry(key).or_insert(first).count += 1;
+        self.findings.found.entry(key).or_insert_with(first).count += 1;
     }
 
     fn finish(self) {

@@ -1,7 +1,9 @@
 //! Finds the problems of the members and of the history, and those that a node has by itself.
 
+use std::collections::BTreeSet;
+
 use eventual_store::{Shortage, Status};
-use reports::{MemberAlert, MemberDetails};
+use reports::{BackupStatus, MemberAlert, MemberDetails};
 use store::alerts::{AlertKey, AlertKind, AlertSubject};
 use store::{Feature, NodeId};
 
@@ -16,6 +18,14 @@ const OVERLOADED: &str = "Frames arrive faster than it can handle them. Look for
 
 const fn about(node: NodeId, kind: AlertKind) -> AlertKey {
     AlertKey { tenant: None, kind, subject: AlertSubject::Node(node) }
+}
+
+const fn about_cluster(kind: AlertKind) -> AlertKey {
+    AlertKey { tenant: None, kind, subject: AlertSubject::Cluster }
+}
+
+fn cluster_name(view: &View) -> &str {
+    view.state.cluster().map_or("", |cluster| &cluster.name)
 }
 
 impl Findings {
@@ -48,8 +58,8 @@ impl Findings {
         for (id, local) in view.local_deliveries.iter().filter(|(_, it)| !it.error.is_empty()) {
             let Some(one) = view.state.integration(*id) else { continue };
             let detail = format!(
-                "{}: {}. See `tern integration list` on {}.",
-                one.name, local.error, view.name
+                "The events for {} wait on {}, because its last try has failed: {}.",
+                one.name, view.name, local.error
             );
             let first = Finding { name: view.name.clone(), detail, count: 0 };
             findings.found.entry(key).or_insert(first).count += 1;
@@ -57,17 +67,18 @@ impl Findings {
         findings
     }
 
-    /// Returns the problems that the leader sees in the members' reports and in its history.
+    /// Returns the problems in the members' reports and in this node's history.
     pub fn of_cluster(view: &View, members: &[MemberDetails], history: Option<&Status>) -> Self {
         let mut findings = Self::default();
         for member in members {
             findings.add_member(member);
-            if view.state.supports(Feature::LossAlerts) {
-                findings.add_loss(member);
-            }
+            findings.add_loss(member);
+            findings.add_link(member, members);
+            findings.add_backup(member);
         }
-        let (kind, subject) = (AlertKind::HistoryCopies, AlertSubject::Cluster);
-        let key = AlertKey { tenant: None, kind, subject };
+        findings.add_drops(view, members);
+        findings.add_unknown_gateways(view, members);
+        let key = about_cluster(AlertKind::HistoryCopies);
         let Some(history) = history else {
             findings.uncertain.insert(key);
             return findings;
@@ -76,8 +87,7 @@ impl Findings {
         let is_news =
             |one: &Shortage| members.len() > 1 || !matches!(one, Shortage::NotEnoughMembers { .. });
         if let Some(shortage) = history.tables.iter().find_map(|one| one.shortage.filter(is_news)) {
-            let name = view.state.cluster().map_or("", |cluster| cluster.name.as_str());
-            findings.add(key, name, format!("{shortage}. See `tern db info`."));
+            findings.add(key, cluster_name(view), format!("{shortage}."));
         }
         findings
     }
@@ -90,6 +100,54 @@ impl Findings {
             Some(report) => self.add(key, &member.info.name, report.recent_loss.clone()),
             None => self.uncertain.extend([key]),
         }
+    }
+
+    fn add_link(&mut self, member: &MemberDetails, all: &[MemberDetails]) {
+        let key = about(NodeId(member.info.node_id), AlertKind::LinkDown);
+        let Some(report) = &member.report else { return };
+        let running = all.iter().filter(|other| other.info.running).map(|other| &*other.info.name);
+        let unheard: Vec<_> =
+            running.filter(|name| !report.hears.iter().any(|it| it == name)).collect();
+        if !unheard.is_empty() && member.alerts.contains(&MemberAlert::Partitioned) {
+            let names = unheard.join(", ");
+            let detail = format!("It does not hear {names}. Check the firewalls between them.");
+            self.add(key, &member.info.name, detail);
+        }
+    }
+
+    fn add_backup(&mut self, member: &MemberDetails) {
+        let key = about(NodeId(member.info.node_id), AlertKind::BackupFailed);
+        match member.report.as_ref().map(|report| report.backups.as_ref()) {
+            Some(Some(backups)) if !backups.error.is_empty() => {
+                self.add(key, &member.info.name, format!("The last try: {}.", backups.error));
+            }
+            Some(Some(BackupStatus { is_running: true, .. })) | None => {
+                self.uncertain.extend([key])
+            }
+            Some(_) => {}
+        }
+    }
+
+    /// Every member counts what the replicated state drops, so they share one alert.
+    fn add_drops(&mut self, view: &View, members: &[MemberDetails]) {
+        let mut reports =
+            members.iter().filter_map(|one| Some((&one.info.name, one.report.as_ref()?)));
+        if let Some((name, report)) = reports.find(|(_, it)| !it.recent_drops.is_empty()) {
+            let detail = format!("{name} reports this. {}", report.recent_drops);
+            self.add(about_cluster(AlertKind::DataDropped), cluster_name(view), detail);
+        }
+    }
+
+    fn add_unknown_gateways(&mut self, view: &View, members: &[MemberDetails]) {
+        let reports = members.iter().filter_map(|member| member.report.as_ref());
+        let all: BTreeSet<_> = reports.flat_map(|report| &report.unknown_gateways).collect();
+        let Some(first) = all.first() else { return };
+        let finding = Finding {
+            name: cluster_name(view).to_owned(),
+            detail: format!("The frames of {first} are ignored until it is registered."),
+            count: u32::try_from(all.len()).unwrap_or(u32::MAX),
+        };
+        self.found.insert(about_cluster(AlertKind::GatewayUnknown), finding);
     }
 
     fn add_member(&mut self, member: &MemberDetails) {
@@ -120,7 +178,10 @@ impl Findings {
         for alert in &member.alerts {
             let (kind, detail) = match alert {
                 MemberAlert::Disconnected => {
-                    let text = format!("The leader does not reach it at {}.", info.address);
+                    let text = format!(
+                        "It does not answer at {}. Start it, or check the network between the nodes.",
+                        info.address
+                    );
                     (AlertKind::MemberDown, text)
                 }
                 MemberAlert::DiskAlmostFull if info.disk_full => {

@@ -3,6 +3,7 @@
 //! The I/O layer takes a [`View`] of the node and drives the machines here outside the node's loop:
 //!
 //! * `members` and `fleet` turn a view into [`Findings`]: what is wrong now.
+//! * [`Findings::problems`] is the list that people see: the findings and the open alerts.
 //! * [`Rules`] turns findings into steps. The leader commits them. A node that cannot reach the log
 //!   keeps its own alerts in memory.
 //! * An [`Outbox`] for each channel turns the changes that were not sent into a [`Notification`].
@@ -10,11 +11,13 @@
 
 mod airtime;
 mod fleet;
+mod integrations;
 mod joins;
 mod local;
 mod members;
 mod notification;
 mod outbox;
+mod problems;
 mod rules;
 mod thresholds;
 
@@ -24,11 +27,12 @@ use clock::{Duration, Now};
 use store::alerts::{AlertChannel, Alerts};
 use store::{NodeId, State};
 
-pub use self::fleet::Fleet;
+pub use self::fleet::{Fleet, PAUSE_PER_DEVICE};
 pub(crate) use self::local::LocalAlerts;
 pub use self::local::TEST_TOPIC;
 pub use self::notification::Notification;
-pub use self::outbox::{Batch, Outbox, SEND_TIMEOUT};
+pub use self::outbox::{Audience, Batch, Outbox, SEND_TIMEOUT};
+pub use self::problems::Problem;
 pub use self::rules::{Findings, Rules};
 use crate::integrations::LocalDeliveries;
 
@@ -43,12 +47,14 @@ pub struct Settings {
     pub interval: Duration,
     /// The channels that are set up, each with a text about its receivers that is no secret.
     pub targets: BTreeMap<AlertChannel, String>,
+    /// Whether tenants' recipients get their alerts by e-mail.
+    pub mails_tenants: bool,
 }
 
 impl Default for Settings {
     fn default() -> Self {
         let (delay, interval) = (Duration::from_secs(30), Duration::from_secs(300));
-        Self { delay, burst: 5, interval, targets: BTreeMap::new() }
+        Self { delay, burst: 5, interval, targets: BTreeMap::new(), mails_tenants: false }
     }
 }
 

@@ -26,6 +26,8 @@ pub struct Notification {
     pub alerts: Vec<Alert>,
     /// How many more changes the message stands for.
     pub omitted: u64,
+    /// The e-mail addresses of a tenant; empty for the receivers that the settings name.
+    pub to: Vec<String>,
 }
 
 fn subject(view: &View, text: &str) -> String {
@@ -44,7 +46,16 @@ fn paragraph(alert: &Alert) -> String {
     let (headline, Alert { detail, since, id, .. }) = (headline(alert), alert);
     match alert.ended_at {
         Some(end) => format!("{headline}\nIt lasted from {since} to {end}.\nAlert {id}"),
-        None => format!("{headline}\n{detail}\nAlert {id}, since {since}"),
+        None => format!("{headline}\n{}\nAlert {id}, since {since}", left_to_right(detail)),
+    }
+}
+
+/// A mail reader takes a line's direction from its first letter (Unicode UAX #9), and a detail can
+/// begin with a user's name for something.
+fn left_to_right(line: &str) -> String {
+    match line.chars().find(|letter| letter.is_alphabetic()) {
+        Some(first) if !first.is_ascii() => format!("\u{200E}{line}"),
+        _ => line.to_owned(),
     }
 }
 
@@ -58,7 +69,13 @@ impl Notification {
             text: format!("An administrator has asked node {name} for this test of the alerts."),
             alerts: Vec::new(),
             omitted: 0,
+            to: Vec::new(),
         }
+    }
+
+    /// Returns whether it is the message for the test button.
+    pub const fn is_test(&self) -> bool {
+        self.alerts.is_empty() && self.omitted == 0
     }
 
     /// * `lost`: how many earlier changes were not kept until they could be sent.
@@ -84,10 +101,11 @@ impl Notification {
         if omitted > 0 {
             paragraphs.push("`tern alert list` shows what is open now.".to_owned());
         }
-        let mut line = alerts.first().map(headline).unwrap_or_default();
+        let mut line = alerts.first().map_or_else(|| "Alerts have changed".to_owned(), headline);
         if changes.len() > 1 {
             line = format!("{} raised, {ended} cleared. {line}", changes.len() - ended);
         }
-        Self { id, subject: subject(view, &line), text: paragraphs.join("\n\n"), alerts, omitted }
+        let (subject, text) = (subject(view, &line), paragraphs.join("\n\n"));
+        Self { id, subject, text, alerts, omitted, to: Vec::new() }
     }
 }

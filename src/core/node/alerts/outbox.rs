@@ -1,4 +1,4 @@
-//! Decides when one channel sends, and what.
+//! Decides when one channel of the operator, or the mail of one tenant, sends, and what.
 //!
 //! Each notification has all changes that were not sent yet. So what the limit or a failing server
 //! holds back goes out later as one digest. The limit is a token bucket.
@@ -9,6 +9,7 @@
 use clock::{Duration, Instant};
 use planted_bugs::Bug;
 use store::alerts::{AlertChannel, AlertDelivery};
+use store::{Command, Id, State};
 
 use super::{Notification, Settings, View};
 
@@ -22,6 +23,32 @@ const RETRY_MAX: Duration = Duration::from_secs(300);
 /// Maximum number of characters that are kept of a server's error.
 const ERROR_MAX: usize = 300;
 
+/// Whom an [`Outbox`] tells.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// The receivers of a channel in the settings, who get all alerts.
+    Operator(AlertChannel),
+    /// The e-mail recipients of a tenant, who get its alerts.
+    Tenant(Id),
+}
+
+impl Audience {
+    /// Returns the channel that reaches it.
+    pub const fn channel(self) -> AlertChannel {
+        match self {
+            Self::Operator(channel) => channel,
+            Self::Tenant(_) => AlertChannel::Mail,
+        }
+    }
+
+    fn delivery(self, state: &State) -> AlertDelivery {
+        match self {
+            Self::Operator(channel) => state.alert_delivery(channel),
+            Self::Tenant(tenant) => state.tenant_delivery(tenant).delivery,
+        }
+    }
+}
+
 /// A notification, and the changes that it stands for.
 #[derive(Clone, Debug)]
 pub struct Batch {
@@ -33,10 +60,10 @@ pub struct Batch {
     own: u64,
 }
 
-/// The state of one channel on one node.
+/// The state of one audience on one node.
 #[derive(Debug)]
 pub struct Outbox {
-    channel: AlertChannel,
+    audience: Audience,
     burst: u32,
     interval: Duration,
     /// When the bucket will be full again.
@@ -50,10 +77,10 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// Creates the outbox of a channel, with a full bucket.
-    pub const fn new(channel: AlertChannel, settings: &Settings) -> Self {
+    /// Creates the outbox of an audience, with a full bucket.
+    pub const fn new(audience: Audience, settings: &Settings) -> Self {
         Self {
-            channel,
+            audience,
             burst: settings.burst,
             interval: settings.interval,
             full_at: Instant::ZERO,
@@ -63,6 +90,11 @@ impl Outbox {
             own_sent: 0,
             unrecorded: None,
         }
+    }
+
+    /// Returns whom it tells.
+    pub const fn audience(&self) -> Audience {
+        self.audience
     }
 
     /// Returns what to send now. Give its result to [`Self::handle_result`] before the next call.
@@ -76,9 +108,34 @@ impl Outbox {
         }
         let is_alone = view.state.live_members().count() == 1;
         let is_sender = |since| is_alone || now.since(since) >= TAKE_OVER_AFTER;
+        let is_sender = self.leads_since.is_some_and(is_sender);
+        match self.audience {
+            Audience::Operator(_) => self.batch_for_operator(view, is_sender),
+            Audience::Tenant(tenant) if is_sender => self.batch_for_tenant(view, tenant),
+            Audience::Tenant(_) => None,
+        }
+    }
+
+    fn batch_for_tenant(&self, view: &View, tenant: Id) -> Option<Batch> {
+        let stored = Some(view.state.tenant_delivery(tenant)).filter(|it| it.waiting > 0)?;
+        let (alerts, sent) = (view.state.alerts(), self.delivery(view).sent);
+        let changes: Vec<_> = alerts.changes_of(tenant, sent).collect();
+        // Until the log has the last mail, its count includes the changes of that mail.
+        let waiting = if sent == stored.delivery.sent { stored.waiting } else { 0 };
+        let lost = waiting.saturating_sub(changes.len() as u64);
+        let last = changes.last().map(|(number, _)| *number);
+        let last = last.or_else(|| (lost > 0).then(|| alerts.last_change()))?;
+        let id = format!("{}.{tenant}.{}-{last}", view.state.cluster()?.id, sent + 1);
+        let changes = changes.into_iter().map(|(_, change)| change).collect();
+        let to = view.state.alert_recipients(tenant).to_vec();
+        let notification = Notification { to, ..Notification::of(view, id, changes, lost) };
+        Some(Batch { notification, cluster: Some(last), own: 0 })
+    }
+
+    fn batch_for_operator(&self, view: &View, is_sender: bool) -> Option<Batch> {
         let (alerts, sent) = (view.state.alerts(), self.delivery(view).sent);
         let last = alerts.last_change();
-        let cluster = Some(last).filter(|_| last > sent && self.leads_since.is_some_and(is_sender));
+        let cluster = Some(last).filter(|_| last > sent && is_sender);
         let own = view.own.last_change();
         let mut id = view.state.cluster().map(|one| one.id.to_string()).unwrap_or_default();
         let (mut changes, mut waiting) = (Vec::new(), 0);
@@ -121,18 +178,22 @@ impl Outbox {
     }
 
     /// Returns what the log must still be told. A former leader tells it, too.
-    pub fn poll_record(&mut self, view: &View) -> Option<AlertDelivery> {
-        let stored = view.state.alert_delivery(self.channel);
+    pub fn poll_record(&mut self, view: &View) -> Option<Command> {
+        let stored = self.audience.delivery(&view.state);
         self.unrecorded.take_if(|own| {
             own.sent < stored.sent || (own.sent == stored.sent && own.error == stored.error)
         });
         let records = view.leader.is_some() && !planted_bugs::planted(Bug::MailUnrecorded);
-        self.unrecorded.clone().filter(|_| records)
+        let delivery = self.unrecorded.clone().filter(|_| records)?;
+        Some(match self.audience {
+            Audience::Operator(channel) => Command::RecordAlertDelivery(channel, delivery),
+            Audience::Tenant(tenant) => Command::RecordTenantDelivery(tenant, delivery),
+        })
     }
 
     /// Returns how far the channel has come, by the log or by what this node knows better.
     fn delivery(&self, view: &View) -> AlertDelivery {
-        let stored = view.state.alert_delivery(self.channel);
+        let stored = self.audience.delivery(&view.state);
         self.unrecorded.clone().filter(|own| own.sent > stored.sent).unwrap_or(stored)
     }
 }

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant, Now, WallTime};
+use store::State;
 use store::alerts::{ALERT_STEPS_MAX, ALERTS_MAX, Alert, AlertChange, AlertKey, AlertStep, Alerts};
 
 /// Maximum number of steps from one search. The rest follows from the next searches.
@@ -40,6 +41,16 @@ pub struct Findings {
 impl Findings {
     pub(super) fn add(&mut self, key: AlertKey, name: &str, detail: String) {
         self.found.insert(key, Finding { name: name.to_owned(), detail, count: 1 });
+    }
+
+    /// Adds the findings of another search.
+    pub fn extend(&mut self, other: Self) {
+        self.found.extend(other.found);
+    }
+
+    /// Forgets the kinds that a member of an older version could not read in the log.
+    pub fn keep_to_level(&mut self, state: &State) {
+        self.found.retain(|key, _| state.supports(key.kind.feature()));
     }
 
     fn covers(&self, key: &AlertKey) -> bool {

@@ -21,6 +21,9 @@ use crate::{GatewayPath, status};
 /// A gateway counts as sending to a node for this long after its last datagram. A packet forwarder
 /// sends a PULL_DATA every 5 to 10 s.
 const GATEWAY_RECENT: Duration = Duration::from_secs(30);
+/// The same for one that is not registered. A station that is refused waits longer between tries.
+const UNKNOWN_RECENT: Duration = Duration::from_secs(120);
+const UNKNOWN_REPORTED_MAX: usize = 16;
 
 impl Node {
     /// Returns how many frames this node has refused because their gateway is not registered.
@@ -65,6 +68,7 @@ impl Node {
             cluster_id: cluster.map(|cluster| cluster.id.to_string()).unwrap_or_default(),
             cluster_name: cluster.map(|cluster| cluster.name.clone()).unwrap_or_default(),
             dropped: self.cx.metrics.drops.list(),
+            region: self.settings.default_region(&self.cx.state),
             ..self.info.clone()
         }
     }
@@ -150,6 +154,11 @@ impl Node {
         let heard =
             members.filter(|(id, _)| *id == self.cx.node || self.cx.peers.is_connected(*id));
         let buffer = self.cx.mac.buffer_stats();
+        let unknown = self.cx.gateways.unregistered().filter(|(id, known)| {
+            now.instant.since(known.last_seen) < UNKNOWN_RECENT
+                && self.cx.state.gateway(*id).is_none()
+        });
+        let unknown = unknown.map(|(id, _)| id.to_string());
         MemberReport {
             version: self.info.version.clone(),
             uptime: now.instant.as_micros() / 1_000_000,
@@ -157,6 +166,9 @@ impl Node {
             has_leader: self.cx.leader.is_some(),
             overloaded: self.cx.metrics.drops.is_overloaded(now.instant),
             recent_loss: self.cx.metrics.drops.recent_loss(now.instant),
+            recent_drops: self.cx.metrics.drops.recent_drops(now.instant),
+            unknown_gateways: unknown.take(UNKNOWN_REPORTED_MAX).collect(),
+            failing_downlinks: self.records.failing_downlinks(now),
             hears: heard.map(|(_, member)| member.identity.name.clone()).collect(),
             kept: BufferedUplinks {
                 frames: buffer.frames as u64,

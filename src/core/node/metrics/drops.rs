@@ -28,6 +28,30 @@ const LOSS_REPORTED_FOR: Duration = Duration::from_secs(600);
 /// A frame that its gateway has heard longer ago is from a backlog.
 const LIVE_WITHIN: Duration = Duration::from_secs(20);
 
+/// The reasons that raise the alert `frames_dropped`, the worst first.
+const LOST_FRAMES: [DropReason; 8] = [
+    DropReason::UplinkBufferFull,
+    DropReason::JoinBufferFull,
+    DropReason::UplinkOverload,
+    DropReason::UplinkTooOld,
+    DropReason::UplinkFCnt,
+    DropReason::UplinkNotServing,
+    DropReason::UplinkStartupFull,
+    DropReason::UplinkUnverifiedFull,
+];
+
+/// The same for `data_dropped`. It leaves out what a user has caused and was told of.
+const LOST_DATA: [DropReason; 8] = [
+    DropReason::SessionQueueFull,
+    DropReason::SessionExpired,
+    DropReason::EventNotFound,
+    DropReason::SlowReader,
+    DropReason::MessageNotForwarded,
+    DropReason::RetainedFull,
+    DropReason::DatagramNotSent,
+    DropReason::HistoryOverload,
+];
+
 /// Why data was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DropReason {
@@ -221,21 +245,21 @@ impl Drops {
 
     /// Says which frames were dropped lately; empty if none were.
     pub(crate) fn recent_loss(&self, now: Instant) -> String {
-        let of = |reason: DropReason| {
-            let drops =
-                self.0.get(&reason).filter(|it| now.since(it.last.0) < LOSS_REPORTED_FOR)?;
+        self.describe_first(now, &LOST_FRAMES)
+    }
+
+    /// The same for other data.
+    pub(crate) fn recent_drops(&self, now: Instant) -> String {
+        self.describe_first(now, &LOST_DATA)
+    }
+
+    fn describe_first(&self, now: Instant, reasons: &[DropReason]) -> String {
+        let of = |reason: &DropReason| {
+            let drops = self.0.get(reason).filter(|it| now.since(it.last.0) < LOSS_REPORTED_FOR)?;
             let (_, what, advice) = reason.describe();
             Some(format!("It has dropped {what}, {} since its start: {advice}.", drops.count))
         };
-        of(DropReason::UplinkBufferFull)
-            .or_else(|| of(DropReason::JoinBufferFull))
-            .or_else(|| of(DropReason::UplinkOverload))
-            .or_else(|| of(DropReason::UplinkTooOld))
-            .or_else(|| of(DropReason::UplinkFCnt))
-            .or_else(|| of(DropReason::UplinkNotServing))
-            .or_else(|| of(DropReason::UplinkStartupFull))
-            .or_else(|| of(DropReason::UplinkUnverifiedFull))
-            .unwrap_or_default()
+        reasons.iter().find_map(of).unwrap_or_default()
     }
 
     pub(crate) fn list(&self) -> Vec<DropInfo> {

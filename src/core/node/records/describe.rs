@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use clock::Duration;
 use lorawan::{DevEui, TxStatus};
 use mac::{AnswerTrace, AttemptTrace, FrameOutcome, NodeId, ReceptionTrace};
-use reports::frame_text::{airtime_ms, data_of, data_rate, fields, of_status, tx_ack};
+use reports::frame_text::{airtime_ms, data_of, data_rate, fields, of_status, tx_ack, values};
 use reports::question::{Position, TenantScope};
 use reports::{Frame, FrameAnswer, FrameAttempt, FrameReception};
 use store::{Id, State};
@@ -40,6 +40,7 @@ pub(super) fn describe(cx: &Context, scope: &TenantScope, sequence: u64, record:
         f_cnt: content.map(|content| content.f_cnt).or(on_air.map(|data| u32::from(data.fcnt))),
         f_port: on_air.map_or(content.and_then(|content| content.f_port), |data| data.f_port),
         data: content.map(|content| STANDARD.encode(&content.data)),
+        values: values(&cx.state, trace.dev_eui, record.values.iter().map(|it| (&*it.key, it))),
         phy_payload: STANDARD.encode(&trace.phy_payload),
         fields: parsed
             .as_ref()

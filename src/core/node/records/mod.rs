@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use clock::{Duration, Instant, Now, WallTime};
 use mac::{DEDUP_DEFAULT, FrameTrace, ReceptionTrace};
 use reports::metrics::ReasonCounts;
-use reports::{PerformanceMinute, TrafficMinute};
+use reports::{FailingDownlinks, PerformanceMinute, TrafficMinute};
 use store::State;
 
 pub use self::f_opts::decrypt_f_opts;
@@ -88,6 +88,10 @@ impl Records {
             PerformanceMinute { time, requests: decided + waiting, errors: sum.failed_downlinks }
         };
         times.filter(has_run).map(minute).collect()
+    }
+
+    pub(crate) fn failing_downlinks(&self, now: Now) -> Vec<FailingDownlinks> {
+        self.traffic.failing_downlinks(now.wall)
     }
 
     /// Returns the records that were written since the last call, oldest first.

@@ -3,8 +3,10 @@
 use lorawan::{DevAddr, DevEui, Direction, Frame, GatewayEui};
 use mac::{FrameOutcome, FrameTrace, UplinkError};
 use reports::WatchLevel;
+use reports::frame_text::VALUES_MAX;
 use reports::question::Selection;
 use reports::{FrameKind, FrameResult};
+use store::model::LatestValue;
 use store::{Id, State};
 
 use crate::live_view;
@@ -22,6 +24,8 @@ pub(crate) struct Record {
     pub(crate) result: FrameResult,
     pub(crate) level: WatchLevel,
     pub(crate) dev_addr: Option<DevAddr>,
+    /// The first values that the codec has decoded from it.
+    pub(super) values: Vec<LatestValue>,
 }
 
 impl Record {
@@ -58,7 +62,8 @@ impl Record {
         };
         let (result, level) = (result_of(&trace.outcome), level_of(&trace));
         let device = application.and(dev_eui);
-        Self { trace, tenant, application, device, kind, result, level, dev_addr }
+        let values = values_of(state, &trace).unwrap_or_default();
+        Self { trace, tenant, application, device, kind, result, level, dev_addr, values }
     }
 
     /// Returns the gateway with the best reception.
@@ -84,6 +89,14 @@ impl Record {
             && (!selection.problems || self.level == WatchLevel::Bad)
             && selection.gateway.is_none_or(is_heard_by)
     }
+}
+
+/// A record is written after the commit of its uplink, so the device's latest values have it.
+fn values_of(state: &State, trace: &FrameTrace) -> Option<Vec<LatestValue>> {
+    let FrameOutcome::Accepted { f_port, .. } = trace.outcome else { return None };
+    let all = state.device(trace.dev_eui?)?.values.as_deref()?.all().iter();
+    let own = all.filter(|one| one.at == trace.received_at && Some(one.f_port) == f_port);
+    Some(own.take(VALUES_MAX).cloned().collect())
 }
 
 fn gateway_of(trace: &FrameTrace) -> Option<GatewayEui> {

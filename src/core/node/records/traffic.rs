@@ -4,10 +4,15 @@ use std::collections::BTreeMap;
 
 use clock::WallTime;
 use reports::question::{DIGESTS_MAX, MINUTES_MAX, NodeMinute, TenantScope};
-use reports::{FrameKind, FrameResult, TrafficMinute};
+use reports::{FailingDownlinks, FrameKind, FrameResult, TrafficMinute};
 use store::Id;
 
 use super::record::Record;
+
+/// Downlinks are failing if so many were not sent within these minutes.
+const FAILURES_MIN: u64 = 3;
+const FAILURES_MINUTES: usize = 10;
+const FAILING_TENANTS_MAX: usize = 256;
 
 /// The counts by the start of their minute.
 #[derive(Debug, Default)]
@@ -72,6 +77,25 @@ impl TrafficCounts {
         let tenants = self.0.get(&time).into_iter().flat_map(|minute| minute.tenants.values());
         tenants.for_each(|one| sum.add_counts(&one.counts));
         sum
+    }
+
+    /// Returns the tenants of which more than a tenth of the recent downlinks were not sent. In a
+    /// healthy network a few collide.
+    pub(super) fn failing_downlinks(&self, now: WallTime) -> Vec<FailingDownlinks> {
+        let mut sums = BTreeMap::<Id, TrafficMinute>::new();
+        let recent = self.0.range(TrafficMinute::start(now, FAILURES_MINUTES)..=now);
+        for (tenant, one) in recent.flat_map(|(_, minute)| &minute.tenants) {
+            if let Some(tenant) = tenant {
+                sums.entry(*tenant).or_default().add_counts(&one.counts);
+            }
+        }
+        let all = sums.into_iter().map(|(tenant, sum)| FailingDownlinks {
+            tenant_id: tenant.to_string(),
+            failed: sum.failed_downlinks,
+            sent: sum.downlinks,
+        });
+        let failing = all.filter(|one| one.failed >= FAILURES_MIN && one.failed * 9 > one.sent);
+        failing.take(FAILING_TENANTS_MAX).collect()
     }
 
     /// Returns the minutes that had frames, with the sums that the caller may see.

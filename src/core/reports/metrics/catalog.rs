@@ -111,6 +111,8 @@ metrics! {
         "Share of the last seconds in which the node's loop was busy, 0 to 1.";
     DISK_FREE_BYTES: Gauge<0> = "tern_disk_free_bytes" []
         "Free disk space for new data, without the reserve.";
+    BACKUP_TIMESTAMP_SECONDS: Gauge<0> = "tern_backup_timestamp_seconds" []
+        "Unix time of this node's newest scheduled backup; 0 if it has none.";
     PROPOSALS_WAITING: Gauge<0> = "tern_proposals_waiting" []
         "Proposals of this node that are not committed yet.";
     MESSAGES_WAITING: Gauge<0> = "tern_messages_waiting" []

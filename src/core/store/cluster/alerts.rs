@@ -10,7 +10,7 @@ use lorawan::{DevEui, GatewayEui};
 use minicbor::{Decode, Encode};
 
 use crate::apply::ApplyResult;
-use crate::{Id, NodeId, Refusal, Reply, State};
+use crate::{Feature, Id, NodeId, Refusal, Reply, State};
 
 /// Maximum number of open alerts.
 pub const ALERTS_MAX: usize = 5_000;
@@ -59,26 +59,72 @@ pub enum AlertKind {
     /// A member drops frames because it cannot keep up.
     #[n(11)]
     Overloaded = 11,
-    /// A gateway has no air time left for answers. Needs [`crate::Feature::AirtimeAlerts`].
+    /// A gateway has no air time left for answers.
     #[n(12)]
     GatewayAirtime = 12,
-    /// Integrations of a tenant have set events aside. Needs [`crate::Feature::SetAside`].
+    /// Integrations of a tenant have set events aside.
     #[n(13)]
     IntegrationSetAside = 13,
-    /// Codecs of a tenant keep failing. Needs [`crate::Feature::LossAlerts`].
+    /// Codecs of a tenant keep failing.
     #[n(14)]
     CodecFailing = 14,
-    /// A member has dropped frames. Needs [`crate::Feature::LossAlerts`].
+    /// A member has dropped frames.
     #[n(15)]
     FramesDropped = 15,
-    /// A decoded value has passed a threshold. Needs [`crate::Feature::LatestValues`].
+    /// A decoded value has passed a threshold.
     #[n(16)]
     ValueOutOfRange = 16,
+    /// Gateways send without being registered.
+    #[n(17)]
+    GatewayUnknown = 17,
+    /// No running node has ever heard some gateways of a tenant.
+    #[n(18)]
+    GatewayNotConnected = 18,
+    /// Devices of a tenant have neither root keys nor a session.
+    #[n(19)]
+    DeviceWithoutKeys = 19,
+    /// Many downlinks of a tenant are not sent.
+    #[n(20)]
+    DownlinksFailing = 20,
+    /// A member has dropped MQTT messages or other data that is no frame.
+    #[n(21)]
+    DataDropped = 21,
+    /// A member does not hear another one that runs.
+    #[n(22)]
+    LinkDown = 22,
+    /// A member's scheduled backup has failed.
+    #[n(23)]
+    BackupFailed = 23,
 }
 
 impl AlertKind {
-    pub(crate) const fn is_about_loss(self) -> bool {
-        matches!(self, Self::CodecFailing | Self::FramesDropped)
+    /// Returns the feature without which an older member could not read this kind.
+    pub const fn feature(self) -> Feature {
+        match self {
+            Self::NoMajority
+            | Self::MemberDown
+            | Self::Disk
+            | Self::Clock
+            | Self::Certificate
+            | Self::HistoryCopies
+            | Self::GatewaySilent
+            | Self::DeviceSilent
+            | Self::BatteryLow
+            | Self::JoinsRefused
+            | Self::IntegrationBehind
+            | Self::Overloaded => Feature::Alerts,
+            Self::GatewayAirtime => Feature::AirtimeAlerts,
+            Self::IntegrationSetAside => Feature::SetAside,
+            Self::CodecFailing | Self::FramesDropped => Feature::LossAlerts,
+            Self::ValueOutOfRange => Feature::LatestValues,
+            Self::GatewayUnknown
+            | Self::GatewayNotConnected
+            | Self::DeviceWithoutKeys
+            | Self::DownlinksFailing
+            | Self::DataDropped
+            | Self::LinkDown
+            | Self::BackupFailed => Feature::SetupAlerts,
+        }
     }
 }
 
@@ -227,6 +273,11 @@ impl Alerts {
         later.map(|(number, change)| (*number, change.as_ref()))
     }
 
+    /// Like [`Self::changes_after`], for one tenant.
+    pub fn changes_of(&self, tenant: Id, after: u64) -> impl Iterator<Item = (u64, &AlertChange)> {
+        self.changes_after(after).filter(move |(_, one)| one.alert.key.tenant == Some(tenant))
+    }
+
     /// Takes one step at the time `now`.
     pub fn take(&mut self, step: &AlertStep, now: WallTime) {
         match step {
@@ -285,9 +336,11 @@ impl State {
             return Err(Refusal::LimitReached(format!("at most {ALERT_STEPS_MAX} alerts at once")));
         }
         let mut alerts = self.alerts();
+        let before = alerts.last_change();
         for step in steps {
             alerts.take(step, self.time());
         }
+        self.count_tenant_changes(&alerts, before);
         (self.open_alerts, self.alert_changes) = (alerts.open, alerts.changes);
         Ok(Reply::Done)
     }

@@ -79,7 +79,7 @@ impl State {
 }
 
 impl Core {
-    fn inventory(&self) -> [(bool, &'static str); 2] {
+    fn inventory(&self) -> [(bool, &'static str); 3] {
         // No `..` in this pattern: whoever adds a field must decide whether it counts.
         let Self {
             cluster,
@@ -102,8 +102,13 @@ impl Core {
             history: _,
             last_serial: _,
             join_lanes: _,
+            backup_schedule,
         } = self;
         let is_restored = cluster.as_ref().is_some_and(|cluster| cluster.parent.is_some());
-        [(settings.is_some(), "cluster settings"), (is_restored, "restored or recovered data")]
+        [
+            (settings.is_some(), "cluster settings"),
+            (backup_schedule.is_some(), "a schedule of backups"),
+            (is_restored, "restored or recovered data"),
+        ]
     }
 }

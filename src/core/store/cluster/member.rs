@@ -143,4 +143,7 @@ pub struct ClusterSettings {
     /// See [`crate::State::late_max_s`]. Needs [`crate::Feature::GatewayBacklogs`].
     #[n(4)]
     pub late_max_s: Option<u32>,
+    /// The default region, in place of each node's own. Needs [`crate::Feature::DefaultRegion`].
+    #[n(5)]
+    pub region: Option<String>,
 }

@@ -1,6 +1,8 @@
 //! What the cluster knows about itself: its members, what they keep, and its alerts.
 
+pub mod alert_recipients;
 pub mod alerts;
+pub(super) mod backup_schedule;
 pub(super) mod history_layout;
 pub(super) mod inventory;
 mod join_lanes;

@@ -574,4 +574,13 @@ pub enum Command {
     /// Take the position or the metadata that a gateway has reported.
     #[n(111)]
     ReportGateway(#[n(0)] GatewayEui, #[n(1)] Box<crate::model::GatewayReport>),
+    /// Replace the e-mail addresses that get a tenant's alerts.
+    #[n(130)]
+    SetAlertRecipients(#[n(0)] Id, #[n(1)] Vec<String>),
+    /// Record how far a tenant's alerts are sent to its recipients.
+    #[n(131)]
+    RecordTenantDelivery(#[n(0)] Id, #[n(1)] crate::alerts::AlertDelivery),
+    /// Set the schedule of backups, or end it.
+    #[n(132)]
+    SetBackupSchedule(#[n(0)] Option<Box<crate::BackupSchedule>>),
 }

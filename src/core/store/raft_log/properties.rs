@@ -5,7 +5,6 @@ use core::slice;
 use planted_bugs::Bug;
 
 use super::work::Work;
-use crate::alerts::AlertKind;
 use crate::integrations::DeliveryStep;
 use crate::{Command, Feature, MemberStatus, State, Update};
 
@@ -60,27 +59,15 @@ impl Command {
             Self::SkipFCnts(_) => (Maintenance, Some(F::SkipFCnts), Single),
             Self::Settled { .. } => (Write, Some(F::LateUplinks), Single),
             Self::SetClusterSettings(_) => (Write, Some(F::ClusterSettings), Single),
-            Self::RecordAlerts(steps)
-                if steps.iter().any(|step| step.kind() == AlertKind::GatewayAirtime) =>
-            {
-                (Write, Some(F::AirtimeAlerts), Single)
+            Self::RecordAlerts(steps) => {
+                let features = steps.iter().map(|step| step.kind().feature());
+                (Write, features.chain([F::Alerts]).max_by_key(|one| one.level()), Single)
             }
-            Self::RecordAlerts(steps)
-                if steps.iter().any(|step| step.kind() == AlertKind::IntegrationSetAside) =>
-            {
-                (Write, Some(F::SetAside), Single)
+            Self::RecordAlertDelivery(..) => (Write, Some(F::Alerts), Single),
+            Self::SetAlertRecipients(..) | Self::RecordTenantDelivery(..) => {
+                (Write, Some(F::TenantRecipients), Single)
             }
-            Self::RecordAlerts(steps)
-                if steps.iter().any(|step| step.kind() == AlertKind::ValueOutOfRange) =>
-            {
-                (Write, Some(F::LatestValues), Single)
-            }
-            Self::RecordAlerts(steps) if steps.iter().any(|step| step.kind().is_about_loss()) => {
-                (Write, Some(F::LossAlerts), Single)
-            }
-            Self::RecordAlerts(_) | Self::RecordAlertDelivery(..) => {
-                (Write, Some(F::Alerts), Single)
-            }
+            Self::SetBackupSchedule(_) => (Maintenance, Some(F::BackupSchedule), Single),
             Self::Dissolve { .. } => (Write, Some(F::Dissolve), Single),
             Self::SetReplicationFactor(_) | Self::SetCopy { .. } => {
                 (Maintenance, Some(F::History), Single)

@@ -71,6 +71,28 @@ fn an_alert_about_air_time_waits_for_its_feature_level() {
     assert!(log.state.alerts().get(&key).is_some());
 }
 
+#[test]
+fn a_tenant_waits_only_for_its_own_changes_since_it_has_recipients() {
+    let mut log = Log::bootstrapped();
+    let raise = |log: &mut Log, number, tenant| {
+        let key = AlertKey { tenant, ..alert(number).key };
+        log.done(Command::RecordAlerts(vec![AlertStep::Raise(Alert { key, ..alert(number) })]));
+    };
+    raise(&mut log, 1, Some(TENANT));
+    log.done(Command::SetAlertRecipients(TENANT, vec!["a@example.org".into()]));
+    for (number, tenant) in [(2, Some(TENANT)), (3, None), (4, Some(TENANT))] {
+        raise(&mut log, number, tenant);
+    }
+    assert_eq!(log.state.tenant_delivery(TENANT).waiting, 2);
+    for sent in [3, 2] {
+        let delivery = AlertDelivery { sent, ..AlertDelivery::default() };
+        log.done(Command::RecordTenantDelivery(TENANT, delivery));
+        assert_eq!(log.state.tenant_delivery(TENANT).waiting, 1);
+    }
+    log.done(Command::DeleteTenant(TENANT));
+    assert_eq!(log.state.tenants_with_recipients().count(), 0);
+}
+
 /// Each kind of step, for the test of the log's bytes.
 pub(super) fn sample_steps() -> Command {
     let subject = AlertSubject::Node(NodeId(1));

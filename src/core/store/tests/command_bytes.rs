@@ -180,6 +180,16 @@ pub(super) fn samples() -> Vec<Command> {
             lorawan::GatewayEui::from_be_bytes([1; 8]),
             Box::new(crate::model::GatewayReport { location: None, metadata: Some([].into()) }),
         ),
+        Command::SetAlertRecipients(TENANT, vec!["a@b".into()]),
+        Command::RecordTenantDelivery(TENANT, crate::alerts::AlertDelivery::default()),
+        Command::SetBackupSchedule(Some(Box::new(crate::BackupSchedule {
+            every_s: 1,
+            keep: 2,
+            without_events: true,
+            without_history: false,
+            passphrase: sealed(1),
+            passphrase_at: WallTime::UNIX_EPOCH,
+        }))),
     ]
 }
 
@@ -416,6 +426,14 @@ const BYTES: &[&str] = &[
     "82187e820181480202030405060708",
     // ReportGateway
     "82186f8248010101010101010182f6a0",
+    // SetAlertRecipients
+    "8218828250010101010101010101010101010101018163614062",
+    // RecordTenantDelivery
+    "8218838250010101010101010101010101010101018300f660",
+    // SetBackupSchedule
+    "82188481860102f5f4830158180101010101010101010101010101010101010101010101015850\
+     01010101010101010101010101010101010101010101010101010101010101010101010101010101\
+     0101010101010101010101010101010101010101010101010101010101010101010101010101010100",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

@@ -16,6 +16,13 @@ calls! {
         .field("passphrase", passphrase.expose())
         .field("withoutEvents", without.events)
         .field("withoutHistory", without.history);
+    GetBackups {} => request();
+    SetBackupSchedule(schedule, passphrase) =>
+        request().field("schedule", schedule).field("passphrase", passphrase.expose());
+    EndBackupSchedule {} => request();
+    StartSimulatedDevice(tenant, region) =>
+        request().field("tenantId", tenant).field("region", region);
+    StopSimulatedDevice {} => request();
 
     GetCluster {} => request();
     GetPartitions {} => request();

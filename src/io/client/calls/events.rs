@@ -44,6 +44,10 @@ calls! {
         Some(comment) => request().at(id).field("comment", comment),
         None => undo().at(id),
     };
+    ListProblems(tenant) => request().query("tenantId", tenant);
+    GetAlertRecipients(tenant) => request().at(tenant);
+    SetAlertRecipients(tenant, addresses) => request().at(tenant).field("addresses", addresses);
+    TestAlertRecipients(tenant) => request().at(tenant);
     ListAlertChannels {} => request();
     TestAlertChannels {} => request();
 

@@ -61,7 +61,7 @@ impl Hook {
 }
 
 fn body(notification: &Notification) -> Value {
-    let Notification { id, subject, text, alerts, omitted } = notification;
+    let Notification { id, subject, text, alerts, omitted, to: _ } = notification;
     let text = if alerts.len() == 1 { text.clone() } else { format!("{subject}\n\n{text}") };
     // Slack takes `<..>` for a link or a mention, so a device's name could call a whole channel.
     let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");

@@ -32,7 +32,7 @@ pub(crate) enum Security {
     None,
 }
 
-/// A mail server, and who gets the e-mails.
+/// A mail server, and who gets the e-mails about all tenants.
 #[derive(Clone, Debug)]
 pub(crate) struct Mail {
     pub(crate) host: String,
@@ -50,15 +50,20 @@ impl Mail {
     /// Succeeds if one recipient gets it, or the others would get it again with each try. A test
     /// fails unless all get it.
     pub(crate) async fn send(&self, notification: &Notification) -> Result<(), String> {
-        let message = self.message(notification)?.formatted();
+        let parse = |text: &String| text.parse().map_err(|_| format!("`{text}` is no address"));
+        let to = match &notification.to[..] {
+            [] => self.to.clone(),
+            addresses => addresses.iter().map(parse).collect::<Result<_, _>>()?,
+        };
+        let message = self.message(notification, &to)?.formatted();
         let mut connection = self.connect().await?;
-        let refusals = self.deliver(&mut connection, &message).await;
+        let refusals = self.deliver(&mut connection, &to, &message).await;
         let refusals = refusals.map_err(|error| self.without_password(error.to_string()))?;
         if refusals.is_empty() {
             return Ok(());
         }
         let error = self.without_password(format!("the server refuses {}", refusals.join("; ")));
-        if refusals.len() == self.to.len() || notification.alerts.is_empty() {
+        if refusals.len() == to.len() || notification.is_test() {
             return Err(error);
         }
         tracing::warn!(%error, "a notification has not reached all its recipients");
@@ -88,6 +93,7 @@ impl Mail {
     async fn deliver(
         &self,
         connection: &mut AsyncSmtpConnection,
+        to: &[Mailbox],
         message: &[u8],
     ) -> Result<Vec<String>, lettre::transport::smtp::Error> {
         if let Some((user, password)) = &self.login {
@@ -99,7 +105,7 @@ impl Mail {
         let from = Some(self.from.email.clone());
         connection.command(commands::Mail::new(from, Vec::from_iter(options))).await?;
         let mut refusals = Vec::new();
-        for Mailbox { email, .. } in &self.to {
+        for Mailbox { email, .. } in to {
             match connection.command(Rcpt::new(email.clone(), Vec::new())).await {
                 Err(error) if error.status().is_some() => {
                     refusals.push(format!("{email}: {error}"));
@@ -107,7 +113,7 @@ impl Mail {
                 result => drop(result?),
             }
         }
-        if refusals.len() < self.to.len() {
+        if refusals.len() < to.len() {
             connection.command(Data).await?;
             connection.message(message).await?;
         }
@@ -116,10 +122,10 @@ impl Mail {
         Ok(refusals)
     }
 
-    fn message(&self, notification: &Notification) -> Result<Message, String> {
+    fn message(&self, notification: &Notification, to: &[Mailbox]) -> Result<Message, String> {
         let id = format!("<{}@{}>", notification.id, self.from.email.domain());
         let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
-        let message = self.to.iter().cloned().fold(Message::builder(), |all, one| all.to(one));
+        let message = to.iter().cloned().fold(Message::builder(), |all, one| all.to(one));
         message
             .from(self.from.clone())
             .subject(&notification.subject)

@@ -6,11 +6,14 @@
 //! * [`secrets`]: encrypts the cluster's keys with a passphrase, so that they can be stored in a
 //!   backup.
 //! * [`take`]: streams a backup from a running node, one chunk at a time.
+//! * `schedule`: writes the scheduled backups into a [`folder`], and deletes the oldest.
 //! * [`restore`]: restores a backup into an empty data folder.
 
 pub mod file;
+pub mod folder;
 pub(crate) mod history;
 pub mod restore;
+pub(crate) mod schedule;
 pub mod secrets;
 pub mod take;
 

@@ -46,7 +46,7 @@ impl Values<'_> {
             "" => Ok(None),
             url => Hook::parse(url, ca_file).map(Some),
         })?;
-        let recipients = mail.as_ref().map(|mail| {
+        let recipients = mail.as_ref().filter(|mail| !mail.to.is_empty()).map(|mail| {
             let all: Vec<_> = mail.to.iter().map(|one| one.email.to_string()).collect();
             (AlertChannel::Mail, all.join(", "))
         });
@@ -59,6 +59,7 @@ impl Values<'_> {
             })?,
             interval: self.alerts_interval.read(duration)?,
             targets: recipients.into_iter().chain(server).collect(),
+            mails_tenants: self.alerts_mail_tenants.read(parse::on_or_off)? && mail.is_some(),
         };
         let is_enabled = self.alerts_enabled.read(|text| {
             user_text::yes_or_no(text).ok_or_else(|| "true or false is needed".to_owned())
@@ -82,7 +83,9 @@ impl Values<'_> {
         })?;
         let to = self.alerts_mail_to.read(|text| {
             let all: Vec<_> = parse::items(text).map(mailbox).collect::<Result<_, _>>()?;
-            if all.is_empty() { Err("an address is needed".to_owned()) } else { Ok(all) }
+            // With a sender, the server can be there for the tenants alone.
+            let is_enough = !all.is_empty() || self.alerts_mail_from.is_set();
+            if is_enough { Ok(all) } else { Err("an address is needed".to_owned()) }
         })?;
         let login = user.read(|name| match (name.is_empty(), password.is_set()) {
             (true, false) => Ok(None),

@@ -17,6 +17,7 @@ use super::declare::{DEFAULT, Value, settings};
 use super::web::{self, MapTiles};
 use super::{ClusterSettings, ConfigError, RawSettings, parse};
 use crate::alerts::AlertOptions;
+use crate::backup::folder::BackupFolder;
 use crate::listeners::{MqttOptions, StationOptions};
 use crate::peer_certificates::PeerCertificates;
 
@@ -109,6 +110,8 @@ settings! {
         => reserve_bytes: u64 = parse::bytes;
     "storage.hold" = "256MiB", "memory and disk space for frames that wait for a quorum"
         => buffer_bytes: usize = parse::bytes_in_memory;
+    "backup.folder" = "", "where scheduled backups are written; if empty, backups in the data folder"
+        => backups: BackupFolder = |text| Ok(BackupFolder::new(&data, text));
     "history.frames_age" = "7d", "how long the history keeps frames; at least 2h"
         => history_frames_age;
     "history.frames_bytes" = "16GiB", "room for frames on this node; above it the oldest go"
@@ -267,6 +270,8 @@ settings! {
         => alerts_mail_to;
     "alerts.mail.from" = "", "sender of the e-mails; if empty, the first recipient"
         => alerts_mail_from;
+    "alerts.mail.tenants" = "on", "whether tenants' own recipients get their alerts: on or off"
+        => alerts_mail_tenants;
     "alerts.hook.url" = "", "URL to which alerts are posted as JSON, like a Slack webhook"
         => alerts_hook_url;
     "alerts.ca_file" = "", "CA file for the SMTP server and the webhook; if empty, the system's"
@@ -315,6 +320,7 @@ impl ServeSettings {
     pub fn on_loopback(data: PathBuf) -> Self {
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let mut settings = Self {
+            backups: BackupFolder::new(&data, ""),
             data,
             gateways: vec![any],
             mqtt: any,

@@ -97,7 +97,7 @@ fn within(data: &Path, owner: u32, runs: bool) -> Vec<Finding> {
     // inspect a node that is running as another user. If root is inspecting a running node, skip
     // the check of the data folder's owner.
     if owner != me && !(me == 0 && runs) {
-        findings.push(Verdict::failure_if(me != 0).of(
+        findings.push(super::failure_if(me != 0).of(
             "rights",
             format!("{shown} belongs to uid {owner}, and a node of uid {me} would refuse it"),
             format!("start the node as uid {owner}, or change the owner with chown -R"),
@@ -110,7 +110,7 @@ fn within(data: &Path, owner: u32, runs: bool) -> Vec<Finding> {
         if file.mode() & 0o077 != 0 {
             let text = format!("other users may read or change {path}");
             let advice = format!("chmod 600 {path}");
-            findings.push(Verdict::failure_if(is_refused).of("rights", text, advice));
+            findings.push(super::failure_if(is_refused).of("rights", text, advice));
         }
         if file.uid() != owner && owner != 0 {
             let text = format!("{path} belongs to uid {}, its folder to uid {owner}", file.uid());
@@ -143,7 +143,7 @@ fn space(config: &Config, folder: &Path) -> Finding {
         return Verdict::Failure.of("disk-space", text, no_room.to_string());
     }
     match free < FREE_BYTES_MIN {
-        true => Verdict::failure_if(free < LOW_SPACE_BYTES).of("disk-space", text, advice),
+        true => super::failure_if(free < LOW_SPACE_BYTES).of("disk-space", text, advice),
         false => ok("disk-space", text),
     }
 }
@@ -231,7 +231,7 @@ pub(super) fn certificates(files: &TlsFiles) -> Vec<Finding> {
             let renew = "renew it; a running node takes the new file by itself";
             // An expired CA certificate is only a warning, because clients might use a renewed
             // version of that certificate instead.
-            let bad = Verdict::failure_if(is_own);
+            let bad = super::failure_if(is_own);
             findings.push(match expiry {
                 Expiry::Valid(_) if !is_own => continue,
                 Expiry::Valid(_) => ok("certificate", text),

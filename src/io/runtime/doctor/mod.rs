@@ -11,53 +11,18 @@ mod node;
 mod peers;
 mod probe;
 
-use serde::Serialize;
+use api::wire::{DoctorCheck as Finding, DoctorVerdict as Verdict};
 
 use self::node::Node;
 use crate::config::Config;
 
-/// The outcome of one check. The variants are ordered from best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Verdict {
-    /// The check found no problem.
-    Ok,
-    /// The check could not be performed.
-    Skipped,
-    /// The node can run, but might experience problems.
-    Warning,
-    /// The node cannot start, or cannot work correctly with the other nodes.
-    Failure,
+/// Returns `Failure` for a problem that keeps the node from working, and else `Warning`.
+const fn failure_if(stops: bool) -> Verdict {
+    if stops { Verdict::Failure } else { Verdict::Warning }
 }
 
-/// One entry in the `tern doctor` report.
-#[derive(Clone, Debug, Serialize)]
-pub struct Finding {
-    /// The name of the check, as listed in docs/operate/doctor.md.
-    pub check: &'static str,
-    /// The outcome of the check.
-    pub verdict: Verdict,
-    /// A description of what the check found.
-    pub text: String,
-    /// Advice on how to fix the problem; `None` if there is no problem.
-    pub advice: Option<String>,
-}
-
-impl Verdict {
-    /// Returns `Failure` if the argument is true, and `Warning` otherwise. Pass true for a problem
-    /// that prevents the node from working.
-    const fn failure_if(stops: bool) -> Self {
-        if stops { Self::Failure } else { Self::Warning }
-    }
-
-    /// Creates a report entry with this verdict.
-    pub fn of(self, check: &'static str, text: String, advice: impl Into<String>) -> Finding {
-        Finding { check, verdict: self, text, advice: Some(advice.into()) }
-    }
-}
-
-const fn ok(check: &'static str, text: String) -> Finding {
-    Finding { check, verdict: Verdict::Ok, text, advice: None }
+fn ok(check: &str, text: String) -> Finding {
+    Finding { check: check.to_owned(), verdict: Verdict::Ok, text, advice: None }
 }
 
 /// Runs all checks.

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use api::wire::{Alert, AlertList, ClusterInfo, DbInfo, DropInfo, Health, NodeInfo, NodeState};
+use api::wire::{Alert, ClusterInfo, DbInfo, DropInfo, Health, NodeInfo, NodeState, ProblemList};
 use client::{Client, Endpoint, SOCKET};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -17,7 +17,6 @@ use crate::port_owner::ports_of;
 /// Timeout for each request to the node. A node that has lost its quorum can take several seconds
 /// to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
-const ALERTS_SHOWN: usize = 20;
 
 /// The information that `tern doctor` has collected from a running node. The `info` and `cluster`
 /// fields are `None` while the node has not yet bootstrapped or joined a cluster.
@@ -29,7 +28,7 @@ pub(super) struct Node {
     pub(super) cluster: Option<ClusterInfo>,
     pub(super) discovery: Option<Discovery>,
     pub(super) tables: Option<DbInfo>,
-    alerts: Option<AlertList>,
+    problems: Option<ProblemList>,
 }
 
 /// The fields of the `GET /api/v1/discovery` response that the checks use.
@@ -85,7 +84,7 @@ impl Node {
             cluster: get(&client, "/api/v1/cluster"),
             discovery: get(&client, "/api/v1/discovery"),
             tables: get(&client, "/api/v1/tables"),
-            alerts: get(&client, &format!("/api/v1/alerts?limit={ALERTS_SHOWN}")),
+            problems: get(&client, "/api/v1/problems"),
         };
         (Some(node), state(&health, data))
     }
@@ -108,17 +107,22 @@ impl Node {
             || (!cluster_name.is_empty() && *cluster_name != serve.cluster_name)
     }
 
-    /// Reports the open alerts of the cluster, in the words of the web page and of the e-mail.
+    /// Reports the problems of the cluster, in the words of the web page and of the e-mail.
     pub(super) fn alerts(&self) -> Vec<Finding> {
-        let Some(AlertList { result, total_count, .. }) = &self.alerts else { return Vec::new() };
-        if result.is_empty() {
-            return vec![ok("alerts", "none is open".to_owned())];
-        }
+        let Some(ProblemList { result, total_count, omitted, warnings }) = &self.problems else {
+            return Vec::new();
+        };
         let finding = |one: &Alert| Verdict::Warning.of("alerts", one.title.clone(), &one.detail);
         let mut findings: Vec<_> = result.iter().map(finding).collect();
-        if usize::try_from(*total_count).is_ok_and(|all| all > result.len()) {
-            let text = format!("{total_count} are open in all");
+        if !omitted.is_empty() {
+            let text = format!("there are {total_count} problems in all");
             findings.push(Verdict::Warning.of("alerts", text, "see `tern alert list`"));
+        }
+        let unchecked =
+            |why: &String| Verdict::Skipped.of("alerts", why.clone(), "see the lines on peers");
+        findings.extend(warnings.iter().map(unchecked));
+        if findings.is_empty() {
+            findings.push(ok("alerts", "no problem is known".to_owned()));
         }
         findings
     }
@@ -154,13 +158,18 @@ impl Node {
         let verdict = match error {
             // If the node is already a cluster member, treat a discovery error as a warning,
             // because a member can keep running without discovery.
-            Some(_) => Verdict::failure_if(self.cluster.is_none()),
+            Some(_) => super::failure_if(self.cluster.is_none()),
             None if advice.is_some() => Verdict::Warning,
             None => Verdict::Ok,
         };
         let text = error.as_ref().map_or(found, |error| format!("{kind}: {error}"));
         let usual = || error.as_ref().map(|_| format!("check the settings cluster.{kind}.*"));
-        vec![Finding { check: "discovery", verdict, text, advice: advice.or_else(usual) }]
+        vec![Finding {
+            check: "discovery".to_owned(),
+            verdict,
+            text,
+            advice: advice.or_else(usual),
+        }]
     }
 }
 
@@ -172,5 +181,5 @@ fn state(health: &Health, data: &Path) -> Finding {
     }
     let stops = matches!(health.state, NodeState::NoQuorum | NodeState::DiskFull);
     let text = format!("the node on {data} is not ready: {}", health.reason);
-    Verdict::failure_if(stops).of("node", text, "see the lines below, and the node's log")
+    super::failure_if(stops).of("node", text, "see the lines below, and the node's log")
 }

@@ -181,7 +181,7 @@ async fn own_name(world: &RealWorld, own: &str, others: &[Target], is_alone: boo
         Ok(places) => places,
         Err(why) => {
             let text = format!("this node's address {own} does not resolve: {why}");
-            return Verdict::failure_if(!is_alone).of("name", text, advice);
+            return super::failure_if(!is_alone).of("name", text, advice);
         }
     };
     let text = format!("this node's address {own} is {}", places[0]);
@@ -220,7 +220,7 @@ fn cookie(config: &Config, runs: bool) -> Result<Zeroizing<String>, Finding> {
         match crate::cookies::erlang_cookie(&serve.cluster) {
             Ok(Some(cookie)) if is_new => return Ok(cookie),
             Err(why) if is_new => {
-                let verdict = Verdict::failure_if(serve.cluster.beginning != BootstrapMode::Alone);
+                let verdict = super::failure_if(serve.cluster.beginning != BootstrapMode::Alone);
                 return Err(verdict.of("cookie", why.to_string(), share));
             }
             Ok(_) | Err(_) => {}
@@ -253,7 +253,7 @@ fn weakness(cookie: &str) -> Option<Finding> {
 /// * `runs`: `true` if a node is running on this machine.
 fn reach(target: &Target, outcome: &ProbeResult, runs: bool) -> Finding {
     let (host, port) = target.address.rsplit_once(':').unwrap_or((&target.address, ""));
-    let bad = Verdict::failure_if(target.is_needed);
+    let bad = super::failure_if(target.is_needed);
     match outcome {
         ProbeResult::Unresolved(why) => bad.of(
             "name",
@@ -275,7 +275,7 @@ fn reach(target: &Target, outcome: &ProbeResult, runs: bool) -> Finding {
         // During setup, it is normal for the seed nodes to be down. A refused connection to a seed
         // node is therefore only a warning, unless the local node is already running.
         ProbeResult::Refused => {
-            Verdict::failure_if(target.is_needed && (runs || target.role != Role::Seed)).of(
+            super::failure_if(target.is_needed && (runs || target.role != Role::Seed)).of(
                 "peer",
                 format!("{target} refuses the connection"),
                 format!(
@@ -313,7 +313,7 @@ fn clusters(greeted: &[(&Target, &HandshakeInfo)]) -> Option<Finding> {
     let (_, first) = members.next()?;
     let (target, other) = members.find(|(_, one)| one.cluster != first.cluster)?;
     let (first, other) = (&first.name, &other.name);
-    Some(Verdict::failure_if(target.is_needed).of(
+    Some(super::failure_if(target.is_needed).of(
         "cluster",
         format!("{first} and {other} belong to different clusters"),
         "if they shall be one, run `tern cluster join NAME@HOST` on the node that holds nothing; \
@@ -328,7 +328,7 @@ fn clock(target: &Target, greeted: &HandshakeInfo) -> Option<Finding> {
     let text = format!("the clock of {} is {apart} s {side} this machine's", greeted.name);
     let advice = "let all machines take the time from the network: `timedatectl set-ntp true`";
     Some(match apart > (SKEW_MAX + clock.error).as_secs_f64() {
-        true => Verdict::failure_if(target.is_needed).of("clock", text, advice),
+        true => super::failure_if(target.is_needed).of("clock", text, advice),
         false => ok("clock", text),
     })
 }

@@ -7,6 +7,7 @@ use history::{Answer, Attempt, Entry, Owner, Reception, Record, Registry as _, T
 use lorawan::TxStatus;
 use mac::FrameOutcome;
 use secrets::Vault;
+use store::model::Number;
 use store::{Id, State};
 
 use super::coverage::member_name;
@@ -16,7 +17,7 @@ use crate::wire::{
     Frame, FrameAnswer, FrameAttempt, FrameKind, FrameReception, FrameResult, WatchLevel,
 };
 use node::decrypt_f_opts;
-use reports::frame_text::{airtime_ms, data_rate, fields, tx_ack};
+use reports::frame_text::{airtime_ms, data_rate, fields, tx_ack, values};
 use reports::question::TenantScope;
 
 /// Describes a record. Returns `None` if it is no frame, or if the caller may not see it by this
@@ -56,6 +57,8 @@ pub(super) fn describe(
     let plaintext = Some(&trace.mac_commands[..]).filter(|block| !block.is_empty());
     let (reason, verdict) = verdict(frame, trace);
     let receptions = frame.receptions.iter();
+    let numbers = frame.measurements.iter();
+    let numbers = numbers.map(|one| (&*one.name, Number::new(f64::from_bits(one.bits))));
     let described = Frame {
         id: key_text(record.key()),
         time: record.time,
@@ -74,6 +77,7 @@ pub(super) fn describe(
         f_cnt: frame.f_cnt,
         f_port: frame.f_port,
         data: is_verified.then(|| STANDARD.encode(&frame.data)),
+        values: values(state, device, numbers),
         phy_payload: STANDARD.encode(&trace.phy_payload),
         fields: parsed.as_ref().map(|one| fields(one, plaintext)),
         airtime_ms: frame.channel.and_then(|one| airtime_ms(one.modulation, &trace.phy_payload)),

@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use user_text::Natural;
+
 use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{ApiResult, endpoint};
@@ -49,7 +51,7 @@ async fn list_profiles_in_use(cx: RequestContext, application: String) -> ApiRes
     let profiles = ids.into_iter().filter_map(|id| state.device_profile(id));
     let mut result: Vec<_> =
         profiles.map(|it| IdAndName { id: it.id.to_string(), name: it.name.clone() }).collect();
-    result.sort_by(|one, other| one.name.cmp(&other.name));
+    result.sort_by(|one, other| Natural(&one.name).cmp(&Natural(&other.name)));
     Ok(ProfilesInUse { result })
 }
 

@@ -6,6 +6,7 @@ mod accounts;
 mod applications;
 mod choices;
 mod cluster;
+mod demo;
 mod devices;
 mod fuota;
 mod gateways;
@@ -64,7 +65,9 @@ operations! {
     devices::status: FindDevices, GetDeviceState;
     devices::batch: MoveDevices, DeleteDevices;
     monitoring::summary: GetSummary;
+    monitoring::problems: ListProblems;
     monitoring::alerts: ListAlerts, AcknowledgeAlert, ListAlertChannels, TestAlertChannels;
+    monitoring::recipients: GetAlertRecipients, SetAlertRecipients, TestAlertRecipients;
     devices::keys: CreateDeviceKeys, GetDeviceKeys, UpdateDeviceKeys, DeleteDeviceKeys,
         FlushDevNonces;
     devices::activation: ActivateDevice, GetActivation, DeactivateDevice, GetRandomDevAddr,
@@ -75,6 +78,7 @@ operations! {
     migration::import_file: ImportFile;
     migration::object_import: ImportObject;
     migration::export: ExportDevices;
+    migration::chirpstack: StartMigration, GetMigration;
     gateways::registration: CreateGateway, ListGateways, GetGateway, UpdateGateway, DeleteGateway,
         ListUnknownGateways;
     gateways::credentials: GetGatewayConfig, CreateGatewayCredentials, RevokeGatewayCredentials;
@@ -99,8 +103,8 @@ operations! {
     mqtt::users: CreateMqttUser, ListMqttUsers, GetMqttUser, UpdateMqttUser, DeleteMqttUser;
     mqtt::clients: ListMqttClients, KickMqttClient, ListMqttSessions, EndMqttSession, ListRoutes,
         CheckRoutes;
-    cluster::node: GetHealth, GetMetrics, GetOpenApi, GetNode, Drain, EndDrain;
-    cluster::backup: BackUp;
+    cluster::node: GetHealth, GetMetrics, GetOpenApi, GetNode, Drain, EndDrain, RunDoctor;
+    cluster::backup: BackUp, GetBackups, SetBackupSchedule, EndBackupSchedule;
     cluster::servers: ListServers, AttachServer, RemoveServer;
     cluster::status: GetCluster, GetPartitions, GetClusterSettings, SetClusterSettings;
     cluster::members: ListMembers, GetMemberLog, PreviewMember, DrainMember, PingNode;
@@ -110,6 +114,7 @@ operations! {
     cluster::upgrade: GetUpgrade, FinishUpgrade, RotateCookie;
     cluster::eliasdb: GetEliasState, GetEliasMemberInfos, GetEliasLog, ClearEliasLog, EliasPing,
         EliasJoin, EliasEject;
+    demo: GetSimulatedDevice, StartSimulatedDevice, StopSimulatedDevice, GetDemo, CauseDemoFault;
 }
 
 outcomes! {
@@ -155,6 +160,12 @@ outcomes! {
         Alerts(wire::AlertList),
         AlertReceipt(wire::AlertReceipt),
         AlertChannels(wire::AlertChannels),
+        AlertRecipients(wire::AlertRecipients),
+        Problems(wire::ProblemList),
+        Backups(wire::Backups),
+        Doctor(wire::DoctorReport),
+        SimulatedDevice(wire::SimulatedDevice),
+        Demo(wire::DemoStatus),
         Imported(wire::ImportReport),
         ImportedOne(wire::DeviceVerdict),
         Exported(wire::DevicesExport),
@@ -230,6 +241,7 @@ outcomes! {
         Members(wire::ClusterMembers),
         DbInfo(wire::DbInfo),
         MemberPreview(wire::MemberPreview),
+        Migration(wire::MigrationStatus),
         Partitions(wire::PartitionInfo),
         Discovery(wire::DiscoveryInfo),
         ClusterSettings(wire::ClusterSettings),

@@ -7,14 +7,17 @@
 
 mod account;
 mod application;
+mod backup;
 mod broker;
 mod channel_plan;
 mod choices;
 mod codec;
+mod demo;
 mod device;
 mod device_batch;
 mod device_model;
 mod device_status;
+mod doctor;
 mod eliasdb;
 mod event;
 mod fuota;
@@ -25,6 +28,7 @@ mod import;
 mod import_file;
 mod integration;
 mod link_metrics;
+mod migration;
 mod multicast;
 mod names;
 mod object_import;
@@ -36,24 +40,27 @@ mod web;
 
 pub use reports::{
     Acknowledgement, ActionPreview, Alert, AlertChannel, AlertChannels, AlertKind, AlertList,
-    AlertReceipt, AlertSeverity, AlertSubject, Autoheal, BatteryState, BufferedUplinks,
-    ClusterInfo, ClusterMembers, ClusterSettings, ClusterWatchItem, ClusterWatchPage,
-    CookieRotation, CopyChange, CopyRequest, CopyType, DbCopy, DbInfo, DbMember, DbTable,
-    DeviceState, DiscoveryAttempt, DiscoveryInfo, DiskUsage, DropInfo, Frame, FrameAnswer,
-    FrameAttempt, FrameFields, FrameKind, FramePage, FrameReception, FrameResult, GatewayFailure,
-    GatewayNode, GatewayProtocol, GatewayStat, GatewayStats, Health, HeardDevice, HistoryReport,
-    HistoryTable, HistoryTransfer, Housekeeping, IntegrationTestResult, Listen, MemberAlert,
-    MemberContact, MemberDetails, MemberEvent, MemberEventKind, MemberEventPage, MemberInfo,
-    MemberLevel, MemberLog, MemberLogLine, MemberPreview, MemberReport, MembershipResponse,
-    MemoryUsage, Metric, MetricKind, NodeInfo, NodeState, PartitionInfo, PartitionView,
-    PerformanceMinute, PingResult, RefusedJoins, ReplicationRequest, RotationPhase, Sample,
-    Traffic, TrafficMinute, UnknownDevices, UnknownGateway, UpgradeInfo, WatchItem, WatchLevel,
-    WatchLine, WatchPage,
+    AlertReceipt, AlertRecipients, AlertSeverity, AlertSubject, Autoheal, BackupStatus,
+    BatteryState, BufferedUplinks, ClusterInfo, ClusterMembers, ClusterSettings, ClusterWatchItem,
+    ClusterWatchPage, CookieRotation, CopyChange, CopyRequest, CopyType, DbCopy, DbInfo, DbMember,
+    DbTable, DeviceState, DiscoveryAttempt, DiscoveryInfo, DiskUsage, DropInfo, Frame, FrameAnswer,
+    FrameAttempt, FrameFields, FrameKind, FramePage, FrameReception, FrameResult, FrameValue,
+    GatewayFailure, GatewayNode, GatewayProtocol, GatewayStat, GatewayStats, Health, HeardDevice,
+    HistoryReport, HistoryTable, HistoryTransfer, Housekeeping, IntegrationTestResult, Listen,
+    MemberAlert, MemberContact, MemberDetails, MemberEvent, MemberEventKind, MemberEventPage,
+    MemberInfo, MemberLevel, MemberLog, MemberLogLine, MemberPreview, MemberReport,
+    MembershipResponse, MemoryUsage, Metric, MetricKind, NodeInfo, NodeState, PartitionInfo,
+    PartitionView, PerformanceMinute, PingResult, ProblemList, RefusedJoins, ReplicationRequest,
+    RotationPhase, Sample, Traffic, TrafficMinute, UnknownDevices, UnknownGateway, UpgradeInfo,
+    WatchItem, WatchLevel, WatchLine, WatchPage,
 };
 
+pub use self::backup::{BackupSchedule, Backups, NodeBackups};
+pub use self::demo::{DemoFault, DemoOrder, DemoStatus, SimulatedDevice};
 pub use self::device_model::{
     DeviceModel, DeviceModelDetails, ProfileModel, Vendor, VendorDetails,
 };
+pub use self::doctor::{DoctorCheck, DoctorReport, DoctorVerdict};
 pub use self::gateway_setup::{
     CredentialRequest, GatewayConfig, GatewayCredential, GatewaySetup, SetupItem,
 };
@@ -61,6 +68,9 @@ pub use self::integration::{
     HttpIntegration, HttpIntegrationDetails, InfluxDbIntegration, InfluxDbIntegrationDetails,
     Integration, IntegrationDetails, IntegrationKind, IntegrationListItem, Replay, SetAsideChoice,
     SetAsideEvent, Skip, SkippedEvent, ThingsBoardIntegration, ThingsBoardIntegrationDetails,
+};
+pub use self::migration::{
+    MigrationCount, MigrationOrder, MigrationRemark, MigrationState, MigrationStatus,
 };
 pub use self::object_import::{ObjectImport, ObjectVerdict};
 pub use account::{

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use clock::{Duration, Instant};
-use node::alerts::{Findings, Rules, Settings, View};
+use clock::Instant;
+use node::alerts::{Findings, PAUSE_PER_DEVICE, Rules, Settings, View};
 use reports::alert_text::describe;
 use store::alerts::{ALERT_STEPS_MAX, AlertStep};
 use store::{Command, Reply, RequestId};
@@ -13,9 +13,6 @@ use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
 use crate::membership::commands::MembershipApi;
 use crate::peer::rpc::MemberContext;
-
-/// Each device adds this to the time between two searches of the devices: a minute for a million.
-const PAUSE_PER_DEVICE: Duration = Duration::from_micros(60);
 
 pub(super) async fn view_of<W: World>(context: &MemberContext<W>) -> Option<View> {
     context.with_node(|node, now| node.alert_view(now)).await
@@ -82,6 +79,7 @@ impl Leader {
             };
             findings = W::Runtime::spawn_blocking(search).await.ok()?;
         }
+        findings.keep_to_level(&view.state);
         let steps = self.rules.decide(view.now, &view.state.alerts(), &findings);
         for part in steps.chunks(ALERT_STEPS_MAX) {
             // A leader that was cut off meanwhile would report the others as down.

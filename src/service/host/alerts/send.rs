@@ -1,11 +1,11 @@
-//! Sends the notifications of one channel, and records in the log how far it has come.
+//! Sends the notifications of alerts, and records in the log how far that has come.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clock::Duration;
-use node::alerts::{Notification, Outbox, SEND_TIMEOUT, Settings};
-use reports::alert_text::{channel_name, one_line};
-use store::Command;
+use node::alerts::{Audience, Notification, Outbox, SEND_TIMEOUT, Settings, View};
+use reports::alert_text::{channel_name, one_line, without_error_numbers};
 use store::alerts::AlertChannel;
 
 use super::search::{commit, view_of};
@@ -31,7 +31,9 @@ pub(crate) async fn try_once<W: World>(
     };
     let late =
         || format!("the server has not answered within {} s{advice}", SEND_TIMEOUT.as_secs());
-    let result = result.unwrap_or_else(|_| Err(late())).map_err(|error| one_line(&error));
+    let result = result
+        .unwrap_or_else(|_| Err(late()))
+        .map_err(|error| one_line(&without_error_numbers(&error)));
     if let Err(error) = &result {
         tracing::warn!(channel = channel_name(channel), %error, "a notification was not sent");
     }
@@ -40,26 +42,59 @@ pub(crate) async fn try_once<W: World>(
     result
 }
 
-/// Sends until the node stops.
+/// Sends for one channel of the operator, until the node stops.
 pub(crate) async fn run<W: World>(
     world: W,
     context: Arc<MemberContext<W>>,
     channel: AlertChannel,
     settings: Settings,
 ) {
-    let mut outbox = Outbox::new(channel, &settings);
+    let mut outbox = Outbox::new(Audience::Operator(channel), &settings);
     context.with_node(move |node, _| node.count_notifications(channel, 0, 0)).await;
     loop {
         W::Runtime::sleep(POLL_INTERVAL).await;
         let Some(mut view) = view_of(&context).await else { return };
-        if let Some(batch) = outbox.poll_batch(&view) {
-            let result = try_once(&world, &context, channel, &batch.notification).await;
-            let Some(after) = view_of(&context).await else { return };
-            view = after;
-            outbox.handle_result(&view, &batch, result);
+        step(&world, &context, &mut outbox, &mut view).await;
+    }
+}
+
+/// Sends the mail of the tenants, one after the other, until the node stops.
+pub(crate) async fn run_for_tenants<W: World>(
+    world: W,
+    context: Arc<MemberContext<W>>,
+    settings: Settings,
+) {
+    let mut outboxes = BTreeMap::new();
+    loop {
+        W::Runtime::sleep(POLL_INTERVAL).await;
+        let Some(mut view) = view_of(&context).await else { return };
+        outboxes.retain(|tenant, _| !view.state.alert_recipients(*tenant).is_empty());
+        for tenant in view.state.tenants_with_recipients() {
+            outboxes
+                .entry(tenant)
+                .or_insert_with(|| Outbox::new(Audience::Tenant(tenant), &settings));
         }
-        if let Some(delivery) = outbox.poll_record(&view) {
-            commit(&world, &context, Command::RecordAlertDelivery(channel, delivery)).await;
+        for outbox in outboxes.values_mut() {
+            step(&world, &context, outbox, &mut view).await;
         }
     }
+}
+
+/// Sends what is due, and records it. `view` is renewed after each wait, because the node may have
+/// lost the lead meanwhile.
+async fn step<W: World>(
+    world: &W,
+    context: &MemberContext<W>,
+    outbox: &mut Outbox,
+    view: &mut View,
+) -> Option<()> {
+    if let Some(batch) = outbox.poll_batch(view) {
+        let channel = outbox.audience().channel();
+        let result = try_once(world, context, channel, &batch.notification).await;
+        *view = view_of(context).await?;
+        outbox.handle_result(view, &batch, result);
+    }
+    commit(world, context, outbox.poll_record(view)?).await;
+    *view = view_of(context).await?;
+    Some(())
 }

@@ -17,7 +17,7 @@ use eventual_store::{Counts, EventualStore, Receipt, Row, TableId};
 use futures_util::future::BoxFuture;
 use history::Owner;
 use openraft_rt::AsyncRuntime;
-use reports::{DiskUsage, MemberLog, MemoryUsage};
+use reports::{BackupStatus, DiskUsage, MemberLog, MemoryUsage};
 use store::{Reply, RequestId, State};
 
 use zeroize::Zeroizing;
@@ -275,6 +275,11 @@ pub trait World: Clone + Send + Sync + 'static {
 
     /// Returns when the node's TLS certificate ends, if it is overdue for renewal.
     fn certificate_expires_at(&self) -> Option<WallTime> {
+        None
+    }
+
+    /// Describes the node's scheduled backups, if it writes any.
+    fn backup_status(&self) -> Option<BackupStatus> {
         None
     }
 

@@ -217,6 +217,7 @@ impl<W: World> Handle<W> {
         let history = &self.context.history;
         Stats {
             history: history.status(),
+            backup_at: self.world.backup_status().map(|it| it.latest_at.unwrap_or_default()),
             history_health: history.is_on().then(|| history.health()),
             load: self.load.percent(self.world.now().instant),
             udp_drops: self.bound.udp.iter().map(|socket| socket.upgrade()?.dropped()).sum(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use clock::Duration;
+use clock::{Duration, WallTime};
 use cluster::clock_skew::seconds;
 use reports::Metric;
 use reports::metrics::{Histogram, catalog, number};
@@ -58,6 +58,8 @@ pub struct Stats {
     pub(crate) load: u32,
     /// Free disk space for new data, in bytes. `None` if the free disk space is unknown.
     pub(crate) free_bytes: Option<u64>,
+    /// When the newest scheduled backup began, if the node writes any.
+    pub(crate) backup_at: Option<WallTime>,
     /// Datagrams that the kernel has dropped, if it tells.
     pub(crate) udp_drops: Option<u64>,
     /// Whether each member's disk is full, keyed by member name.
@@ -87,10 +89,13 @@ impl Stats {
         let known = self.clocks.iter().filter_map(|(member, ahead)| Some((member, (*ahead)?)));
         let clocks = known.map(|(member, ahead)| ([member.to_string()], seconds(ahead)));
         let full = self.full.iter().map(|(name, full)| ([name.clone()], f64::from(*full)));
+        let backup = self.backup_at.map(|at| at.since(WallTime::UNIX_EPOCH));
         let mut metrics = vec![
             catalog::LOAD_RATIO.single(f64::from(self.load) / 100.0),
             catalog::DISK_FREE_BYTES.export(self.free_bytes.map(|bytes| ([], number(bytes)))),
             catalog::UDP_RECEIVE_DROPS.export(self.udp_drops.map(|drops| ([], drops))),
+            catalog::BACKUP_TIMESTAMP_SECONDS
+                .export(backup.map(|since| ([], number(since.as_secs())))),
             catalog::DISK_FULL.export(full),
             catalog::LOG_LAG_ENTRIES.export(lags),
             catalog::CLOCK_OFFSET_SECONDS.export(clocks),

@@ -75,6 +75,7 @@ impl<W: World> MemberContext<W> {
             memory,
             disk,
             certificate_expires_at: peers.world().certificate_expires_at(),
+            backups: peers.world().backup_status(),
             history: self.history_report(peers).await,
             ..report
         })

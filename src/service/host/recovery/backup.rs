@@ -1,6 +1,6 @@
 //! Copies a running node's state, so that a backup can be written while the node keeps running.
 
-use store::State;
+use store::{BackupSchedule, Id, State};
 use zeroize::Zeroizing;
 
 use crate::env::world::World;
@@ -20,6 +20,16 @@ pub struct BackupSource<W: World> {
 }
 
 impl<W: World> Handle<W> {
+    /// Returns the ID of the cluster and its schedule of backups, with the key that opens the
+    /// schedule's passphrase. Returns `None` if the node has stopped or has no cluster yet.
+    pub async fn backup_schedule(
+        &self,
+    ) -> Option<(Id, Option<BackupSchedule>, Zeroizing<[u8; 32]>)> {
+        let read = |state: &State| Some((state.cluster()?.id, state.backup_schedule().cloned()));
+        let (cluster, schedule) = self.context.with_state(read).await??;
+        Some((cluster, schedule, self.context.data_key.clone()))
+    }
+
     /// Copies the node's replicated state for a backup. If this node can reach a quorum, the copy
     /// includes all log entries that were committed before the call.
     ///

@@ -16,7 +16,16 @@ pub(crate) enum ThresholdCommand {
     #[command(visible_alias = "create")]
     Add(AddArgs),
     /// Delete the thresholds of a value.
-    Delete(Subject),
+    Delete {
+        #[command(flatten)]
+        subject: Subject,
+        /// Only the one with this upper limit.
+        #[arg(long, value_name = "NUMBER", allow_hyphen_values = true, value_parser = limit)]
+        above: Option<f64>,
+        /// Only the one with this lower limit.
+        #[arg(long, value_name = "NUMBER", allow_hyphen_values = true, value_parser = limit)]
+        below: Option<f64>,
+    },
 }
 
 #[derive(Clone, Debug, Args)]
@@ -75,12 +84,16 @@ pub(crate) fn run(
                 Ok(())
             })
         }
-        ThresholdCommand::Delete(subject) => {
+        ThresholdCommand::Delete { subject, above, below } => {
             let dev_eui = subject.device.as_deref().map(|device| dev_eui_of(device, client));
             let dev_eui = dev_eui.transpose()?.unwrap_or_default();
             change(&subject, "deleted", client, out, |all| {
                 let before = all.len();
-                all.retain(|one| one.key != subject.key || one.dev_eui != dev_eui);
+                let is_any = above.is_none() && below.is_none();
+                all.retain(|one| {
+                    let has_limits = is_any || (one.above, one.below) == (above, below);
+                    !(one.key == subject.key && one.dev_eui == dev_eui && has_limits)
+                });
                 let why = "there is no such threshold: see `tern threshold list`";
                 if all.len() < before { Ok(()) } else { Err(CliError::Usage(why.to_owned())) }
             })

@@ -46,6 +46,7 @@ pub(crate) const BACKUP: &str = "\
   tern backup tern.bak                 asks for a passphrase, which encrypts the keys
   tern backup /backups/tern.bak --replace --passphrase-file /etc/tern/passphrase
   tern backup verify tern.bak          reads everything, and says what is in it
+  tern backup schedule --every 1d      each node writes one a day, and keeps seven
 The file and the passphrase are all that `tern restore` needs. The passphrase can also be given as
 TERN_PASSPHRASE. Copy the file to another machine.";
 

@@ -57,6 +57,8 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         passphrase: Passphrase,
     },
+    /// Show or change the schedule by which each node writes backups into its backup.folder.
+    Schedule(super::backup_schedule::ScheduleArgs),
 }
 
 /// Arguments of `tern restore`.
@@ -87,6 +89,10 @@ pub(crate) struct Passphrase {
 }
 
 impl Passphrase {
+    pub(super) const fn is_from_file(&self) -> bool {
+        self.passphrase_file.is_some()
+    }
+
     /// Returns the passphrase from the file or from the environment; `None` if neither is set.
     fn given(&self) -> Result<Option<Secret>, CliError> {
         if let Some(path) = &self.passphrase_file {
@@ -107,7 +113,7 @@ impl Passphrase {
     ///
     /// * `is_new`: whether the user is choosing a new passphrase. A new passphrase must be entered
     ///   twice, because a typo would make the backup impossible to restore.
-    fn get(&self, is_new: bool) -> Result<Secret, CliError> {
+    pub(super) fn get(&self, is_new: bool) -> Result<Secret, CliError> {
         if let Some(given) = self.given()? {
             return Ok(given);
         }
@@ -143,7 +149,7 @@ impl Progress {
     }
 }
 
-fn size(bytes: u64) -> String {
+pub(super) fn size(bytes: u64) -> String {
     match bytes {
         0..10_240 => format!("{bytes} bytes"),
         10_240..10_485_760 => format!("{} KiB", bytes >> 10),
@@ -158,6 +164,9 @@ fn broken(path: &Path, error: &BackupError) -> CliError {
 /// Writes a backup. The backup is written to a temporary file, and is only renamed after it has
 /// been synced to disk and verified.
 pub(crate) fn backup(args: &BackupArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
+    if let Some(BackupCommand::Schedule(schedule)) = &args.command {
+        return super::backup_schedule::run(schedule, client, out);
+    }
     let path = args.to.clone().unwrap_or_default();
     let exists = || match path.exists() && !args.replace {
         true => {
@@ -257,8 +266,7 @@ fn write(
     file.sync_all().map_err(error)
 }
 
-pub(crate) fn verify(command: &BackupCommand, out: &Printer) -> Result<(), CliError> {
-    let BackupCommand::Verify { from, passphrase } = command;
+pub(crate) fn verify(from: &Path, passphrase: &Passphrase, out: &Printer) -> Result<(), CliError> {
     let backup = restore::open(from).map_err(|error| broken(from, &error))?;
     let passphrase = passphrase.given()?;
     if let Some(passphrase) = &passphrase {

@@ -5,6 +5,7 @@
 //! thus also work with Tern.
 
 pub(crate) mod backup;
+mod backup_schedule;
 pub(crate) mod cookie;
 pub(crate) mod db;
 mod db_info;
@@ -146,6 +147,9 @@ pub(crate) enum ClusterCommand {
         /// For how long a gateway may bring an uplink that newer ones have overtaken, like 1d.
         #[arg(long, value_name = "DURATION")]
         late_max: Option<String>,
+        /// The default region, like EU868. With "", each node uses its own setting again.
+        #[arg(long)]
+        region: Option<String>,
         #[command(flatten)]
         limits: Box<MqttLimits>,
     },
@@ -198,12 +202,20 @@ pub(crate) fn cluster(
             out.done(&members(&info, false).join("\n"), &info.json["members"])
         }
         ClusterCommand::Netsplit => netsplit::show(client, out),
-        ClusterCommand::Set { autoclean, min_members, shared_strategy, late_max, limits } => {
+        ClusterCommand::Set {
+            autoclean,
+            min_members,
+            shared_strategy,
+            late_max,
+            region,
+            limits,
+        } => {
             let change = ClusterSettings {
                 autoclean: autoclean.map(with_unit),
                 min_members,
                 shared_strategy,
                 late_max: late_max.map(with_unit),
+                region,
                 ..limits.to_settings()
             };
             netsplit::set(change, client, out)

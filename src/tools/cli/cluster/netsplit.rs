@@ -60,7 +60,9 @@ pub(crate) fn set(change: ClusterSettings, client: &Client, out: &Printer) -> Re
         format!("shared_strategy: {}", text(&now.shared_strategy)),
         format!("late_max: {}", text(&now.late_max)),
     ];
+    let region = now.region.clone().filter(|region| !region.is_empty());
     lines.extend(limits::lines(now.body));
+    lines.extend(region.map(|region| format!("region: {}", clean(&region))));
     out.done(&lines.join("\n"), &now.json)
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod fleet;
 mod import;
 pub(crate) mod parents;
 pub(crate) mod profile;
+pub(crate) mod simulated;
 mod values;
 
 use api::ops;

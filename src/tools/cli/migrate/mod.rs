@@ -3,6 +3,7 @@
 //! `lorawan_server` imports a backup folder, with the same report.
 
 mod devices;
+pub(crate) mod job;
 mod lorawan_server;
 mod multicast;
 mod objects;
@@ -18,6 +19,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use client::grpc::GrpcClient;
 use client::{Call, CliError, Client, Remote, Reply};
+use secrets::Secret;
 use serde_json::{Value, json};
 
 use self::report::Report;
@@ -36,7 +38,7 @@ pub(crate) enum MigrateCommand {
     LorawanServer(lorawan_server::BackupArgs),
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct ChirpStackArgs {
     /// The address of its web page and gRPC API, like http://10.0.0.5:8080.
     source: String,
@@ -93,39 +95,44 @@ pub(crate) fn run(
         MigrateCommand::Chirpstack(args) => args,
         MigrateCommand::LorawanServer(args) => return lorawan_server::run(args, here, out),
     };
-    let source = Source::new(log_in(args)?, args.source.clone());
-    let mut migration = Migration {
-        args,
-        source,
-        here,
-        report: Report::default(),
-        profiles: BTreeMap::new(),
-        plans: BTreeSet::new(),
+    let secret = match (&args.user, &args.api_key) {
+        (Some(email), _) => {
+            let prompt = format!("password of {email}: ");
+            read_line(std::io::stdin().is_terminal().then_some(&*prompt))?
+        }
+        (None, Some(key)) => key.clone(),
+        (None, None) => {
+            return Err(CliError::Usage("give --user, or an API key in CHIRPSTACK_API_KEY".into()));
+        }
     };
+    let mut migration = Migration::log_in(args, &Secret::new(secret), here, Report::default())?;
     let ended = migration.copy_all();
     let is_whole = migration.report.print(out, args.dry_run)?;
     ended.map(|()| if is_whole { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn log_in(args: &ChirpStackArgs) -> Result<GrpcClient, CliError> {
-    let mut grpc = GrpcClient::new(&Remote::parse(&args.source)?, args.source_ca.as_deref())?;
-    grpc.token = match (&args.user, &args.api_key) {
-        (Some(email), _) => {
-            let prompt = format!("password of {email}: ");
-            let password = read_line(std::io::stdin().is_terminal().then_some(&*prompt))?;
-            let login =
-                grpc.call("InternalService/Login", &json!({"email": email, "password": password}));
-            text(&login.map_err(|status| source::failure(&args.source, &status))?["jwt"]).to_owned()
-        }
-        (None, Some(key)) => key.trim().to_owned(),
-        (None, None) => {
-            return Err(CliError::Usage("give --user, or an API key in CHIRPSTACK_API_KEY".into()));
-        }
-    };
-    Ok(grpc)
-}
+impl<'a> Migration<'a> {
+    /// * `secret`: the password of `args.user`, or else an API key.
+    fn log_in(
+        args: &'a ChirpStackArgs,
+        secret: &Secret,
+        here: &'a Client,
+        report: Report,
+    ) -> Result<Self, CliError> {
+        let mut grpc = GrpcClient::new(&Remote::parse(&args.source)?, args.source_ca.as_deref())?;
+        grpc.token = match &args.user {
+            Some(email) => {
+                let request = json!({"email": email, "password": secret.expose()});
+                let login = grpc.call("InternalService/Login", &request);
+                let login = login.map_err(|status| source::failure(&args.source, &status))?;
+                text(&login["jwt"]).to_owned()
+            }
+            None => secret.expose().trim().to_owned(),
+        };
+        let source = Source::new(grpc, args.source.clone());
+        Ok(Self { args, source, here, report, profiles: BTreeMap::new(), plans: BTreeSet::new() })
+    }
 
-impl Migration<'_> {
     fn copy_all(&mut self) -> Result<(), CliError> {
         let tenants = self.source.tenants(self.args.tenant.as_deref())?;
         let lacks_windows = !self.source.read_regions() && self.args.rx1_delay.is_none();

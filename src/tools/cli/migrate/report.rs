@@ -1,11 +1,13 @@
 //! Counts what a migration does, and prints it.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use api::wire::{MigrationCount, MigrationRemark};
 use client::CliError;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::print::{Printer, clean};
+use crate::print::{Printer, cells, clean};
 
 const KINDS: [&str; 9] = [
     "tenant",
@@ -18,59 +20,89 @@ const KINDS: [&str; 9] = [
     "multicast group",
     "group member",
 ];
-const ACTIONS: [&str; 5] = ["created", "changed", "unchanged", "kept", "refused"];
 /// So many objects are named for each remark. JSON names all.
 const NAMED_MAX: usize = 5;
+/// The same in the API, and the number of its remarks.
+const NAMED_IN_API_MAX: usize = 20;
+const REMARKS_IN_API_MAX: usize = 200;
+
+/// Clones share their counts, so that the API can show a run's progress.
+#[derive(Clone, Default)]
+pub(super) struct Report(Arc<Mutex<Counts>>);
 
 #[derive(Default)]
-pub(super) struct Report {
-    counts: BTreeMap<(&'static str, String), u64>,
+struct Counts {
+    actions: BTreeMap<(&'static str, String), u64>,
     /// Each remark with the objects that it is about.
     remarks: BTreeMap<String, Vec<String>>,
 }
 
 impl Report {
-    pub(super) fn count(&mut self, kind: &'static str, action: &str) {
-        *self.counts.entry((kind, action.to_lowercase())).or_default() += 1;
+    fn counts(&self) -> MutexGuard<'_, Counts> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn note(&mut self, text: &str) {
-        self.remarks.entry(format!("note: {text}")).or_default();
+    pub(super) fn count(&self, kind: &'static str, action: &str) {
+        *self.counts().actions.entry((kind, action.to_lowercase())).or_default() += 1;
     }
 
-    pub(super) fn remark(&mut self, kind: &str, name: &str, text: &str) {
-        self.remarks.entry(text.to_owned()).or_default().push(format!("{kind} {name}"));
+    pub(super) fn note(&self, text: &str) {
+        self.counts().remarks.entry(format!("note: {text}")).or_default();
     }
 
-    pub(super) fn keep(&mut self, kind: &'static str, name: &str, why: &str) {
+    pub(super) fn remark(&self, kind: &str, name: &str, text: &str) {
+        self.counts().remarks.entry(text.to_owned()).or_default().push(format!("{kind} {name}"));
+    }
+
+    pub(super) fn keep(&self, kind: &'static str, name: &str, why: &str) {
         self.count(kind, "kept");
         self.remark(kind, name, &format!("kept: {why}"));
     }
 
-    pub(super) fn refuse(&mut self, kind: &'static str, name: &str, why: &str) {
+    pub(super) fn refuse(&self, kind: &'static str, name: &str, why: &str) {
         self.count(kind, "refused");
         self.remark(kind, name, &format!("refused: {why}"));
     }
 
+    pub(super) fn rows(&self) -> [MigrationCount; KINDS.len()] {
+        let counts = self.counts();
+        KINDS.map(|kind| {
+            let count =
+                |action: &str| counts.actions.get(&(kind, action.to_owned())).map_or(0, |it| *it);
+            MigrationCount {
+                kind: kind.to_owned(),
+                created: count("created"),
+                changed: count("changed"),
+                unchanged: count("unchanged"),
+                kept: count("kept"),
+                refused: count("refused"),
+            }
+        })
+    }
+
+    pub(super) fn first_remarks(&self) -> Vec<MigrationRemark> {
+        let remark = |(text, objects): (&String, &Vec<String>)| MigrationRemark {
+            text: text.clone(),
+            objects: objects.iter().take(NAMED_IN_API_MAX).cloned().collect(),
+            count: objects.len() as u64,
+        };
+        self.counts().remarks.iter().take(REMARKS_IN_API_MAX).map(remark).collect()
+    }
+
     /// Returns whether nothing was refused.
     pub(super) fn print(&self, out: &Printer, is_dry_run: bool) -> Result<bool, CliError> {
-        let row = |kind: &'static str| {
-            let count =
-                |action: &str| self.counts.get(&(kind, action.to_owned())).copied().unwrap_or(0);
-            let mut row: Value =
-                ACTIONS.into_iter().map(|action| (action, count(action))).collect();
-            row["kind"] = kind.into();
-            row
-        };
-        let rows = KINDS.map(row);
+        let rows = self.rows();
+        let Counts { actions, remarks } = &*self.counts();
         if out.json {
-            let all = json!({"result": rows, "remarks": self.remarks, "dryRun": is_dry_run});
+            let all = json!({"result": rows, "remarks": remarks, "dryRun": is_dry_run});
             out.line(&all.to_string())?;
-        } else if !self.counts.is_empty() {
+        } else if !actions.is_empty() {
             let heads = ["KIND", "CREATED", "CHANGED", "UNCHANGED", "KEPT", "REFUSED"];
-            out.table(&rows, heads, |row| heads.map(|head| row[head.to_lowercase()].clone()))?;
+            out.table(&rows, heads, |row| {
+                cells![row.kind, row.created, row.changed, row.unchanged, row.kept, row.refused]
+            })?;
         }
-        for (text, objects) in self.remarks.iter().filter(|_| !out.json) {
+        for (text, objects) in remarks.iter().filter(|_| !out.json) {
             let more = objects.len().checked_sub(NAMED_MAX).filter(|more| *more > 0);
             let more = more.map(|more| format!(" and {more} more")).unwrap_or_default();
             let named = objects[..objects.len().min(NAMED_MAX)].join(", ");
@@ -83,6 +115,6 @@ impl Report {
         if is_dry_run && !out.json {
             out.line("This was a dry run: nothing was written.")?;
         }
-        Ok(self.counts.keys().all(|(_, action)| action != "refused"))
+        Ok(actions.keys().all(|(_, action)| action != "refused"))
     }
 }

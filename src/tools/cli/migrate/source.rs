@@ -23,6 +23,7 @@ pub(super) struct Source {
 
 pub(super) fn failure(url: &str, status: &Status) -> CliError {
     let hint = match status.code {
+        7 | 16 if status.method.ends_with("/Login") => " (check the user and the password)",
         7 | 16 => " (is the key an administrator's? A tenant's key needs --tenant ID)",
         14 => " (is this the port of its gRPC API, and not that of the REST proxy?)",
         _ => "",

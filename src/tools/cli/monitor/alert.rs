@@ -2,7 +2,7 @@
 
 use api::ops;
 use api::wire::{AlertChannels, AlertList, List, ListQuery};
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use client::{CliError, Client, Reply};
 
 use crate::print::{Printer, cells, clean, table_lines};
@@ -41,6 +41,22 @@ pub(crate) enum AlertCommand {
     Channels,
     /// Send a test through each channel; fails if one of them does.
     Test,
+    /// Show or replace the e-mail addresses that get a tenant's alerts.
+    Recipients(RecipientsArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RecipientsArgs {
+    tenant: String,
+    /// The addresses, which replace the present ones; this option can be repeated.
+    #[arg(long, value_name = "ADDRESS")]
+    set: Vec<String>,
+    /// Remove all addresses.
+    #[arg(long, conflicts_with_all = ["set", "test"])]
+    clear: bool,
+    /// Send them a test; fails if it is not sent.
+    #[arg(long)]
+    test: bool,
 }
 
 pub(crate) fn run(command: AlertCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
@@ -57,6 +73,7 @@ pub(crate) fn run(command: AlertCommand, client: &Client, out: &Printer) -> Resu
             warn(&receipt.warnings);
             out.done(if undo { "no longer acknowledged" } else { "acknowledged" }, &receipt.json)
         }
+        AlertCommand::Recipients(args) => recipients(args, client, out),
         AlertCommand::Channels => channels(&client.call(ops::ListAlertChannels)?, out),
         AlertCommand::Test => {
             let report = client.call(ops::TestAlertChannels)?;
@@ -69,6 +86,22 @@ pub(crate) fn run(command: AlertCommand, client: &Client, out: &Printer) -> Resu
             }
         }
     }
+}
+
+fn recipients(args: RecipientsArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
+    let RecipientsArgs { tenant, set, clear, test } = args;
+    if clear || !set.is_empty() {
+        client.call(ops::SetAlertRecipients(tenant.clone(), set))?;
+    }
+    let reply = match test {
+        true => client.call(ops::TestAlertRecipients(tenant))?,
+        false => client.call(ops::GetAlertRecipients(tenant))?,
+    };
+    if !reply.has_mail_server {
+        eprintln!("warning: this node sends no mail to tenants: see its settings alerts.mail.*");
+    }
+    out.object(&reply.json)?;
+    if test && !reply.error.is_empty() { Err(CliError::Serve(clean(&reply.error))) } else { Ok(()) }
 }
 
 fn list(reply: Reply<AlertList>, ended: bool, out: &Printer) -> Result<(), CliError> {

@@ -3,4 +3,5 @@
 pub(crate) mod alert;
 pub(crate) mod events;
 pub(crate) mod history;
+pub(crate) mod problems;
 pub(crate) mod traffic;

@@ -4,9 +4,10 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use api::wire::{DoctorCheck, DoctorReport, DoctorVerdict as Verdict};
 use client::{CliError, Endpoint};
 use runtime::config::Config;
-use runtime::doctor::{self, Finding, Verdict};
+use runtime::doctor;
 use serde_json::json;
 
 use crate::Common;
@@ -36,18 +37,16 @@ pub(crate) fn run(args: &ServeArgs, common: &Common, out: &Printer) -> Result<Ex
             vec![Verdict::Failure.of("settings", why, advice)]
         }
     };
-    let count = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();
-    let failures = count(Verdict::Failure);
-    let warnings = count(Verdict::Warning);
+    let report = DoctorReport::from(findings);
+    let DoctorReport { checks: findings, failures, warnings } = &report;
     let summary = format!("failures: {failures}, warnings: {warnings}");
-    let response = json!({"checks": findings, "failures": failures, "warnings": warnings});
     // Printing fails if standard output is a closed pipe. Ignore printing errors, because the exit
     // status must report the result of the checks.
     if !out.json {
         let _ = findings.iter().try_for_each(|finding| show(finding, out));
     }
-    let _ = out.done(&summary, &response);
-    Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let _ = out.done(&summary, &json!(report));
+    Ok(if *failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn settings(args: &ServeArgs, common: &Common) -> Result<Config, String> {
@@ -69,7 +68,7 @@ fn settings(args: &ServeArgs, common: &Common) -> Result<Config, String> {
 }
 
 /// Prints the result of one check, followed by any advice.
-fn show(finding: &Finding, out: &Printer) -> Result<(), CliError> {
+fn show(finding: &DoctorCheck, out: &Printer) -> Result<(), CliError> {
     let (colour, word) = match finding.verdict {
         Verdict::Ok => (Colour::Green, "ok  "),
         Verdict::Skipped => (Colour::Dim, "skip"),

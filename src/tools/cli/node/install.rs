@@ -134,6 +134,10 @@ pub(crate) fn health(
         "" => state.to_owned(),
         reason => format!("{state}: {reason}"),
     };
+    if !health.alerts.is_empty() && !out.json {
+        let kinds: Vec<_> = health.alerts.keys().map(String::as_str).collect();
+        eprintln!("note: alerts are open: {}; see `tern problems`", clean(&kinds.join(", ")));
+    }
     // Ignore output errors, so that a failed health check still exits with a failure status if
     // standard output is closed.
     let _ = out.done(&clean(&text), &health.json);

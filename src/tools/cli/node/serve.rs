@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::{Credentials, Outcome, ops};
@@ -21,6 +22,7 @@ use runtime::config::{Config, ConfigError, RawSettings};
 use runtime::start_error::{bind_advice, explained};
 use tokio::runtime::Runtime;
 
+use crate::node::process::Server;
 use crate::node::signals::Signals;
 
 /// Configuration files that `tern serve` looks for if the user does not specify a file.
@@ -71,6 +73,9 @@ pub(crate) struct ServeArgs {
     /// process.
     #[arg(long, hide = true)]
     until_stdin_ends: bool,
+    /// The socket of the `tern demo` that starts this node.
+    #[arg(long, hide = true)]
+    demo_socket: Option<PathBuf>,
 }
 
 impl ServeArgs {
@@ -138,7 +143,7 @@ pub(crate) fn run(
     let (config, _placement) = source.place(config).map_err(usage)?;
     config.warnings.iter().for_each(|remark| tracing::warn!("{remark}"));
     raise_file_limit();
-    runtime()?.block_on(serve(&config, page, &signals, args.until_stdin_ends))
+    runtime()?.block_on(serve(&config, page, &signals, args))
 }
 
 /// Builds the node's configuration from the settings. If the machine has no network address yet, as
@@ -217,7 +222,7 @@ async fn serve(
     config: &Config,
     files: &'static [PageFile],
     signals: &Signals,
-    until_stdin_ends: bool,
+    args: &ServeArgs,
 ) -> Result<ExitCode, CliError> {
     // Open the storage first, because opening fails if another process is using the data folder.
     let prepared = runtime::prepare(&config.serve)
@@ -228,7 +233,12 @@ async fn serve(
     if let Some(tls) = &config.serve.peer_certificates {
         tls.watch().map_err(|error| CliError::Serve(format!("no thread for TLS: {error}")))?;
     }
-    let supervisor = Supervisor::new(config.serve.clone());
+    let own = config.serve.cluster.listen.first().copied();
+    let demo = args.demo_socket.clone().zip(own);
+    let prepared =
+        prepared.with_link_filter(demo.map(|(socket, own)| demo::control::follow(socket, own)));
+    let process = Arc::new(Server::new(config, args.demo_socket.clone()));
+    let supervisor = Supervisor::new(config.serve.clone(), process);
     let (for_calls, for_backups) = (supervisor.clone(), supervisor.clone());
     let node =
         NodeHandle::new(move |credentials, operation| for_calls.call(credentials, operation))
@@ -253,7 +263,7 @@ async fn serve(
     let ended = tokio::select! {
         biased;
         ended = async { supervisor.run(prepared, &ready).await } => ended,
-        () = stop_requested(signals, until_stdin_ends) => {
+        () = stop_requested(signals, args.until_stdin_ends) => {
             tokio::select! {
                 biased;
                 () = stop(&supervisor, http) => {}

@@ -155,6 +155,9 @@ impl State {
         if settings.late_max_s.is_some() {
             self.require(Feature::GatewayBacklogs)?;
         }
+        if settings.region.is_some() {
+            self.require(Feature::DefaultRegion)?;
+        }
         self.core.settings = Some(settings.clone());
         Ok(Reply::Done)
     }

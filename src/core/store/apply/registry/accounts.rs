@@ -51,6 +51,7 @@ impl State {
             self.api_keys.remove(&key);
         }
         self.remove_accounts_within(MqttScope::Tenant(id), applied);
+        self.remove_alert_recipients(id);
         self.index.tenant_names.remove(&(tenant.name.clone(), id));
         self.tenants.remove(&id);
         Ok(Reply::Done)

@@ -5,7 +5,7 @@ use store::{Command, Id};
 
 use crate::auth::{API_KEY_PREFIX, digest};
 use crate::context::{
-    RequestContext, checked_name, contains, denied, missing, page, text_of_secret,
+    RequestContext, checked_name, contains, denied, missing, page_by_name, text_of_secret,
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
@@ -60,7 +60,7 @@ async fn list_api_keys(cx: RequestContext, query: ListQuery) -> ApiResult<List<w
             && key.tenant_id == tenant
             && contains(&query.search, &[&key.name])
     });
-    let (total_count, items) = page(query.limit, query.offset, all);
+    let (total_count, items) = page_by_name(&query, all, |one| &one.name);
     let item = |key: &ApiKey| wire::ApiKey {
         id: key.id.to_string(),
         name: key.name.clone(),

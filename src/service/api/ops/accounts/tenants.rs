@@ -4,7 +4,9 @@ use clock::WallTime;
 use store::model::Tenant;
 use store::{Command, Id, Put, Update};
 
-use crate::context::{RequestContext, check_text, checked_name, contains, created, missing, page};
+use crate::context::{
+    RequestContext, check_text, checked_name, contains, created, missing, page_by_name,
+};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
 use crate::wire::{self, Created, Empty, List, ListQuery};
@@ -44,7 +46,7 @@ async fn list_tenants(
             && contains(&query.search, &[&one.name])
             && of_user.is_none_or(|user| state.tenant_user(one.id, user).is_some())
     });
-    let (total_count, items) = page(query.limit, query.offset, all);
+    let (total_count, items) = page_by_name(&query, all, |one| &one.name);
     let item = |one: &Tenant| wire::TenantListItem {
         id: one.id.to_string(),
         created_at: Some(one.created_at),

@@ -8,7 +8,9 @@ use store::{Command, Put, Update};
 
 use crate::ApiError;
 use crate::auth::digest;
-use crate::context::{RequestContext, checked_name, contains, denied, page, text_of_password};
+use crate::context::{
+    RequestContext, checked_name, contains, denied, page_by_name, text_of_password,
+};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{PAGE, schema, wrapped};
 use crate::passwords::checked_password;
@@ -68,7 +70,7 @@ async fn create_user(cx: RequestContext, new: wire::NewUser) -> ApiResult<wire::
 })]
 async fn list_users(cx: RequestContext, query: ListQuery) -> ApiResult<List<wire::UserListItem>> {
     let all = cx.state.users().filter(|one| contains(&query.search, &[&one.email]));
-    let (total_count, items) = page(query.limit, query.offset, all);
+    let (total_count, items) = page_by_name(&query, all, |one| &one.email);
     let item = |one: &User| wire::UserListItem {
         id: one.id.to_string(),
         created_at: Some(one.created_at),

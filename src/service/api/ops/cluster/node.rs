@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use reports::alert_text::kind_name;
+
 use crate::ApiError;
 use crate::context::RequestContext;
 use crate::endpoint::{ApiResult, endpoint};
@@ -22,7 +24,11 @@ use crate::wire::{self, Empty};
     summary: "The node's health, always with 200; `load` says how busy it is, in percent.",
 })]
 async fn get_health(cx: RequestContext) -> ApiResult<wire::Health> {
-    cx.backend.health().await
+    let mut health = cx.backend.health().await?;
+    for alert in cx.state.alerts().open() {
+        *health.alerts.entry(kind_name(alert.key.kind).to_owned()).or_default() += 1;
+    }
+    Ok(health)
 }
 
 /// Show the node's metrics.
@@ -91,4 +97,13 @@ async fn end_drain(cx: RequestContext) -> ApiResult<Empty> {
     let undone = cx.backend.with_node(node::Node::undo_drain).await?;
     undone.map_err(|stopping| ApiError::Conflict(stopping.to_string()))?;
     Ok(Empty {})
+}
+
+/// Run the checks of `tern doctor` on this node's machine.
+#[endpoint(Admin, AlwaysLocal, POST "/api/v1/node/doctor" {
+    summary: "Run the checks of `tern doctor` on this node; 200 also if some fail.",
+    body: schema::<Empty>,
+})]
+async fn run_doctor(cx: RequestContext) -> ApiResult<wire::DoctorReport> {
+    cx.process()?.examine().await
 }

@@ -38,6 +38,7 @@ async fn get_cluster_settings(cx: RequestContext) -> ApiResult<ClusterSettings> 
         min_members: u32::try_from(rules.min_members).ok(),
         shared_strategy: Some(cx.state.share_strategy().name().to_owned()),
         late_max: Some(user_text::duration_text(late_max)),
+        region: Some(cx.state.cluster_settings().region.unwrap_or_default()),
         ..ClusterSettings::default()
     };
     for (limit, _, value) in settings.limits() {
@@ -86,6 +87,13 @@ async fn set_cluster_settings(
         if seconds != cx.state.late_max_s() {
             now.late_max_s = Some(seconds);
         }
+    }
+    if let Some(name) = settings.region.as_deref().map(str::trim) {
+        let region = (!name.is_empty()).then(|| cx.region_named(name, "cluster")).transpose()?;
+        now.region = region.map(|region| region.name.to_owned());
+    }
+    if now.region.is_some() {
+        cx.need_feature(Feature::DefaultRegion)?;
     }
     for (limit, field, value) in settings.limits() {
         let Some(value) = *value else { continue };

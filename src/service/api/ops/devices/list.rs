@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use lorawan::DevEui;
 use store::model::Device;
 use store::{Id, State};
+use user_text::Natural;
 
 use super::registration::status_to_wire;
 use crate::context::{LIST_MAX, RequestContext, page};
@@ -127,8 +128,10 @@ impl DeviceFilter<'_> {
                 self.page(state, query, all.map(|one| one.dev_eui))
             }
             "LAST_SEEN_AT" => self.ranked(state, query, |one| state.last_seen_at(one)),
-            "DEVICE_PROFILE_NAME" => self.ranked(state, query, |one| profile_name(state, one)),
-            _ if self.needs_records() => self.ranked(state, query, |one| one.name.as_str()),
+            "DEVICE_PROFILE_NAME" => {
+                self.ranked(state, query, |one| Natural(profile_name(state, one)))
+            }
+            _ if self.needs_records() => self.ranked(state, query, |one| Natural(&one.name)),
             _ => {
                 let all = state.device_names().filter(|one| self.covers_name(*one));
                 self.page(state, query, all.map(|(_, dev_eui, _)| dev_eui))

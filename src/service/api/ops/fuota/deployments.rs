@@ -10,7 +10,7 @@ use store::{Command, Feature, Update};
 use super::progress::progress_of;
 use super::settings::{deployment_to_wire, settings_of_wire};
 use crate::ApiError;
-use crate::context::{RequestContext, contains, counted, created, page};
+use crate::context::{RequestContext, contains, counted, created, page_by_name};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{schema, wrapped_as};
 use crate::wire::{self, Created, Empty, List, ListQuery};
@@ -59,9 +59,8 @@ async fn list_fuota_deployments(
         applications.contains_key(&one.settings.application_id)
             && contains(&query.search, &[&one.settings.name])
     };
-    let mut all: Vec<_> = state.fuota_deployments().map(AsRef::as_ref).filter(is_wanted).collect();
-    all.sort_by_key(|one| &one.settings.name);
-    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+    let all = state.fuota_deployments().map(AsRef::as_ref).filter(is_wanted);
+    let (total_count, items) = page_by_name(&query, all, |one| &one.settings.name);
     let item = |one: &Deployment| wire::FuotaDeploymentListItem {
         id: one.id.to_string(),
         created_at: Some(one.created_at),

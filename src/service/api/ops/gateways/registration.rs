@@ -99,7 +99,7 @@ async fn list_gateways(
     match query.order_by.as_str() {
         "GATEWAY_ID" | "DEV_EUI" => {}
         "LAST_SEEN_AT" => all.sort_by_cached_key(|one| cx.connectivity_of(one).0),
-        _ => all.sort_by(|a, b| a.name.cmp(&b.name)),
+        _ => all.sort_by_key(|one| user_text::Natural(&one.name)),
     }
     if query.order_by_desc {
         all.reverse();

@@ -9,7 +9,8 @@ use store::{Command, Feature, Id, Put, SiteName, Update};
 
 use crate::ApiError;
 use crate::context::{
-    RequestContext, checked_name, contains, created, denied, missing, page, unfinished_upgrade,
+    RequestContext, checked_name, contains, created, denied, missing, page_by_name,
+    unfinished_upgrade,
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{schema, wrapped};
@@ -52,8 +53,7 @@ async fn list_integrations(
     all.retain(|one| {
         only.is_none_or(|id| id == one.application_id) && contains(&query.search, &[&one.name])
     });
-    all.sort_by_key(|one| &one.name);
-    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+    let (total_count, items) = page_by_name(&query, all, |one| &one.name);
     let result = items.into_iter().map(|one| cx.integration_status(one));
     Ok(List { total_count, result: result.collect::<Result<_, _>>()? })
 }

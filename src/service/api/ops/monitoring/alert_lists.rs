@@ -32,15 +32,20 @@ pub(super) struct AlertScope {
 }
 
 impl AlertScope {
-    /// Returns whether the caller sees an alert.
-    fn sees(&self, key: &AlertKey) -> bool {
+    /// Returns whether the caller sees an alert. An unknown gateway is for all who could register it.
+    pub(super) fn sees(&self, key: &AlertKey) -> bool {
+        let may_register = || self.rights.values().any(|(_, gateways)| *gateways);
         self.rights.contains_key(&key.tenant)
+            || (key.kind == AlertKind::GatewayUnknown && may_register())
     }
 
     /// Returns whether the caller may acknowledge an alert.
     fn may_acknowledge(&self, key: &AlertKey) -> bool {
         let (devices, gateways) = self.rights.get(&key.tenant).copied().unwrap_or_default();
-        let is_gateway = matches!(key.kind, AlertKind::GatewaySilent | AlertKind::GatewayAirtime);
+        let is_gateway = matches!(
+            key.kind,
+            AlertKind::GatewaySilent | AlertKind::GatewayAirtime | AlertKind::GatewayNotConnected
+        );
         if is_gateway { gateways } else { devices }
     }
 }

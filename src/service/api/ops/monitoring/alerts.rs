@@ -18,7 +18,7 @@ use crate::wire::{self, Empty, ListQuery};
 const COMMENT_BYTES_MAX: usize = 1_000;
 
 /// Returns the caller's rights in one tenant or, if the text is empty, in all that it can see.
-fn scope(cx: &RequestContext, tenant: &str) -> ApiResult<AlertScope> {
+pub(super) fn scope(cx: &RequestContext, tenant: &str) -> ApiResult<AlertScope> {
     let in_tenant = |id: Id| {
         let rights = cx.rights(id);
         rights.read.then_some((Some(id), (rights.devices, rights.gateways)))

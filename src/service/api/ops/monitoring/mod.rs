@@ -8,4 +8,6 @@ pub(super) mod frames;
 pub(super) mod history;
 pub(super) mod link_metrics;
 pub(super) mod notes;
+pub(super) mod problems;
+pub(super) mod recipients;
 pub(super) mod summary;

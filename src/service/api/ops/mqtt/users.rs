@@ -10,7 +10,7 @@ use store::{Command, Feature, MqttRule, Put, State, Update};
 use crate::ApiError;
 use crate::auth::digest;
 use crate::context::{
-    RequestContext, checked_name, contains, denied, missing, page, text_of_password,
+    RequestContext, checked_name, contains, denied, missing, page_by_name, text_of_password,
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{PAGE, wrapped};
@@ -80,7 +80,7 @@ async fn list_mqtt_users(cx: RequestContext, query: ListQuery) -> ApiResult<List
         .state
         .mqtt_accounts()
         .filter(|account| contains(&query.search, &[&account.name]) && cx.may_manage(account));
-    let (total_count, items) = page(query.limit, query.offset, all);
+    let (total_count, items) = page_by_name(&query, all, |one| &one.name);
     let result = items.into_iter().map(|one| mqtt_to_wire(&cx.state, one)).collect();
     Ok(List { total_count, result })
 }

@@ -10,7 +10,9 @@ use store::multicast::{MulticastCommand, MulticastGroup};
 use store::{Command, Feature, Id, Put, Update};
 
 use crate::ApiError;
-use crate::context::{RequestContext, checked_name, contains, counted, created, page, small};
+use crate::context::{
+    RequestContext, checked_name, contains, counted, created, page_by_name, small,
+};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
 use crate::ops::devices::keys::parse_key;
@@ -59,9 +61,8 @@ async fn list_multicast_groups(
             && contains(&query.search, &[&one.name])
             && member.is_none_or(|dev_eui| state.is_multicast_member(one.id, dev_eui))
     };
-    let mut all: Vec<_> = state.multicast_groups().filter(is_wanted).collect();
-    all.sort_by_key(|one| &one.name);
-    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
+    let all = state.multicast_groups().filter(is_wanted);
+    let (total_count, items) = page_by_name(&query, all, |one| &one.name);
     let item = |one: &MulticastGroup| wire::MulticastGroupListItem {
         id: one.id.to_string(),
         created_at: Some(one.created_at),

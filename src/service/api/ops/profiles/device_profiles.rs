@@ -16,7 +16,7 @@ use super::radio::revision_text;
 use super::saved_downlinks::saved_downlinks_to_wire;
 use crate::ApiError;
 use crate::context::{
-    RequestContext, check_text, checked_name, contains, created, denied, page, small,
+    RequestContext, check_text, checked_name, contains, created, denied, page_by_name, small,
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
@@ -90,7 +90,7 @@ async fn list_device_profiles(
     let all = all.filter(|one| contains(&query.search, &[&one.name]));
     let is_for = |one: &&DeviceProfile| model_of(one).is_some_and(|it| it.id.to_string() == model);
     let all = all.filter(|one| model.is_empty() || is_for(one));
-    let (total_count, items) = page(query.limit, query.offset, all);
+    let (total_count, items) = page_by_name(&query, all, |one| &one.name);
     let item = |(one, model): (&DeviceProfile, DeviceModel)| wire::DeviceProfileListItem {
         id: one.id.to_string(),
         created_at: Some(one.created_at),
@@ -253,11 +253,12 @@ impl RequestContext {
 
     /// Finds the region of an object of the kind `of`. An empty name means the server's region.
     pub(crate) fn region_named(&self, name: &str, of: &str) -> ApiResult<&'static Region> {
-        let region = if name.is_empty() { &self.settings.region } else { name };
+        let default = self.settings.default_region(&self.state);
+        let region = if name.is_empty() { &default } else { name };
         if region.is_empty() {
             let why = format!(
                 "which region, like EU868? This server has no default one: name it for the \
-                 {of}, or start the server with --region"
+                 {of}, or set one with `tern cluster set --region` or `tern serve --region`"
             );
             return Err(ApiError::invalid("region", why));
         }

@@ -78,6 +78,10 @@ pub(super) fn spawn_tasks<W: World>(
         for channel in settings.targets.keys() {
             open(send::run(world.clone(), Arc::clone(context), *channel, settings.clone()).boxed());
         }
+        if settings.mails_tenants {
+            let mail = send::run_for_tenants(world.clone(), Arc::clone(context), settings.clone());
+            open(mail.boxed());
+        }
         let membership = MembershipApi { world: world.clone(), rpc: Arc::clone(rpc) };
         open(search::run(membership, Arc::clone(context), settings).boxed());
     }

@@ -62,7 +62,7 @@ struct Import<'a> {
 
 pub(super) fn run(args: &BackupArgs, here: &Client, out: &Printer) -> Result<ExitCode, CliError> {
     let backup = read(&args.folder, args.skip_downlinks)?;
-    let mut report = Report::default();
+    let report = Report::default();
     backup.refused.iter().for_each(|one| report.refuse(one.kind, &one.name, &one.text));
     backup.remarks.iter().for_each(|one| report.remark(one.kind, &one.name, &one.text));
     report.note("the backup has no queues, frames or device classes: set class C in the profiles");

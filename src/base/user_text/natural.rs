@@ -1,0 +1,58 @@
+//! Orders names as people do: `Room 2` comes before `room 10`.
+
+use core::cmp::Ordering;
+
+/// A name that sorts without regard to case, and by the value of the numbers in it. Names that
+/// differ only in case or in leading zeros sort by their bytes, so no two names are equal.
+#[derive(Clone, Copy, Debug)]
+pub struct Natural<T>(pub T);
+
+impl<T: AsRef<str>> Ord for Natural<T> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let (one, other) = (self.0.as_ref(), other.0.as_ref());
+        parts(one).cmp(parts(other)).then_with(|| one.cmp(other))
+    }
+}
+
+impl<T: AsRef<str>> PartialOrd for Natural<T> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<T: AsRef<str>> PartialEq for Natural<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.as_ref() == other.0.as_ref()
+    }
+}
+
+impl<T: AsRef<str>> Eq for Natural<T> {}
+
+/// Yields each letter in lower case, and each number as `'0'` with the count and text of its digits.
+fn parts(mut rest: &str) -> impl Iterator<Item = (char, usize, &str)> {
+    core::iter::from_fn(move || {
+        let first = rest.chars().next()?;
+        if !first.is_ascii_digit() {
+            rest = &rest[first.len_utf8()..];
+            return Some((first.to_lowercase().next().unwrap_or(first), 0, ""));
+        }
+        let (number, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+        rest = after;
+        let digits = number.trim_start_matches('0');
+        Some(('0', digits.len(), digits))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_count_by_value_and_case_only_between_equals() {
+        let sorted = ["", "9", "a", "B", "Room 02", "Room 2", "room 2", "room 10", "ärger", "Öl"];
+        let mut names = sorted;
+        names.reverse();
+        names.sort_by_key(|name| Natural(*name));
+        assert_eq!(names, sorted);
+    }
+}
