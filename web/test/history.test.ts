@@ -115,7 +115,7 @@ testAlone('in a split, notes are written, answers marked, alerts acknowledged', 
   await cutOff.close();
 
   await page.goto(`${n1.url}#/alerts`);
-  const alert = page.getByRole('listitem').filter({ hasText: `${n3.name} is down` });
+  const alert = page.getByRole('listitem').filter({ hasText: `${n3.name} is unreachable` });
   const count = page.getByRole('link', { name: /^Alerts \d+ not acknowledged/ });
   await alert.getByRole('button', { name: 'Acknowledge' }).click();
   await field(page, 'Comment').fill(HOSTILE_NAME);

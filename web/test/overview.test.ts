@@ -91,8 +91,10 @@ test('the overview names each problem, and its button leads to the remedy', asyn
   await Promise.all([radio.send(silent), radio.join(wrongKey), radio.join(stranger)]);
 
   const page = await world.open('/', { user: admin });
-  await problem(page, '1 gateway has not connected').getByText(absent.name).waitFor();
-  await problem(page, '1 device has fallen silent').getByText(silent.name).waitFor();
+  await problem(page, /1 gateway of .* has not connected/)
+    .getByText(absent.name)
+    .waitFor();
+  await problem(page, `Device ${silent.name} is silent`).waitFor();
   await page.getByRole('list', { name: 'Silent devices' }).getByText(silent.name).waitFor();
   await page.getByRole('link', { name: /^Gateways online 1 of 2/ }).waitFor();
   await page.getByRole('link', { name: /^Frames per minute \d+ 3 in the last hour/ }).waitFor();
@@ -107,7 +109,7 @@ test('the overview names each problem, and its button leads to the remedy', asyn
   await page.getByRole('link', { name: `Register ${stranger.devEui}` }).click();
   assert.equal(await page.getByLabel('DevEUI', { exact: true }).inputValue(), stranger.devEui);
   await page.goBack();
-  await problem(page, '1 device cannot join').getByText('Its AppKey is not').waitFor();
+  await problem(page, '1 device could not join').getByText('Its AppKey is not').waitFor();
   await page.getByRole('link', { name: `Correct the key: ${wrongKey.name}` }).click();
   await page.getByRole('heading', { name: wrongKey.name }).waitFor();
   await page
@@ -115,9 +117,8 @@ test('the overview names each problem, and its button leads to the remedy', asyn
     .and(page.locator('[aria-current]'))
     .waitFor();
   await page.goBack();
-  await page.getByRole('link', { name: 'See silent devices' }).click();
-  await page.getByRole('table').getByRole('link', { name: silent.name }).waitFor();
-  assert.equal(await page.getByRole('table').getByText(wrongKey.name).count(), 0);
+  await page.getByRole('link', { name: 'Open the device' }).click();
+  await page.getByRole('heading', { name: silent.name }).waitFor();
 
   const read = await world.open('/', { user: reader, isNarrow: true, isDark: true });
   await read.getByRole('link', { name: `See its frames: ${wrongKey.name}` }).waitFor();
@@ -134,7 +135,7 @@ testAlone('the overview tells an administrator of a lost node first', async (wor
   await site.gateway();
   await lost.kill();
   const page = await world.open('/');
-  await problem(page, /gateways? ha(s|ve) not connected/).waitFor();
+  await problem(page, /gateways? of .* ha(s|ve) not connected/).waitFor();
   const first = page.getByRole('list', { name: 'Problems' }).getByRole('listitem').first();
   await first.getByRole('heading', { name: `${lost.name} is unreachable` }).waitFor();
   await page.getByText('Survives no further failure').waitFor();

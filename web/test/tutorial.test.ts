@@ -112,10 +112,11 @@ async function addWebhook(page: Page, receiver: Terminal, port: string): Promise
 
 async function restartReceiver(page: Page, receiver: Terminal): Promise<void> {
   const integrations = card(page, 'Integrations');
+  const row = integrations.getByRole('row', { name: entry('Name') });
   await receiver.interrupt();
-  await integrations.getByText(bold('fails'), { exact: true }).waitFor();
+  await row.getByText(bold('fails'), { exact: true }).waitFor();
   receiver.run(printed('`(python3 .*?)`'));
-  await integrations.getByText(bold('delivers'), { exact: true }).waitFor();
+  await row.getByText(bold('delivers'), { exact: true }).waitFor();
   await photograph(integrations, 'webhook');
 }
 

@@ -1,8 +1,5 @@
 // Decoded values: from an empty server to a webhook, their names, board, threshold and buttons.
 import assert from 'node:assert/strict';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
 import type { Schema } from '../src/api/client.ts';
 import { button, field, finish, follow, openDialog, runInstead } from './shown.ts';
 import {
@@ -15,26 +12,22 @@ import {
   until,
 } from './support/index.ts';
 import { scrollsSideways, settle } from './support/views.ts';
+import { startWebhook } from './support/webhook.ts';
 
 /** Cayenne LPP: 21.5 °C on channel 1. */
 const WARM = '016700d7';
 
 test.firstTier('the guide leads by click to a decoded value at a webhook', async (world) => {
-  const posts: { object?: unknown }[] = [];
-  const hook = createServer(async (request, response) => {
-    posts.push((await json(request)) as { object?: unknown });
-    response.writeHead(200, { connection: 'close' }).end();
-  });
-  await new Promise<void>((done) => hook.listen(0, '127.0.0.1', done));
-  hook.unref();
+  const hook = await startWebhook();
   const node = await world.spare({ region: '' });
   const page = await world.open('/', { node, user: null });
   await logInByClick(page, { email: 'admin', password: node.firstPassword });
+  await field(page, 'Region').selectOption('EU868');
+  await button(page, 'Save region').click();
   const [gateway, device] = [newGateway(), newDevice()];
   const radio = world.radio([[gateway, node]], [device]);
   await button(page, `Register ${gateway.gatewayId}`).click();
   await field(page, 'Text of the label').fill(`DevEUI ${device.devEui} AppKey ${device.appKey}`);
-  await field(page, 'Region').selectOption('EU868');
   await button(page, 'Add device').click();
   await page.getByText('Waiting for its join').waitFor();
   assert.ok(await radio.join(device));
@@ -47,13 +40,40 @@ test.firstTier('the guide leads by click to a decoded value at a webhook', async
   await page.getByText('temperatureSensor_1: 21.5 °C').waitFor();
   const dialog = await openDialog(page, 'Add integration');
   await field(dialog, 'Name').fill('mine');
-  await field(dialog, 'URL').fill(`http://127.0.0.1:${(hook.address() as AddressInfo).port}`);
+  await field(dialog, 'URL').fill(hook.url);
   await finish(dialog, 'Save');
   await assertAccessible(page);
   await radio.send(device, { hex: WARM });
-  const { object } = await until('the webhook has it', () => posts.find((one) => one.object));
+  const { object } = await until('the webhook has it', () => hook.taken.find((one) => one.object));
   assert.deepEqual(object, { temperatureSensor: { 1: 21.5 } });
-  hook.close();
+  await follow(page, 'Frames', 'banner');
+  await page
+    .getByText(/temperatureSensor_1.*21\.5 °C/)
+    .first()
+    .waitFor();
+});
+
+test('the guide offers a simulated device, and outlasts the death of its node', async (world) => {
+  const node = await world.spare({ region: '' });
+  const page = await world.open('/', { node });
+  await field(page, 'Region').selectOption('US915');
+  await node.kill();
+  await page
+    .getByText(/does not answer/)
+    .first()
+    .waitFor();
+  await node.start();
+  await button(page, 'Save region').click();
+  await finish(await openDialog(page, 'Simulate a device'), 'Start');
+  await page
+    .getByText(/: 21\.\d °C/)
+    .first()
+    .waitFor();
+  await assertAccessible(page);
+  await finish(await openDialog(page, 'Remove it'), 'Remove');
+  await page.getByText('You need its DevEUI').waitFor();
+  const left = await node.call<Schema<'Summary'>>('GET', '/api/v1/summary');
+  assert.deepEqual([left.devices.total, left.gateways.total], [0, 0]);
 });
 
 test('a value gets a name, a board, a threshold and a button', async (world) => {

@@ -68,7 +68,7 @@ export function AlertRow({ alert, onAcknowledge }: { alert: Alert; onAcknowledge
           <h2>{place ? <a href={place}>{title}</a> : title}</h2>
           {alert.severity === 'critical' && !endedAt && <Badge tone="bad">Critical</Badge>}
         </div>
-        {alert.detail && <Name value={sentence(alert.detail)} />}
+        {alert.detail && <Name value={sentence(alert.detail.replaceAll('`', ''))} />}
         <p class="muted small">
           <Times alert={alert} />
         </p>

@@ -4,12 +4,13 @@ import { useState } from 'preact/hooks';
 import { api } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
-import { isAdmin, tenantId } from '../app/session.ts';
+import { isAdmin, may, tenantId } from '../app/session.ts';
 import { Warnings } from '../history/Warnings.tsx';
 import { Card, Empty, Loaded, Page, Pager, pageQuery, Tabs, tabsOf } from '../ui/index.ts';
 import { AcknowledgeDialog } from './AcknowledgeDialog.tsx';
 import { type Alert, AlertRow } from './AlertRow.tsx';
 import { Channels } from './Channels.tsx';
+import { Recipients } from './Recipients.tsx';
 
 const EVERY_MS = 3_000;
 const TABS = [
@@ -22,8 +23,7 @@ function Nothing({ isEnded }: { isEnded: boolean }) {
   if (isEnded) return <Empty icon={BellOff} title="No alert has ended lately" />;
   return (
     <Empty icon={CircleCheck} title="No alert is open">
-      One is raised when a gateway or a device falls silent, a battery runs low, joins are refused,
-      or a node is in trouble.
+      A problem of the overview becomes an alert when it lasts.
     </Empty>
   );
 }
@@ -64,12 +64,19 @@ function Alerts({ isEnded }: { isEnded: boolean }) {
 }
 
 export function AlertsPage() {
-  const offered = TABS.filter(([name]) => name !== 'channels' || isAdmin.value);
+  const offered = TABS.filter(([name]) => name !== 'channels' || may('tenant'));
   const { tab, tabs } = tabsOf(offered, (name) => link(['alerts'], { tab: name }));
   return (
     <Page title="Alerts">
       <Tabs tabs={tabs} />
-      {tab === 'channels' ? <Channels /> : <Alerts key={tab} isEnded={tab === 'ended'} />}
+      {tab === 'channels' ? (
+        <>
+          <Recipients />
+          {isAdmin.value && <Channels />}
+        </>
+      ) : (
+        <Alerts key={tab} isEnded={tab === 'ended'} />
+      )}
     </Page>
   );
 }

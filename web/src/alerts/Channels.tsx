@@ -91,7 +91,7 @@ export function Channels() {
               The setting <code>alerts.enabled</code> is off.
             </Notice>
           )}
-          <Card title="Where alerts are sent" actions={button} isFlush>
+          <Card title="Where the alerts of all tenants are sent" actions={button} isFlush>
             <Table
               label="Channels"
               columns={COLUMNS}

@@ -7,6 +7,9 @@ type Alert = Schema<'Alert'>;
 
 const GROUPS: Partial<Record<Alert['kind'], string>> = {
   gateway_silent: link(['gateways'], { state: 'OFFLINE' }),
+  gateway_not_connected: link(['gateways'], { state: 'NEVER_SEEN' }),
+  device_without_keys: link(['devices'], { state: 'NO_KEYS' }),
+  downlinks_failing: link(['frames'], { problems: true }),
   gateway_airtime: link(['gateways']),
   device_silent: link(['devices'], { state: 'SILENT' }),
   battery_low: link(['devices'], { battery: 'LOW' }),
@@ -16,6 +19,32 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
   codec_failing: link(['codecs']),
   joins_refused: link(['frames'], { tab: 'past', kind: 'join', outcome: 'refused' }),
 };
+
+const REMEDIES: Partial<Record<Alert['kind'], string>> = {
+  gateway_unknown: 'See the gateways',
+  gateway_not_connected: 'Check the gateways',
+  device_without_keys: 'Enter the keys',
+  downlinks_failing: 'See the frames',
+  integration_behind: 'Check the integration',
+  integration_set_aside: 'See the events',
+  codec_failing: 'Mend the codec',
+  backup_failed: 'See the backups',
+  data_dropped: 'Run the doctor',
+  history_copies: 'See the copies',
+};
+const SUBJECTS: Record<Alert['subject'], string> = {
+  gateway: 'Check the gateway',
+  device: 'Open the device',
+  group: 'See all',
+  node: 'See the node',
+  cluster: 'See the cluster',
+};
+
+/** The text of the button that leads to `placeOf`. */
+export const remedyOf = ({ kind, subject }: Alert) => REMEDIES[kind] ?? SUBJECTS[subject];
+
+/** The page with all problems of a kind. */
+export const placeOfKind = (kind: Alert['kind']) => GROUPS[kind];
 
 /** The page with the details. */
 export function placeOf({ kind, subject, subjectId, name }: Alert): string | undefined {
@@ -27,8 +56,12 @@ export function placeOf({ kind, subject, subjectId, name }: Alert): string | und
     case 'group':
       return GROUPS[kind];
     case 'node':
-      return isAdmin.value ? link(['cluster', name]) : undefined;
+      return isAdmin.value
+        ? link(['cluster', kind === 'backup_failed' ? 'backups' : name])
+        : undefined;
     case 'cluster':
-      return isAdmin.value ? link(['db', 'cluster']) : undefined;
+      if (kind === 'gateway_unknown') return link(['gateways']);
+      if (!isAdmin.value) return undefined;
+      return link(kind === 'data_dropped' ? ['cluster', 'doctor'] : ['db', 'cluster']);
   }
 }

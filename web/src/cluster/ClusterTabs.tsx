@@ -5,6 +5,9 @@ import { Tabs } from '../ui/index.ts';
 const VIEWS = [
   ['Status', '/cluster'],
   ['Settings', '/cluster/settings'],
+  ['Backups', '/cluster/backups'],
+  ['Doctor', '/cluster/doctor'],
+  ['Migration', '/cluster/migration'],
   ['Nodes', '/admin/nodes'],
   ['Terminal', '/db/cluster'],
 ] as const;

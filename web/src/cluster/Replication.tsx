@@ -28,7 +28,7 @@ function FactorDialog(props: { factor: number; members: number; onClose: () => v
     toast(`The replication factor is ${factor}.`);
   };
   const less = 'Members drop the copies that they no longer need to keep.';
-  const risk = factor === 1 ? ' The loss of one member then costs its part of the history.' : '';
+  const risk = factor === 1 ? ' The loss of one node then costs its part of the history.' : '';
   return (
     <ConfirmDialog
       title="Change the replication factor"

@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks';
 import { api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
+import { regionOptions } from '../app/regions.ts';
 import { type CommandOptions, tern } from '../text/command.ts';
 import { size } from '../text/format.ts';
 import {
@@ -19,11 +20,12 @@ import { ClusterTabs } from './ClusterTabs.tsx';
 
 type Settings = Schema<'ClusterSettings'>;
 type Setting = keyof Settings;
-type TextSetting = 'autoclean' | 'lateMax' | 'sharedStrategy';
+type TextSetting = 'autoclean' | 'lateMax' | 'region' | 'sharedStrategy';
 
 const FIELDS: Record<Setting, [label: string, option: keyof CommandOptions<'cluster set'>]> = {
   autoclean: ['Wait for an unreachable node', 'autoclean'],
   minMembers: ['Smallest number of nodes', 'min-members'],
+  region: ['Default region', 'region'],
   lateMax: ['Accept late uplinks for', 'late-max'],
   sharedStrategy: ['A shared subscription delivers to', 'shared-strategy'],
   maxSessions: ['Persistent sessions', 'max-sessions'],
@@ -77,11 +79,17 @@ function SettingsForm({ stored }: { stored: Settings }) {
   return (
     <Form
       submit="Save settings"
-      command={tern('cluster set', [], options)}
+      command={tern('cluster set', [], options) + (options.region === '' ? " --region ''" : '')}
       isDisabled={changed.length === 0}
       onSubmit={save}
     >
       <Card title="Nodes and gateways">
+        <SelectField
+          {...text('region')}
+          isRequired={false}
+          options={[['', 'As each node was started'], ...regionOptions()]}
+          hint="For new device profiles, and for Basics Stations without a channel plan."
+        />
         <div class="field-row">
           <TextField {...text('autoclean')} hint="Like 5m. With 0, the cluster waits forever." />
           <NumberField

@@ -24,6 +24,8 @@ export function memberLink(member: Pick<Member, 'name'>): string {
   return `#/cluster/${encodeURIComponent(member.name)}`;
 }
 
+const NOTES = ['system_memory_high_watermark', 'replication_lag', 'draining'];
+
 const TWO_WAYS_OUT =
   'Bring the missing node back and then add a witness. If it is lost for good, give it up: ' +
   'run “tern cluster recover” on the node that is left.';
@@ -131,11 +133,9 @@ function upgrade({ members, advice }: Cluster): Problem[] {
   return text ? [{ ...place, title: 'An upgrade is not finished', text: sentence(text) }] : [];
 }
 
-/** What is wrong with the cluster and its members, the worst first. */
-export function problems(cluster: Cluster): Problem[] {
+/** What is worth knowing about the cluster, but raises no alert. */
+export function notes(cluster: Cluster): Problem[] {
+  const isNote = ({ key }: Problem) => NOTES.some((kind) => key.endsWith(` ${kind}`));
   const all = cluster.members.flatMap((member) => memberProblems(cluster, member));
-  all.push(...upgrade(cluster));
-  if (!cluster.quorum) all.unshift({ ...verdict(cluster), key: 'quorum', href: '#/cluster' });
-  const order: Tone[] = ['bad', 'warning', 'info'];
-  return all.sort((one, other) => order.indexOf(one.tone) - order.indexOf(other.tone));
+  return [...all.filter(isNote), ...upgrade(cluster)];
 }

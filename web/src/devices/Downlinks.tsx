@@ -177,7 +177,7 @@ function Row({ delivery, details }: { delivery: Delivery; details: Details }) {
         <div class="row">
           <Badge tone={tone}>{label}</Badge>
           {local && <Badge tone={tone}>only on this node</Badge>}
-          {local === 'WAITS_FOR_QUORUM' && <Badge tone={tone}>waits for the quorum</Badge>}
+          {local === 'WAITS_FOR_QUORUM' && <Badge tone={tone}>waits for a majority</Badge>}
           {content?.data && <Hex value={hexOfBase64(content.data)} />}
           <span class="muted">
             {content

@@ -9,7 +9,7 @@ import { Badge, Code, type Column, Hex, Name, Notice, Table } from '../ui/index.
 import { type Field, fieldsOf } from './layout.ts';
 import { registerButton } from './Register.tsx';
 import type { Frame } from './useFrames.ts';
-import { badgeOf, measure, megahertz, windowName } from './words.ts';
+import { badgeOf, measure, megahertz, valuesOf, windowName } from './words.ts';
 
 function Step(props: { title: string; note?: ComponentChildren; children?: ComponentChildren }) {
   return (
@@ -135,6 +135,7 @@ function Sent({ frame }: { frame: Frame }) {
   );
   return (
     <Step title={`Sent at ${dateAndTime(frame.time)}`} note={note}>
+      {frame.values?.length > 0 && <p>{valuesOf(frame)}</p>}
       {hex && (
         <Bytes hex={hex} fields={frame.fields ? fieldsOf(hex, frame.fields, known) : undefined} />
       )}

@@ -1,4 +1,5 @@
 // What the list and the story of a frame call its parts.
+import { withoutOverrides } from '../text/direction.ts';
 import { number } from '../text/format.ts';
 import { asText, hexOfBase64 } from '../text/hex.ts';
 import type { Tone } from '../ui/index.ts';
@@ -35,11 +36,19 @@ export function titleOf(frame: Frame): string {
   return sender ? `${kind} from ${sender}` : kind;
 }
 
+/** Each name and value is isolated, so right-to-left text cannot reorder its neighbours. */
+export function valuesOf({ values = [] }: Frame): string {
+  const isolated = (text: string) => `\u2068${withoutOverrides(text)}\u2069`;
+  return values.map(({ name, text }) => `${isolated(name)} ${isolated(text)}`).join(', ');
+}
+
 /** One line for the list. The verdict of an accepted uplink would repeat the other columns. */
 export function summaryOf(frame: Frame): string {
   if (frame.answer?.sent === false) return frame.answer.verdict;
   if (frame.reason !== 'accepted') return frame.verdict;
-  const { data, fPort } = frame;
+  // A node of an older version sends no values.
+  const { data, fPort, values = [] } = frame;
+  if (values.length > 0) return valuesOf(frame);
   const payload = data ? `port ${fPort}: ${hexOfBase64(data)}${asText(data)}` : 'no payload';
   return `FCnt ${frame.fCnt}, ${payload}`;
 }

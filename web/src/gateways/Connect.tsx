@@ -155,13 +155,9 @@ function RevokeDialog({ gatewayId, onDone, onClose }: DialogProps) {
   );
 }
 
-function Body({
-  gateway: { gatewayId, tenantId },
-  config,
-}: {
-  gateway: Schema<'Gateway'>;
-  config: Config;
-}) {
+type Subject = Pick<Schema<'Gateway'>, 'gatewayId' | 'tenantId'>;
+
+function Body({ gateway: { gatewayId, tenantId }, config }: { gateway: Subject; config: Config }) {
   const reports = useReports(gatewayId);
   const [chosen, setProtocol] = useState<Protocol>();
   const [dialog, setDialog] = useState<'make' | 'revoke'>();
@@ -220,7 +216,7 @@ function Body({
   );
 }
 
-export function Connect({ gateway }: { gateway: Schema<'Gateway'> }) {
+export function Connect({ gateway }: { gateway: Subject }) {
   const params = { path: { gatewayId: gateway.gatewayId }, query: { host: location.hostname } };
   const query = useQuery(
     (signal) => api.GET('/api/v1/gateways/{gatewayId}/config', { params, signal }),

@@ -178,7 +178,7 @@ function ConnectionFields({ bind }: { bind: Bind }) {
     <>
       <TextField
         label="Site"
-        hint="Nodes with this node.site deliver uplinks also without a quorum."
+        hint="Nodes with this node.site deliver uplinks also without a majority."
         {...bind('site')}
       />
       <NumberField

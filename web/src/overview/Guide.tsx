@@ -4,17 +4,18 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
-import { may, tenantId } from '../app/session.ts';
+import { isAdmin, may, tenantId } from '../app/session.ts';
 import { AddDeviceForm } from '../devices/add/AddDeviceForm.tsx';
 import { useGateways } from '../gateways/queries.ts';
 import type { ListedGateway } from '../gateways/state.tsx';
 import { Button, Card, Loaded, Name, Page } from '../ui/index.ts';
 import { valueText } from '../values/value.tsx';
-import { clusterProblems } from './findings.tsx';
+import { problemOf } from './findings.tsx';
 import { MqttStep } from './MqttStep.tsx';
 import { ProblemList } from './Problems.tsx';
-import { GUIDE_MS, useCluster } from './queries.ts';
-import { GatewayStep, hasSent, ReadingStep } from './steps.tsx';
+import { GUIDE_MS, useProblems } from './queries.ts';
+import { SimulationNotice } from './SimulatedDevice.tsx';
+import { GatewayStep, hasSent, ReadingStep, RegionStep } from './steps.tsx';
 import { CodecStep, TargetStep } from './ValueSteps.tsx';
 
 interface Step {
@@ -66,12 +67,14 @@ function Steps({ steps }: { steps: readonly Step[] }) {
 }
 
 interface ProgressProps {
+  /** The server's default region; empty if it has none. */
+  region: string;
   gateways: readonly ListedGateway[];
   device: Schema<'DeviceSummary'> | undefined;
   onLeave: (hasReading: boolean) => void;
 }
 
-function Progress({ gateways, device, onLeave }: ProgressProps) {
+function Progress({ region, gateways, device, onLeave }: ProgressProps) {
   const [account, setAccount] = useState<Schema<'MqttUserCreated'>>();
   const [isCodecPassed, setCodecPassed] = useState(false);
   const [value] = device?.values ?? [];
@@ -79,6 +82,13 @@ function Progress({ gateways, device, onLeave }: ProgressProps) {
   const hasReading = device !== undefined && hasSent(device);
   const named = (name: string, rest: string) => [<Name key="name" value={name} />, rest];
   const steps: Step[] = [
+    {
+      title: 'Choose your region',
+      note: region ? `The region is ${region}.` : 'It decides the radio frequencies.',
+      isDone: region !== '',
+      isPassed: region !== '' || hasReading || !isAdmin.value,
+      body: <RegionStep region={region} />,
+    },
     {
       title: 'Connect a gateway',
       note: online ? named(online.name, ' is connected.') : 'It hears the devices for this server.',
@@ -165,22 +175,36 @@ export function Guide({ onLeave }: { onLeave: (hasReading: boolean) => void }) {
     [query],
     { everyMs: GUIDE_MS },
   );
-  const problems = clusterProblems(useCluster().data).filter((one) => one.tone !== 'info');
+  const node = useQuery((signal) => api.GET('/api/v1/node', { signal }), []);
+  // The steps themselves tell of gateways and devices.
+  const problems = useProblems().data?.result.filter((one) => one.subject === 'node') ?? [];
   return (
     <Page
       title="Welcome to Tern"
-      subtitle="Five steps from here to a value in your own system."
+      subtitle="Six steps from here to a value in your own system."
       isNarrow
     >
       {problems.length > 0 && (
         <Card isFlush>
-          <ProblemList problems={problems} />
+          <ProblemList problems={problems.map(problemOf)} />
         </Card>
       )}
+      <SimulationNotice />
       <Loaded query={gateways}>
         {({ result }) => (
           <Loaded query={devices}>
-            {(found) => <Progress gateways={result} device={found.result[0]} onLeave={onLeave} />}
+            {(found) => (
+              <Loaded query={node}>
+                {({ region }) => (
+                  <Progress
+                    region={region}
+                    gateways={result}
+                    device={found.result[0]}
+                    onLeave={onLeave}
+                  />
+                )}
+              </Loaded>
+            )}
           </Loaded>
         )}
       </Loaded>

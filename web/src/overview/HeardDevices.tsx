@@ -50,7 +50,7 @@ function ForgetNonces({ devEui, name }: { devEui: string; name: string }) {
   );
 }
 
-function Remedy({ device }: { device: Heard }) {
+export function JoinRemedy({ device }: { device: Heard }) {
   const devEui = device.devEui ?? '';
   const name = device.deviceName ?? devEui;
   if (device.reason === 'dev_nonce_used' && may('devices')) {
@@ -75,7 +75,7 @@ function TimesHeard({ device }: { device: Heard }) {
   );
 }
 
-function causeOf({ reason, verdict, remedy }: Heard): string {
+export function causeOf({ reason, verdict, remedy }: Heard): string {
   return REFUSALS[reason]?.[0] ?? sentence(remedy ? `${verdict}: ${remedy}` : verdict);
 }
 
@@ -88,7 +88,7 @@ export function RefusedJoins({ devices }: { devices: readonly Heard[] }) {
         {causeOf(one)} <TimesHeard device={one} />.
       </>
     ),
-    action: <Remedy device={one} />,
+    action: <JoinRemedy device={one} />,
   });
   return <ShortList label="Refused joins" rows={devices.map(row)} />;
 }

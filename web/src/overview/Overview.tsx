@@ -9,10 +9,12 @@ import { isAdmin, may } from '../app/session.ts';
 import { AddGatewayButton } from '../gateways/GatewayList.tsx';
 import { Button, Page } from '../ui/index.ts';
 import { ClusterCard, GatewaysCard, SilentCard } from './cards.tsx';
+import { DemoCard } from './Demo.tsx';
 import { Figures, TrafficCard } from './Figures.tsx';
 import { Guide } from './Guide.tsx';
 import { Problems } from './Problems.tsx';
 import { type Summary, useNetwork, useSummary } from './queries.ts';
+import { SimulationNotice } from './SimulatedDevice.tsx';
 
 const SKIPPED_KEY = 'tern.guide-skipped';
 /** Whoever has registered more devices than this needs no guide. */
@@ -43,6 +45,8 @@ function Dashboard({ summary }: { summary: QueryState<Summary> }) {
   return (
     <Page title="Overview" actions={actions}>
       <Problems network={network} />
+      <DemoCard />
+      <SimulationNotice />
       <Figures network={network} />
       <TrafficCard network={network} />
       <GatewaysCard network={network} />

@@ -1,11 +1,11 @@
 // The top of the overview: what is wrong, or that all is well.
-import { sentence } from '../text/format.ts';
+import { count, sentence } from '../text/format.ts';
 import { TONE_ICONS } from '../ui/feedback.tsx';
-import { Button, Card, Notice } from '../ui/index.ts';
-import { findProblems, type Problem } from './findings.tsx';
+import { Card, Notice } from '../ui/index.ts';
+import { findNotes, findProblems, type Problem } from './findings.tsx';
 import type { Network } from './queries.ts';
 
-function Row({ problem: { tone, title, cause, remedy, list } }: { problem: Problem }) {
+function Row({ problem: { tone, title, cause, action, list } }: { problem: Problem }) {
   const Icon = TONE_ICONS[tone];
   return (
     <li class={`problem tone-${tone}`}>
@@ -16,11 +16,7 @@ function Row({ problem: { tone, title, cause, remedy, list } }: { problem: Probl
         <h3>{title}</h3>
         <p class="muted">{cause}</p>
       </div>
-      {remedy && (
-        <Button isSmall href={remedy[1]}>
-          {remedy[0]}
-        </Button>
-      )}
+      {action}
       {list}
     </li>
   );
@@ -38,14 +34,13 @@ export function ProblemList({ problems }: { problems: readonly Problem[] }) {
 
 /** Says that all is well only if every check has a present answer from all nodes. */
 function Verdict({ network }: { network: Network }) {
-  const { summary, gateways, unknownGateways, heard, cluster, node, traffic, alerts } = network;
-  const checks = [summary, gateways, unknownGateways, heard, cluster, node, traffic, alerts];
-  const error = checks.find((one) => one.error)?.error;
-  const unreachable = heard.data?.unreachable.length;
-  if (error || unreachable || checks.some((one) => one.isStale)) {
+  const { summary, problems } = network;
+  const checks = [summary, problems];
+  const why = checks.find((one) => one.error)?.error?.message ?? problems.data?.warnings[0];
+  if (why || checks.some((one) => one.isStale)) {
     return (
       <Notice tone="neutral" title="No problem is known, but not all could be checked">
-        {error ? sentence(error.message) : 'Not every node has sent its figures.'}
+        {sentence(why ?? 'the figures may be out of date')}
       </Notice>
     );
   }
@@ -62,25 +57,26 @@ function Verdict({ network }: { network: Network }) {
   }
   return (
     <Notice tone="good" title="All is well">
-      Readings arrive, no gateway is offline, and no device has fallen silent.
+      Readings arrive, and no problem is known.
     </Notice>
   );
 }
 
 export function Problems({ network }: { network: Network }) {
-  const problems = findProblems(network);
-  const urgent = problems.filter((one) => one.tone !== 'info');
-  const notes = problems.filter((one) => one.tone === 'info');
-  const { length } = urgent;
-  const title = length === 1 ? '1 thing needs attention' : `${length} things need attention`;
+  const notes = findNotes(network);
+  const { totalCount = 0, warnings = [] } = network.problems.data ?? {};
+  const title = `${count(totalCount, 'thing needs', 'things need')} attention`;
   return (
     <>
-      {length === 0 ? (
+      {totalCount === 0 ? (
         <Verdict network={network} />
       ) : (
         <Card title={title} isFlush>
-          <ProblemList problems={urgent} />
+          <ProblemList problems={findProblems(network)} />
         </Card>
+      )}
+      {totalCount > 0 && warnings[0] && (
+        <p class="muted small">There may be more. {sentence(warnings[0])}</p>
       )}
       {notes.length > 0 && (
         <Card title="Good to know" isFlush>

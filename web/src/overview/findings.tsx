@@ -1,22 +1,17 @@
-// Turns what the overview has read into problems, each with its cause and its remedy.
+// Gives the server's problems their buttons, and collects what is only good to know.
 import type { ComponentChildren } from 'preact';
-import { Fragment } from 'preact';
-import { placeOf } from '../alerts/place.ts';
+import { placeOf, placeOfKind, remedyOf } from '../alerts/place.ts';
 import type { Schema } from '../api/client.ts';
-import { serverNow } from '../api/connection.ts';
 import { link } from '../app/router.ts';
-import { problems as problemsOf } from '../cluster/verdict.ts';
-import { GatewayLink, type ListedGateway } from '../gateways/state.tsx';
+import { notes as notesOf } from '../cluster/verdict.ts';
 import { UnknownGateways } from '../gateways/UnknownGateways.tsx';
-import { count, number, sentence } from '../text/format.ts';
-import { Ago, Name } from '../ui/index.ts';
-import { RefusedJoins, UnknownDevices } from './HeardDevices.tsx';
-import type { Network, Summary } from './queries.ts';
+import { leftToRight } from '../text/direction.ts';
+import { count, sentence } from '../text/format.ts';
+import { Button, Name } from '../ui/index.ts';
+import { causeOf, JoinRemedy, RefusedJoins, UnknownDevices } from './HeardDevices.tsx';
+import type { Network } from './queries.ts';
 
-/** A problem names this many of its gateways or devices. */
-const NAMED_MAX = 3;
-/** Losses are a problem for this many minutes. */
-const RECENT_MINUTES = 15;
+type Alert = Schema<'Alert'>;
 
 export interface Problem {
   key: string;
@@ -24,32 +19,9 @@ export interface Problem {
   tone: 'bad' | 'warning' | 'info';
   title: string;
   cause: ComponentChildren;
-  remedy?: [label: string, href: string];
+  action?: ComponentChildren;
   /** The things concerned, if each has a remedy of its own. */
   list?: ComponentChildren;
-}
-
-/** "1 gateway is", "2 gateways are". */
-function subject(total: number, noun: string, one: string, many: string): string {
-  return `${count(total, noun)} ${total === 1 ? one : many}`;
-}
-
-/** "a, b, c and 4 more. ", or nothing while the names are not read. */
-function Names({ links, total }: { links: [string, ComponentChildren][]; total: number }) {
-  const named = links.slice(0, Math.min(NAMED_MAX, total));
-  if (named.length === 0) return null;
-  return (
-    <>
-      {named.map(([key, one], index) => (
-        <Fragment key={key}>
-          {index > 0 && ', '}
-          {one}
-        </Fragment>
-      ))}
-      {total > named.length && ` and ${number(total - named.length)} more`}
-      {': '}
-    </>
-  );
 }
 
 export function DeviceLink({ device }: { device: { devEui: string; name: string } }) {
@@ -60,166 +32,93 @@ export function DeviceLink({ device }: { device: { devEui: string; name: string 
   );
 }
 
-export function clusterProblems(cluster: Schema<'ClusterMembers'> | undefined): Problem[] {
-  return (cluster ? problemsOf(cluster) : []).map((one) => ({
-    key: `cluster ${one.key}`,
-    tone: one.tone === 'bad' || one.tone === 'warning' ? one.tone : 'info',
-    title: one.title,
-    cause: one.text,
-    remedy: [one.href === link(['cluster']) ? 'See the cluster' : 'See the node', one.href],
-  }));
-}
-
-function silentGateways(all: readonly ListedGateway[], state: 'OFFLINE' | 'NEVER_SEEN'): Problem[] {
-  const time = (one: ListedGateway) => Date.parse(one.lastSeenAt ?? one.createdAt ?? '');
-  const found = all.filter((one) => one.state === state).sort((a, b) => time(b) - time(a));
-  const [first, total] = [found[0], found.length];
-  if (!first) return [];
-  const links = found.slice(0, NAMED_MAX).map((one): [string, ComponentChildren] => {
-    return [one.gatewayId, <GatewayLink key={one.gatewayId} gateway={one} />];
-  });
-  const names = <Names links={links} total={total} />;
-  const remedy: Problem['remedy'] =
-    total === 1
-      ? ['Check the gateway', link(['gateways', first.gatewayId])]
-      : ['Check the gateways', link(['gateways'], { state })];
-  if (state === 'NEVER_SEEN') {
-    const title = `${subject(total, 'gateway', 'has', 'have')} not connected`;
-    const why = 'nothing has arrived since the server started. Check the forwarder’s settings.';
-    return [{ key: state, tone: 'warning', title, cause: [names, why], remedy }];
-  }
-  const title = `${subject(total, 'gateway', 'is', 'are')} offline`;
-  const cause = (
-    <>
-      {names}the last datagram came <Ago time={first.lastSeenAt} />. Check power and network.
-    </>
+function linkButton(label: string, href: string | undefined) {
+  return (
+    href && (
+      <Button isSmall href={href}>
+        {label}
+      </Button>
+    )
   );
-  return [{ key: state, tone: 'bad', title, cause, remedy }];
 }
 
-function unknownGateways(gateways: readonly Schema<'UnknownGateway'>[]): Problem[] {
-  if (gateways.length === 0) return [];
-  const title = `${subject(gateways.length, 'gateway', 'sends', 'send')} without being registered`;
-  const cause = 'The server ignores the frames of a gateway until it is registered.';
-  const list = <UnknownGateways gateways={gateways} />;
-  return [{ key: 'unknown gateways', tone: 'warning', title, cause, list }];
+/** An alert that is acknowledged is a problem all the same: its readings are still missing. */
+export function problemOf(alert: Alert): Problem {
+  return {
+    key: `${alert.kind} ${alert.subjectId}`,
+    tone: alert.severity === 'critical' ? 'bad' : 'warning',
+    title: leftToRight(alert.title),
+    cause: <Name value={sentence(alert.detail.replaceAll('`', ''))} />,
+    action: linkButton(remedyOf(alert), placeOf(alert)),
+  };
 }
 
-function refusedJoins(devices: readonly Schema<'HeardDevice'>[]): Problem[] {
-  if (devices.length === 0) return [];
-  const title = `${count(devices.length, 'device')} cannot join`;
-  const cause = 'The server has refused the last join-request.';
-  const list = <RefusedJoins devices={devices} />;
-  return [{ key: 'refused joins', tone: 'warning', title, cause, list }];
+/** Some problems can be mended on the spot. */
+function withRemedy(alert: Alert, { unknownGateways, heard }: Network): Problem {
+  const problem = problemOf(alert);
+  const gateways = unknownGateways.data?.result ?? [];
+  if (alert.kind === 'gateway_unknown' && gateways.length > 0) {
+    return { ...problem, action: undefined, list: <UnknownGateways gateways={gateways} /> };
+  }
+  const device = heard.data?.refusedJoins.find((one) => one.devEui === alert.subjectId);
+  if (alert.kind !== 'joins_refused' || !device) return problem;
+  return { ...problem, cause: causeOf(device), action: <JoinRemedy device={device} /> };
+}
+
+/** In the server's order, with a line for those of a kind that it has left out. */
+export function findProblems(network: Network): Problem[] {
+  const { result = [], omitted = {} } = network.problems.data ?? {};
+  return result.flatMap((alert, index) => {
+    const problem = withRemedy(alert, network);
+    const more = result[index + 1]?.kind !== alert.kind && omitted[alert.kind];
+    if (!more) return [problem];
+    const rest: Problem = {
+      key: alert.kind,
+      tone: problem.tone,
+      title: `${count(more, 'more problem')} of this kind`,
+      cause: 'Only the first five are listed here.',
+      action: linkButton('See all', placeOfKind(alert.kind) ?? link(['alerts'])),
+    };
+    return [problem, rest];
+  });
 }
 
 export function unknownDevices(devices: readonly Schema<'HeardDevice'>[]): Problem[] {
   if (devices.length === 0) return [];
-  const title = `${subject(devices.length, 'unknown device', 'tries', 'try')} to join`;
+  const title = `${count(devices.length, 'unknown device tries', 'unknown devices try')} to join`;
   const cause = 'Gateways also hear the devices of other networks. Register those that are yours.';
   const list = <UnknownDevices devices={devices} />;
   return [{ key: 'unknown devices', tone: 'info', title, cause, list }];
 }
 
-function deviceProblems({ devices, battery }: Summary, { silent, lowBattery }: Network): Problem[] {
-  const names = (list: readonly Schema<'DeviceSummary'>[] = [], total: number) => (
-    <Names
-      links={list.map((one) => [one.devEui, <DeviceLink key={one.devEui} device={one} />])}
-      total={total}
-    />
+/** One refusal is no problem yet, because a device tries again. */
+function refusedJoins({ heard, problems }: Network): Problem[] {
+  const listed = problems.data?.result.filter((one) => one.kind === 'joins_refused') ?? [];
+  const devices = (heard.data?.refusedJoins ?? []).filter(
+    ({ devEui }) => !listed.some((one) => one.subjectId === devEui),
   );
-  const cause = (list: Network['silent'], total: number, why: string) =>
-    list.data?.result.length ? [names(list.data.result, total), why] : sentence(why);
-  const overdue: Problem = {
-    key: 'silent',
-    tone: 'warning',
-    title: `${subject(devices.silent, 'device', 'has', 'have')} fallen silent`,
-    cause: cause(silent, devices.silent, 'uplinks are overdue. Check battery and coverage.'),
-    remedy: ['See silent devices', link(['devices'], { state: 'SILENT' })],
-  };
-  const low: Problem = {
-    key: 'battery',
-    tone: 'warning',
-    title: `${subject(battery.low, 'device', 'has', 'have')} a low battery`,
-    cause: cause(lowBattery, battery.low, 'less than 20 % is left.'),
-    remedy: ['See low batteries', link(['devices'], { battery: 'LOW' })],
-  };
-  const keyless: Problem = {
-    key: 'keys',
-    tone: 'warning',
-    title: `${subject(devices.noKeys, 'device', 'has', 'have')} no keys`,
-    cause: 'Without an AppKey or a session, the server can accept no frame of a device.',
-    remedy: ['See devices without keys', link(['devices'], { state: 'NO_KEYS' })],
-  };
-  const counts = [devices.silent, battery.low, devices.noKeys];
-  return [overdue, low, keyless].filter((_, index) => counts[index]);
+  if (devices.length === 0) return [];
+  const title = `${count(devices.length, 'device')} could not join`;
+  const cause = 'The server has refused the last join-request.';
+  const list = <RefusedJoins devices={devices} />;
+  return [{ key: 'refused joins', tone: 'info', title, cause, list }];
 }
 
-function failedDownlinks(minutes: readonly Schema<'TrafficMinute'>[]): Problem[] {
-  const failed = minutes.slice(-RECENT_MINUTES).reduce((sum, one) => sum + one.failedDownlinks, 0);
-  const problem: Problem = {
-    key: 'downlinks',
-    tone: 'warning',
-    title: `${subject(failed, 'downlink', 'was', 'were')} not sent`,
-    cause: `In the last ${RECENT_MINUTES} minutes, gateways were out of reach or refused to send.`,
-    remedy: ['See the frames', link(['frames'], { problems: true })],
-  };
-  return failed > 0 ? [problem] : [];
-}
-
-function drops(dropped: readonly Schema<'DropInfo'>[]): Problem[] {
-  const since = serverNow() - RECENT_MINUTES * 60_000;
-  return dropped
-    .filter(({ lastAt }) => Date.parse(lastAt ?? '') > since)
-    .map((one) => ({
-      key: one.reason,
-      tone: 'warning',
-      title: `This node has dropped ${one.description}`,
-      cause: (
-        <>
-          {number(one.count)} since its start, the last <Ago time={one.lastAt} />
-          {one.subject && [' (', <Name key="subject" value={one.subject} />, ')']}.{' '}
-          {sentence(one.advice.replaceAll('`', ''))}
-        </>
-      ),
-    }));
-}
-
-/** An alert that is acknowledged is a problem all the same: its readings are still missing. */
-function deliveryProblems({ result, totalCount }: Schema<'AlertList'>): Problem[] {
-  const problems = result.map(
-    (alert): Problem => ({
-      key: alert.id,
-      tone: alert.severity === 'critical' ? 'bad' : 'warning',
-      title: alert.title,
-      cause: <Name value={sentence(alert.detail.replaceAll('`', ''))} />,
-      remedy: ['See the details', placeOf(alert) ?? link(['alerts'])],
+/** What keeps no reading from its target, and so raises no alert. */
+export function findNotes(network: Network): Problem[] {
+  const { cluster, heard } = network;
+  const ofCluster = (cluster.data ? notesOf(cluster.data) : []).map(
+    ({ key, title, text, href }): Problem => ({
+      key,
+      tone: 'info',
+      title,
+      cause: text,
+      action: linkButton(href === link(['cluster']) ? 'See the cluster' : 'See the node', href),
     }),
   );
-  const rest: Problem = {
-    key: 'more alerts',
-    tone: 'warning',
-    title: `${subject(totalCount - result.length, 'more alert', 'is', 'are')} open`,
-    cause: 'Readings do not reach a target, or their values are out of range.',
-    remedy: ['See the alerts', link(['alerts'])],
-  };
-  return totalCount > result.length ? [...problems, rest] : problems;
-}
-
-/** The worst first. */
-export function findProblems(network: Network): Problem[] {
-  const { summary, gateways, cluster, heard, traffic, node, alerts } = network;
-  const problems = [
-    ...clusterProblems(cluster.data),
-    ...(alerts.data ? deliveryProblems(alerts.data) : []),
-    ...silentGateways(gateways.data?.result ?? [], 'OFFLINE'),
-    ...unknownGateways(network.unknownGateways.data?.result ?? []),
-    ...refusedJoins(heard.data?.refusedJoins ?? []),
+  return [
+    ...ofCluster,
+    ...refusedJoins(network),
     ...unknownDevices(heard.data?.joinRequests ?? []),
-    ...silentGateways(gateways.data?.result ?? [], 'NEVER_SEEN'),
-    ...failedDownlinks(traffic.data?.minutes ?? []),
-    ...(summary.data ? deviceProblems(summary.data, network) : []),
-    ...drops(node.data?.dropped ?? []),
   ];
-  return ['bad', 'warning', 'info'].flatMap((tone) => problems.filter((one) => one.tone === tone));
 }

@@ -35,12 +35,9 @@ function useTraffic(): QueryState<Schema<'Traffic'>> {
   return useQuery(read, [query], { everyMs: LIVE_MS });
 }
 
-/** The alerts that keep readings or their values from a target, and those about values. No other read shows these. */
-function useDeliveryAlerts(): QueryState<Schema<'AlertList'>> {
-  const kinds =
-    'frames_dropped,codec_failing,integration_behind,integration_set_aside,value_out_of_range,gateway_airtime';
-  const query = { kinds, limit: ROWS_MAX, tenantId: tenantId.value };
-  const read = (signal: AbortSignal) => api.GET('/api/v1/alerts', { params: { query }, signal });
+export function useProblems(): QueryState<Schema<'ProblemList'>> {
+  const query = { tenantId: tenantId.value };
+  const read = (signal: AbortSignal) => api.GET('/api/v1/problems', { params: { query }, signal });
   return useQuery(read, [query], { everyMs: LIVE_MS });
 }
 
@@ -51,12 +48,10 @@ export function useCluster(): QueryState<Schema<'ClusterMembers'>> {
   });
 }
 
-/** Each such list visits all devices, so it is read only if the summary has counted some. */
-function useDevices(
-  filter: { state?: 'SILENT'; battery?: 'LOW'; orderBy: string; orderByDesc?: boolean },
-  counted: number | undefined,
-): QueryState<Devices> {
-  const query = { ...filter, limit: ROWS_MAX, tenantId: tenantId.value };
+/** The list visits all devices, so it is read only if the summary has counted some. */
+function useSilentDevices(counted: number | undefined): QueryState<Devices> {
+  const order = { orderBy: 'LAST_SEEN_AT', orderByDesc: true };
+  const query = { state: 'SILENT', ...order, limit: ROWS_MAX, tenantId: tenantId.value };
   return useQuery(
     (signal) => api.GET('/api/v1/devices', { params: { query }, signal }),
     [query, counted],
@@ -65,21 +60,15 @@ function useDevices(
 }
 
 export function useNetwork(summary: QueryState<Summary>) {
-  const { devices, battery } = summary.data ?? {};
-  const newestFirst = { orderBy: 'LAST_SEEN_AT', orderByDesc: true };
   return {
     summary,
+    problems: useProblems(),
     gateways: useGateways(),
     unknownGateways: useUnknownGateways(),
     heard: useHeardDevices(),
     cluster: useCluster(),
-    node: useQuery((signal) => api.GET('/api/v1/node', { signal }), [], {
-      isEnabled: isAdmin.value,
-    }),
     traffic: useTraffic(),
-    alerts: useDeliveryAlerts(),
-    silent: useDevices({ state: 'SILENT', ...newestFirst }, devices?.silent),
-    lowBattery: useDevices({ battery: 'LOW', orderBy: 'BATTERY' }, battery?.low),
+    silent: useSilentDevices(summary.data?.devices.silent),
   };
 }
 

@@ -1,19 +1,24 @@
-// What the guide shows in its steps for the gateway and for the first reading.
+// What the guide shows in its steps for the region, the gateway and the first reading.
 import { LoaderCircle } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
-import type { Schema } from '../api/client.ts';
+import { useState } from 'preact/hooks';
+import { api, call, type Schema } from '../api/client.ts';
+import { regionOptions } from '../app/regions.ts';
 import { link } from '../app/router.ts';
-import { may } from '../app/session.ts';
+import { isAdmin, may } from '../app/session.ts';
 import { Arrival } from '../devices/add/Arrival.tsx';
 import { AddGatewayForm } from '../gateways/AddGateway.tsx';
+import { Connect } from '../gateways/Connect.tsx';
 import { ForwarderSettings } from '../gateways/ForwarderSettings.tsx';
 import { useUnknownGateways } from '../gateways/queries.ts';
 import { GatewayLink, type ListedGateway } from '../gateways/state.tsx';
 import { UnknownGateways } from '../gateways/UnknownGateways.tsx';
-import { Button } from '../ui/index.ts';
+import { tern } from '../text/command.ts';
+import { Button, Form, SelectField } from '../ui/index.ts';
 import { unknownDevices } from './findings.tsx';
 import { ProblemList } from './Problems.tsx';
 import { GUIDE_MS, useHeardDevices } from './queries.ts';
+import { SimulationOffer } from './SimulatedDevice.tsx';
 
 export function Waiting({ children }: { children: ComponentChildren }) {
   return (
@@ -21,6 +26,39 @@ export function Waiting({ children }: { children: ComponentChildren }) {
       <LoaderCircle size={16} class="spin" aria-hidden="true" />
       <span>{children}</span>
     </p>
+  );
+}
+
+export function RegionStep({ region: stored }: { region: string }) {
+  const [region, setRegion] = useState(stored);
+  if (!isAdmin.value) return <p class="muted">Each device profile can have its own region.</p>;
+  return (
+    <Form
+      submit="Save region"
+      command={tern('cluster set', [], { region: region || 'REGION' })}
+      isDisabled={region === '' || region === stored}
+      onSubmit={() => call(api.PUT('/api/v1/cluster/settings', { body: { region } }))}
+    >
+      <SelectField
+        label="Region"
+        name="region"
+        hint="Europe uses EU868, North America US915, and Australia AU915. A gateway’s label names it."
+        options={[['', 'Choose…'], ...regionOptions()]}
+        value={region}
+        onChange={setRegion}
+      />
+    </Form>
+  );
+}
+
+/** These gateways have a connection, which needs their registration first. */
+function OtherProtocols({ gateway }: { gateway: ListedGateway }) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>Settings for a Basics Station or an MQTT Forwarder</summary>
+      <div class="stack">{isOpen && <Connect gateway={gateway} />}</div>
+    </details>
   );
 }
 
@@ -52,10 +90,12 @@ export function GatewayStep({ gateway }: { gateway: ListedGateway | undefined })
       )}
       {!gateway && (
         <details>
-          <summary>Or register it by its EUI</summary>
+          <summary>Or register it by its EUI, as a Basics Station or MQTT Forwarder needs</summary>
           <AddGatewayForm isBrief />
         </details>
       )}
+      {gateway && <OtherProtocols gateway={gateway} />}
+      {gateway?.state !== 'ONLINE' && isAdmin.value && <SimulationOffer />}
     </>
   );
 }

@@ -70,7 +70,8 @@ const UTC_TIME = /(?<= (?:since|until|at) )\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d
 
 /** The server's messages begin in lower case, have no full stop, and tell the time in UTC. */
 export function sentence(message: string): string {
-  const text = message.replace(UTC_TIME, (time) => (Date.parse(time) ? dateAndTime(time) : time));
+  const plain = message.replace(/ \(os error \d+\)/g, '');
+  const text = plain.replace(UTC_TIME, (time) => (Date.parse(time) ? dateAndTime(time) : time));
   const isName = /^[a-z][a-z\d]*[A-Z.:@_]/.test(text);
   const start = isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
   return leftToRight(/[.!?]$/.test(start) ? start : `${start}.`);

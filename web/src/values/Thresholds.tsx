@@ -113,7 +113,11 @@ function DeleteDialog({ id, threshold, onClose }: DialogProps & { threshold: Thr
     <ConfirmDialog
       title="Delete the threshold?"
       confirm="Delete threshold"
-      command={tern('threshold delete', [id, threshold.key], { device: threshold.devEui })}
+      command={tern('threshold delete', [id, threshold.key], {
+        device: threshold.devEui,
+        above: threshold.above,
+        below: threshold.below,
+      })}
       onConfirm={remove}
       onClose={onClose}
     >

@@ -49,6 +49,8 @@ export class TernNode {
   readonly data = join(this.folder, 'data');
   /** A change holds from the next start. */
   readonly settings: Record<string, string>;
+  /** More variables for the next start. */
+  readonly environment: Record<string, string> = {};
   /** What the process has printed. */
   log = '';
   private child: ChildProcess | undefined;
@@ -108,7 +110,7 @@ export class TernNode {
   spawn(): void {
     if (this.isRunning) return;
     const sets = Object.entries(this.settings).flatMap((pair) => ['--set', pair.join('=')]);
-    const options = { cwd: this.folder, env: plainEnvironment() };
+    const options = { cwd: this.folder, env: { ...plainEnvironment(), ...this.environment } };
     this.child = spawn(BINARY, ['serve', '--until-stdin-ends', ...sets], options);
     this.child.stderr?.setEncoding('utf8').on('data', (part: string) => {
       this.log += part;

@@ -89,8 +89,9 @@ export class World {
   }
 
   /** Starts a new server, `n4` and so on: empty, alone, and with the cookie of the cluster. */
-  async spare(settings: Settings = {}): Promise<TernNode> {
+  async spare(settings: Settings = {}, environment: Settings = {}): Promise<TernNode> {
     const node = await TernNode.prepare(`n${4 + this.spares.length}`, settings);
+    Object.assign(node.environment, environment);
     this.spares.push(node);
     await node.start();
     return node;
