@@ -15,7 +15,7 @@ pub fn run(bytes: &[u8]) {
         assert_eq!(decode(bytes), Ok(Output::Object(object)));
     }
     let url = String::from_utf8_lossy(bytes).into_owned();
-    assert!(codec::numbers(&url).iter().all(|(_, number)| number.is_finite()));
+    assert!(codec::numbers(&url, &[]).iter().all(|(_, number)| number.is_finite()));
     assert!(secrets::basic_login(&url).is_none_or(|(name, _)| !name.contains(':')));
     for kind in [Kind::InfluxDb, Kind::PostgreSql, Kind::Mqtt, Kind::Kafka] {
         let target = Target { kind, url: url.clone(), ..Target::default() };

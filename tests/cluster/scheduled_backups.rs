@@ -54,10 +54,12 @@ fn each_node_keeps_its_newest_backups_and_tells_of_a_failure() {
     eventually("the oldest goes", SOON, || (!written[0].exists()).then_some(()));
     assert!(written[1].exists() && foreign.exists());
 
+    let newest = scratch.path().join("newest.bak");
+    fs::copy(&written[2], &newest).unwrap();
     drop((first, second));
     let mut new = prepared(3);
     new.use_clock(&clock);
-    new.ok(&["restore", written[2].to_str().unwrap(), "--passphrase-file", phrase]);
+    new.ok(&["restore", newest.to_str().unwrap(), "--passphrase-file", phrase]);
     new.start_again();
     assert_eq!(new.json(&["device", "list"])["totalCount"], 3);
     assert_eq!(new.json(&["backup", "schedule"])["schedule"]["keep"], 2);

@@ -30,7 +30,7 @@ fn a_freezer_that_stays_too_warm_is_one_alert_also_while_it_flaps() {
     await_alert(&node, "value_out_of_range", true);
     let open = || node.json(&["alert", "list", "--kinds", "value_out_of_range"])["result"].take();
     let first = open();
-    assert_eq!(first[0]["detail"], "Freezer is -12.5 °C, above -15 °C.");
+    assert_eq!(first[0]["detail"], "The value “Freezer” is -12.5 °C, above -15 °C.");
     let report = String::from_utf8(node.run(&["doctor"]).stdout).unwrap();
     assert!(report.contains(first[0]["title"].as_str().unwrap()), "{report}");
 
@@ -51,6 +51,34 @@ fn a_freezer_that_stays_too_warm_is_one_alert_also_while_it_flaps() {
     assert_eq!(open(), first);
     duration(1);
     await_alert(&node, "value_out_of_range", false);
+}
+
+#[test]
+fn an_alert_names_the_values_that_are_wrong_now() {
+    let node = single();
+    set_codec(&node, "return { data: [, { t: 1, h: 90 }, { t: 40, h: 1 }][bytes[3]] };");
+    node.ok(&["threshold", "add", "load", "t", "--above", "28", "--for", "0s"]);
+    node.ok(&["threshold", "add", "load", "h", "--above", "80", "--for", "0s"]);
+    for (f_cnt, detail) in [(1, "“h” is 90, above 80."), (2, "“t” is 40, above 28.")] {
+        send(&node, 1, f_cnt);
+        eventually(detail, SOON, || {
+            let open = node.json(&["alert", "list", "--kinds", "value_out_of_range"]);
+            (open["result"][0]["detail"] == format!("The value {detail}")).then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_measurement_is_graphed_among_500_keys() {
+    let node = single();
+    let many = "for (let n = 0; n < 500; n++) data['k' + n] = n;";
+    set_codec(&node, &format!("const data = {{ z: 7 }}; {many} return {{ data }};"));
+    node.ok(&["profile", "measurement", "load", "z", "--unit", "l"]);
+    send(&node, 1, 1);
+    let path = format!("/api/v1/history/frames?limit=9&devEui={}", traffic::dev_eui(0));
+    eventually("the history has it", SOON, || {
+        node.call("GET", &path, "").1.to_string().contains("\"7 l\"").then_some(())
+    });
 }
 
 #[test]

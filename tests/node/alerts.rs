@@ -2,7 +2,7 @@
 
 use api::wire::{HistoryReport, MemberAlert, MemberDetails, MemberInfo, MemberReport};
 use clock::Duration;
-use node::alerts::{Audience, Findings, Notification, Outbox, Rules, Settings, View};
+use node::alerts::{Audience, Findings, Notification, Outbox, Rules, Sent, Settings, View};
 use store::alerts::{ALERT_CHANGES_MAX, ALERT_STEPS_MAX, AlertChannel, AlertStep};
 use store::{Command, Put};
 use tests::loopback::{Abp, GATEWAY, Loopback};
@@ -78,7 +78,11 @@ impl Site {
             }
             let view = self.view();
             if let Some(batch) = self.outbox.poll_batch(&view) {
-                self.outbox.handle_result(&view, &batch, self.answer.clone());
+                self.outbox.handle_result(
+                    &view,
+                    &batch,
+                    self.answer.clone().map(|()| Sent::default()),
+                );
                 self.sent.extend(self.answer.is_ok().then_some(batch.notification));
             }
             if let Some(command) = self.outbox.poll_record(&view) {

@@ -50,9 +50,9 @@ test('copies and factor are changed or refused, and the web hook is tested', asy
   await button(page, 'Send a test').click();
   await page
     .getByRole('alert')
-    .filter({ hasText: /Web hook: the test has failed.*500/ })
+    .filter({ hasText: /Webhook: the test has failed.*500/ })
     .waitFor();
   await button(page, 'Send a test').click();
-  await page.getByText('Web hook: the test was sent').waitFor();
+  await page.getByText('Webhook: the test was sent').waitFor();
   hook.close();
 });

@@ -6,6 +6,8 @@ import { button } from './shown.ts';
 import { assertAccessible, testAlone } from './support/index.ts';
 import { Terminal } from './support/terminal.ts';
 
+/** The folder for the manual's picture, if one is wanted. */
+const PICTURES = process.env.WEB_TEST_PICTURES;
 const OUTAGE_MS = 60_000;
 
 testAlone('the buttons of the demo kill a node and cut its links', async (world) => {
@@ -28,6 +30,7 @@ testAlone('the buttons of the demo kill a node and cut its links', async (world)
     await counts.filter({ hasText: /^Posted to the webhook[1-9]/ }).waitFor();
     await counts.filter({ hasText: /^Lost0$/ }).waitFor();
     await assertAccessible(page);
+    if (PICTURES) await page.screenshot({ path: join(PICTURES, 'demo.png') });
     await page.close();
     await demo.interrupt();
     await demo.shows(/lost 0$/m);

@@ -14,7 +14,7 @@ test('lorawan-server: the web admin adds a node, and removes it', async (world) 
   const [master, other] = [await world.spare(), await world.spare()];
   await (await world.site('old', other)).device();
   const page = await world.open('/cluster', { node: master });
-  await page.getByText('One node, which survives no failure').waitFor();
+  await page.getByText('This node runs alone, so nothing takes over if it fails').waitFor();
 
   await page.getByRole('button', { name: 'Add a node' }).click();
   await page.getByText('The data on that node is set aside').waitFor();
@@ -34,7 +34,7 @@ test('lorawan-server: the web admin adds a node, and removes it', async (world) 
   await page.getByRole('button', { name: 'Remove', exact: true }).click();
   await page.getByText(`The process of ${other.name} ends.`).waitFor();
   await page.getByRole('button', { name: 'Remove the node' }).click();
-  await page.getByText('One node, which survives no failure').waitFor();
+  await page.getByText('This node runs alone, so nothing takes over if it fails').waitFor();
   await until('the removed node has ended', async () => !other.isRunning);
   assert.ok(hasSetAside(other, 'removed'));
 });

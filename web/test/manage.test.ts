@@ -227,7 +227,7 @@ test.firstTier(
     });
 
     await page.bringToFront();
-    await page.getByRole('button', { name: 'Decode anew' }).click();
+    await page.getByRole('button', { name: 'Decode again' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Decode', exact: true }).click();
     await page.getByText(/0 changed, [1-9]\d* unchanged/).waitFor();
     await assertAccessible(page);

@@ -54,7 +54,7 @@ test.firstTier('an empty server leads from the first login to a reading by MQTT'
   await page.getByText('c0ffee').waitFor();
 
   await page.getByRole('button', { name: 'Go on without values' }).click();
-  await page.getByRole('button', { name: 'Make the account' }).click();
+  await page.getByRole('button', { name: 'Create account' }).click();
   const command = await page.getByText(/^mosquitto_sub /).innerText();
   const subscriber = promisify(execFile)('sh', ['-c', `exec ${command} -C 1 -W 60`]);
   await until('the subscriber is connected', async () => {
@@ -67,7 +67,7 @@ test.firstTier('an empty server leads from the first login to a reading by MQTT'
 
   await page.getByRole('button', { name: 'Go to the overview' }).click();
   await page.getByText('All is well').waitFor();
-  await page.getByText('One node, which survives no failure').waitFor();
+  await page.getByText('This node runs alone, so nothing takes over if it fails').waitFor();
   await assertAccessible(page);
   await again;
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Page } from 'playwright-core';
@@ -17,6 +17,7 @@ import {
   pushFrame,
   test,
   testAlone,
+  until,
   type World,
 } from './support/index.ts';
 import { uplink } from './support/uplink.ts';
@@ -24,39 +25,39 @@ import { startWebhook } from './support/webhook.ts';
 
 const WITHIN_MS = 60_000;
 const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
-  backup_failed: /^The backup on .* has failed$/,
-  battery_low: /^The battery of .* is low$/,
-  certificate: /^The certificate of .* is near its end$/,
-  clock: /^The clock of .* is wrong$/,
-  codec_failing: /^1 codec of .* keeps failing$/,
-  data_dropped: /^Messages were dropped$/,
-  device_silent: /^Device .* is silent$/,
-  device_without_keys: /^1 device of .* has no keys$/,
-  disk: /^The disk of .* is running full$/,
-  downlinks_failing: /^Downlinks of .* are not sent$/,
-  frames_dropped: /^Node .* has dropped frames$/,
-  gateway_airtime: /^Gateway .* is out of air time$/,
-  gateway_not_connected: /^1 gateway of .* has not connected$/,
-  gateway_silent: /^Gateway .* is silent$/,
-  gateway_unknown: /^1 gateway sends without being registered$/,
-  history_copies: /^The history has too few copies$/,
-  integration_behind: /^1 integration of .* cannot deliver$/,
-  integration_set_aside: /^1 integration of .* has set events aside$/,
-  joins_refused: /^The joins of .* are refused$/,
-  link_down: /^Node .* does not reach all others$/,
-  member_down: /^Node .* is unreachable$/,
-  no_majority: /^Node .* has no majority$/,
-  overloaded: /^Node .* is overloaded and drops frames$/,
-  value_out_of_range: /^A value of .* is out of range$/,
+  backup_failed: /The backup on .* has failed/,
+  battery_low: /The battery of .* is low/,
+  certificate: /The certificate of .* is near its end/,
+  clock: /The clock of .* is wrong/,
+  codec_failing: /1 codec of .* keeps failing/,
+  data_dropped: /Messages were dropped/,
+  device_silent: /Device .* is silent/,
+  device_without_keys: /1 device of .* has no keys/,
+  disk: /The disk of .* is running full/,
+  downlinks_failing: /Downlinks of .* are not sent/,
+  frames_dropped: /Node .* has dropped frames/,
+  gateway_airtime: /Gateway .* is out of air time/,
+  gateway_not_connected: /1 gateway of .* has not connected/,
+  gateway_silent: /Gateway .* is silent/,
+  gateway_unknown: /1 gateway sends without being registered/,
+  history_copies: /The history has too few copies/,
+  integration_behind: /1 integration of .* cannot deliver/,
+  integration_set_aside: /1 integration of .* has set events aside/,
+  joins_refused: /The joins of .* are refused/,
+  link_down: /Node .* does not reach all others/,
+  member_down: /Node .* is unreachable/,
+  no_majority: /Node .* has no majority/,
+  overloaded: /Node .* is overloaded and drops frames/,
+  split_brain: /Node .* has found a second cluster/,
+  uplinks_refused: /The uplinks of .* are refused/,
+  value_out_of_range: /A value of .* is out of range/,
 };
 
 const run = promisify(execFile);
 
 /** Call it when the problem has just been caused. */
 async function appears(page: Page, kind: keyof typeof TITLES): Promise<void> {
-  const title = page.getByRole('heading', {
-    name: new RegExp(`\\W?${TITLES[kind].source.slice(1, -1)}`),
-  });
+  const title = page.getByRole('heading', { name: TITLES[kind] });
   const row = page.locator('li.problem').filter({ has: title }).first();
   await row.waitFor({ timeout: WITHIN_MS });
   await row.locator('a.button, button').first().waitFor();
@@ -78,10 +79,10 @@ function frameOf({ session }: Device, fCnt: number, isConfirmed = false, battery
 
 test('no kind of alert lacks a case here', async () => {
   const { components } = JSON.parse(readFileSync(join(WEB, '../docs/openapi.json'), 'utf8'));
-  const kinds = JSON.stringify(components.schemas.AlertKind).matchAll(/"const":"(\w+)"/g);
+  const kinds: string[] = components.schemas.AlertKind.enum;
   const source = readFileSync(join(WEB, 'test/problems.test.ts'), 'utf8');
   const caused = new Set([...source.matchAll(/appears\(page, '(\w+)'\)/g)].map((it) => it[1]));
-  assert.deepEqual([...caused].sort(), [...kinds].map((it) => it[1]).sort());
+  assert.deepEqual([...caused].sort(), kinds.sort());
 });
 
 test('the problems of gateways appear', async (world) => {
@@ -119,6 +120,7 @@ test('the problems of devices appear', async (world) => {
   const deviceProfileId = await site.profile({ name: 'hasty', uplinkInterval: 1 });
   const silent = await site.activeDevice({ deviceProfileId });
   const wrongKey = { ...(await site.device()), appKey: '00'.repeat(16) };
+  const rekeyed = await site.activeDevice();
   const radio = world.radio([[gateway, node]], [silent, wrongKey]);
   const { devEui } = newDevice();
   await site.post('/api/devices', {
@@ -127,13 +129,17 @@ test('the problems of devices appear', async (world) => {
   await pushFrame(node, gateway, frameOf(device, 1, false, 10));
   await radio.send(silent);
   const joinThrice = async () => {
-    for (const _ of [1, 2, 3]) await radio.join(wrongKey);
+    for (const fCnt of [1, 2, 3]) {
+      await pushFrame(node, gateway, `${frameOf(rekeyed, fCnt).slice(0, -8)}00000000`);
+      await radio.join(wrongKey);
+    }
   };
   await Promise.all([
     appears(page, 'device_without_keys'),
     appears(page, 'battery_low'),
     appears(page, 'device_silent'),
     appears(page, 'joins_refused'),
+    appears(page, 'uplinks_refused'),
     joinThrice(),
   ]);
 });
@@ -177,6 +183,24 @@ test('the problems between an uplink and its target appear', async (world) => {
   for (const { title } of result) assert.ok(report.includes(title), `${title}\n${report}`);
 });
 
+test('a webhook that is too slow appears, and so does one that is paused', async (world) => {
+  const { node, site, gateway, device, page } = await serve(world);
+  const { url } = await startWebhook(() => 200, 20_000);
+  await node.run(
+    'integration',
+    'add',
+    'slow',
+    '--application',
+    site.applicationId,
+    '--endpoint',
+    url,
+  );
+  for (const fCnt of [1, 2, 3, 4, 5]) await pushFrame(node, gateway, frameOf(device, fCnt));
+  await page.getByText('its target is too slow').waitFor({ timeout: WITHIN_MS });
+  await node.run('integration', 'pause', 'slow');
+  await page.getByText('because it is paused').waitFor({ timeout: WITHIN_MS });
+});
+
 test('a lost backlog, a failed backup and a full disk appear', async (world) => {
   const { node, gateway, device, page } = await serve(world, { 'backup.folder': '/dev/null/no' });
   for (const fCnt of [10_000, 20_000, 30_000]) {
@@ -212,6 +236,23 @@ test('a wrong clock, an old certificate and a lack of copies appear', async (wor
     appears(page, 'clock'),
     appears(page, 'certificate'),
   ]);
+});
+
+test('a restored copy whose original still runs appears', async (world) => {
+  const { node } = await serve(world);
+  const [file, phrase] = [join(node.folder, 'tern.bak'), join(node.folder, 'passphrase')];
+  await writeFile(phrase, 'correct horse battery', { mode: 0o600 });
+  await node.run('backup', file, '--passphrase-file', phrase);
+  const copy = await world.spare();
+  await copy.stop();
+  await rm(copy.data, { recursive: true });
+  await copy.run('restore', file, '--passphrase-file', phrase, '--even-if-parent-runs');
+  copy.spawn();
+  await until('the copy answers', () => copy.call('GET', '/api/v1/problems'));
+  const user = { email: 'admin', password: node.firstPassword };
+  const page = await world.open('/', { node: copy, user });
+  await appears(page, 'split_brain');
+  assert.equal(await page.getByText('has not connected').count(), 0);
 });
 
 testAlone('an overloaded node appears', async (world) => {

@@ -238,11 +238,15 @@ impl World for NodeWorld {
         })
     }
 
-    async fn notify(&self, _: AlertChannel, notification: &Notification) -> Result<(), String> {
+    async fn notify(
+        &self,
+        _: AlertChannel,
+        notification: &Notification,
+    ) -> Result<alerts::Sent, String> {
         if let Some(onlooker) = &self.onlooker {
             onlooker.notified(notification);
         }
-        Ok(())
+        Ok(alerts::Sent::default())
     }
 
     fn integration_connector(&self) -> Option<Arc<dyn Connector>> {

@@ -2,6 +2,8 @@
 
 use core::cmp::Ordering;
 
+const EUI_DIGITS: usize = 16;
+
 /// A name that sorts without regard to case, and by the value of the numbers in it. Names that
 /// differ only in case or in leading zeros sort by their bytes, so no two names are equal.
 #[derive(Clone, Copy, Debug)]
@@ -28,13 +30,20 @@ impl<T: AsRef<str>> PartialEq for Natural<T> {
 
 impl<T: AsRef<str>> Eq for Natural<T> {}
 
-/// Yields each letter in lower case, and each number as `'0'` with the count and text of its digits.
+/// Yields each letter in lower case, and each number as `'0'` with the count and text of its
+/// digits. The digits of an EUI are letters, or `…120a` would come before `…1200`.
 fn parts(mut rest: &str) -> impl Iterator<Item = (char, usize, &str)> {
+    let (mut eui_left, mut is_in_word) = (0, false);
     core::iter::from_fn(move || {
         let first = rest.chars().next()?;
-        if !first.is_ascii_digit() {
-            rest = &rest[first.len_utf8()..];
-            return Some((first.to_lowercase().next().unwrap_or(first), 0, ""));
+        if !is_in_word {
+            let hex = rest.bytes().take_while(u8::is_ascii_hexdigit).count();
+            eui_left = if hex == EUI_DIGITS { hex } else { 0 };
+        }
+        is_in_word = first.is_alphanumeric();
+        if eui_left > 0 || !first.is_ascii_digit() {
+            (eui_left, rest) = (eui_left.saturating_sub(1), &rest[first.len_utf8()..]);
+            return Some((unaccented(first.to_lowercase().next().unwrap_or(first)), 0, ""));
         }
         let (number, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
         rest = after;
@@ -43,16 +52,33 @@ fn parts(mut rest: &str) -> impl Iterator<Item = (char, usize, &str)> {
     })
 }
 
+/// Knows the letters of Latin-1.
+const fn unaccented(letter: char) -> char {
+    match letter {
+        'à'..='æ' => 'a',
+        'ç' => 'c',
+        'è'..='ë' => 'e',
+        'ì'..='ï' => 'i',
+        'ñ' => 'n',
+        'ò'..='ö' | 'ø' => 'o',
+        'ß' => 's',
+        'ù'..='ü' => 'u',
+        'ý' | 'ÿ' => 'y',
+        _ => letter,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn numbers_count_by_value_and_case_only_between_equals() {
-        let sorted = ["", "9", "a", "B", "Room 02", "Room 2", "room 2", "room 10", "ärger", "Öl"];
+        let sorted = ["", "9", "a", "ärger", "B", "Öl", "Room 02", "Room 2", "room 2", "room 10"];
         let mut names = sorted;
         names.reverse();
         names.sort_by_key(|name| Natural(*name));
         assert_eq!(names, sorted);
+        assert!(Natural("eui-70b3d57ed0001209") < Natural("eui-70b3d57ed000120a"));
     }
 }

@@ -131,7 +131,6 @@ pub fn update(target: &Target, state: &State, record: &EventRecord) -> Update {
                 "serial_number": info.dev_eui.to_string(),
             },
             "origin": {"name": "Tern"},
-            "qos": 1,
             "components": components,
         })
         .to_string(),
@@ -156,6 +155,8 @@ fn components(
     let identified = |(name, mut component): (&String, Value)| {
         let platform = component["platform"].as_str().unwrap_or_default();
         let id = format!("{platform}_{}", escaped(name));
+        // A component does not inherit it from the device, and at QoS 0 no broker keeps a press.
+        component["qos"] = 1.into();
         component["unique_id"] = format!("tern_{dev_eui}_{id}").into();
         (id, component)
     };

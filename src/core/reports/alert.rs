@@ -61,6 +61,10 @@ pub enum AlertKind {
     LinkDown,
     /// A member's scheduled backup has failed.
     BackupFailed,
+    /// A restored or recovered node has found a node of the cluster that it was made from.
+    SplitBrain,
+    /// Three uplinks of a device in a row were refused.
+    UplinksRefused,
 }
 
 /// How urgent an alert is.
@@ -211,8 +215,8 @@ pub struct AlertChannels {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AlertChannel {
-    /// `mqtt`, `mail` or `hook`.
-    #[schemars(extend("enum" = ["mqtt", "mail", "hook"]))]
+    /// `mqtt`, `mail`, `hook`, or `tenants` for the mail to their own recipients, if there are any.
+    #[schemars(extend("enum" = ["mqtt", "mail", "hook", "tenants"]))]
     pub name: String,
     /// The topics, the recipients, or the hook's server; empty if the channel is not set up.
     pub target: String,
@@ -225,10 +229,11 @@ pub struct AlertChannel {
     pub error: String,
 }
 
-/// A registered device whose join-requests a node has refused.
+/// A registered device whose join-requests or uplinks a node has refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub struct RefusedJoins {
+#[schemars(rename = "RefusedJoins")]
+pub struct RefusedFrames {
     /// The DevEUI.
     pub dev_eui: String,
     /// Why the last one was refused.

@@ -6,7 +6,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::AlertSeverity;
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, crate::AlertKind); 24] = [
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 26] = [
     (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", crate::AlertKind::Disk),
@@ -39,6 +39,8 @@ pub const KINDS: [(AlertKind, &str, crate::AlertKind); 24] = [
     (AlertKind::DataDropped, "data_dropped", crate::AlertKind::DataDropped),
     (AlertKind::LinkDown, "link_down", crate::AlertKind::LinkDown),
     (AlertKind::BackupFailed, "backup_failed", crate::AlertKind::BackupFailed),
+    (AlertKind::SplitBrain, "split_brain", crate::AlertKind::SplitBrain),
+    (AlertKind::UplinksRefused, "uplinks_refused", crate::AlertKind::UplinksRefused),
 ];
 
 /// Returns the name of a kind, like `gateway_silent`.
@@ -59,6 +61,7 @@ pub const fn is_critical(kind: AlertKind) -> bool {
     matches!(
         kind,
         AlertKind::NoMajority
+            | AlertKind::SplitBrain
             | AlertKind::MemberDown
             | AlertKind::Disk
             | AlertKind::GatewaySilent
@@ -140,6 +143,7 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::DownlinksFailing, _) => format!("Downlinks of {name} are not sent"),
         (AlertKind::DataDropped, _) => "Messages were dropped".to_owned(),
         (AlertKind::LinkDown, _) => format!("Node {name} does not reach all others"),
+        (AlertKind::SplitBrain, _) => format!("Node {name} has found a second cluster"),
         (AlertKind::BackupFailed, _) => format!("The backup on {name} has failed"),
         (AlertKind::GatewaySilent, false) => format!("Gateway {name} is silent"),
         (AlertKind::GatewayAirtime, false) => format!("Gateway {name} is out of air time"),
@@ -154,6 +158,8 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::BatteryLow, true) => {
             some("device", ["has a low battery", "have a low battery"])
         }
+        (AlertKind::UplinksRefused, false) => format!("The uplinks of {name} are refused"),
+        (AlertKind::UplinksRefused, true) => some("device", ["is refused", "are refused"]),
         (AlertKind::JoinsRefused, true) => some("device", ["cannot join"; 2]),
         (AlertKind::ValueOutOfRange, false) => format!("A value of {name} is out of range"),
         (AlertKind::ValueOutOfRange, true) => {

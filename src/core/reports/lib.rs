@@ -28,7 +28,7 @@ mod upgrade;
 
 pub use self::alert::{
     Acknowledgement, Alert, AlertChannel, AlertChannels, AlertKind, AlertList, AlertReceipt,
-    AlertRecipients, AlertSeverity, AlertSubject, FailingDownlinks, ProblemList, RefusedJoins,
+    AlertRecipients, AlertSeverity, AlertSubject, FailingDownlinks, ProblemList, RefusedFrames,
 };
 pub use self::backup::BackupStatus;
 pub use self::cluster::{

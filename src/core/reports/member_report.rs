@@ -137,7 +137,9 @@ pub struct MemberReport {
     /// The member's part of the history, or null if it keeps none.
     pub history: Option<HistoryReport>,
     /// The devices whose last three join-requests the member has refused; at most 256.
-    pub refused_joins: Vec<super::RefusedJoins>,
+    pub refused_joins: Vec<super::RefusedFrames>,
+    /// The same for uplinks.
+    pub refused_uplinks: Vec<super::RefusedFrames>,
     /// EUIs of the unregistered gateways that have sent to it in the last two minutes; at most 16.
     pub unknown_gateways: Vec<String>,
     /// The tenants whose downlinks it often fails to send; at most 256.

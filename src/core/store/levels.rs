@@ -198,7 +198,7 @@ features! {
         SavedDownlinks: "downlinks that are saved in a device profile",
         /// An older node would publish plain events to such a target.
         HomeAssistant: "discovery by Home Assistant",
-        /// The kinds of alert from `GatewayUnknown` to `BackupFailed`.
+        /// The kinds of alert from `GatewayUnknown` to `UplinksRefused`.
         SetupAlerts: "alerts about unknown gateways, missing keys, failing downlinks and links",
         /// [`crate::alert_recipients`].
         TenantRecipients: "e-mail recipients of a tenant's alerts",

@@ -177,9 +177,10 @@ impl Supervisor {
         loop {
             let disk = prepared.disk().clone();
             *self.reason.lock().unwrap_or_else(PoisonError::into_inner) = prepared.reason();
+            let process = Some(Arc::clone(&self.process));
             let begun = tokio::select! {
                 biased;
-                begun = start::begin(&self.settings, prepared, Some(Arc::clone(&self.process))) => begun,
+                begun = start::begin(&self.settings, prepared, process) => begun,
                 never = log_waiting(&self.settings.cluster) => match never {},
             };
             let ended = match begun {

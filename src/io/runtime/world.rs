@@ -427,7 +427,7 @@ impl World for RealWorld {
         &self,
         channel: store::alerts::AlertChannel,
         notification: &host::alerts::Notification,
-    ) -> Result<(), String> {
+    ) -> Result<host::alerts::Sent, String> {
         self.alerts.as_ref().ok_or("alerts are switched off")?.send(channel, notification).await
     }
 

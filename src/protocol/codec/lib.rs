@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-pub use values::{PATH_BYTES_MAX, Scalar, numbers, values};
+pub use values::{NUMBERS_MAX, PATH_BYTES_MAX, Scalar, numbers, values};
 
 /// Maximum length of a script in bytes. The longest known one has 101 kB.
 pub const SCRIPT_BYTES_MAX: usize = 256 << 10;

@@ -1,9 +1,11 @@
 //! The single values of a decoded object by their paths, for graphs and lists.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 /// Maximum number of values that the history keeps of one uplink.
-const NUMBERS_MAX: usize = 32;
+pub const NUMBERS_MAX: usize = 32;
 /// Maximum length of a path in bytes.
 pub const PATH_BYTES_MAX: usize = 64;
 /// A longer text is cut.
@@ -28,11 +30,18 @@ pub fn values(json: &str) -> Vec<(String, Scalar)> {
     found
 }
 
-/// Returns the first numbers among the [`values`].
+/// Returns the first numbers among the [`values`], those with a `preferred` path before all others.
+/// If `a.b` and `a_b` both exist, only the first counts.
 #[must_use]
-pub fn numbers(json: &str) -> Vec<(String, f64)> {
-    let all = values(json).into_iter().filter_map(|(path, one)| Some((path, one.number?)));
-    all.take(NUMBERS_MAX).collect()
+pub fn numbers(json: &str, preferred: &[String]) -> Vec<(String, f64)> {
+    let mut seen = BTreeSet::new();
+    let all = values(json).into_iter().filter(|(path, _)| seen.insert(path.clone()));
+    let mut all: Vec<_> = all.filter_map(|(path, one)| Some((path, one.number?))).collect();
+    if all.len() > NUMBERS_MAX {
+        all.sort_by_cached_key(|(path, _)| !preferred.contains(path));
+        all.truncate(NUMBERS_MAX);
+    }
+    all
 }
 
 fn collect(value: &Value, path: &str, found: &mut Vec<(String, Scalar)>) {
@@ -81,18 +90,23 @@ mod tests {
     fn numbers_switches_and_decimal_texts_are_found_by_their_path() {
         let json = r#"{"a": {"b": [1, null, -2.5]}, "id": "0012", "on": true, "t": "21.50"}"#;
         let expected = [("a_b_0", 1.0), ("a_b_2", -2.5), ("on", 1.0), ("t", 21.5)];
-        assert_eq!(numbers(json), expected.map(|(path, number)| (path.to_owned(), number)));
+        assert_eq!(numbers(json, &[]), expected.map(|(path, number)| (path.to_owned(), number)));
     }
 
     #[test]
     fn a_text_counts_also_when_its_number_happens_to_be_whole() {
-        assert_eq!(numbers(r#"{"imei": "356938035643809", "t": "-2"}"#), [("t".to_owned(), -2.0)]);
+        assert_eq!(
+            numbers(r#"{"imei": "356938035643809", "t": "-2"}"#, &[]),
+            [("t".to_owned(), -2.0)]
+        );
     }
 
     #[test]
     fn long_paths_and_further_numbers_are_left_out() {
         let json = serde_json::json!({"a".repeat(65): 1, "b": vec![0; 100]}).to_string();
-        let found = numbers(&json);
+        let found = numbers(&json, &[]);
         assert_eq!((found.len(), found[0].0.as_str()), (NUMBERS_MAX, "b_0"));
+        assert_eq!(numbers(&json, &["b_99".to_owned()])[0].0, "b_99");
+        assert_eq!(numbers(r#"{"a": {"b": 1}, "a_b": 2}"#, &[]), [("a_b".to_owned(), 1.0)]);
     }
 }

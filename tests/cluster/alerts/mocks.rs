@@ -17,6 +17,8 @@ use crate::api::tls::Files;
 
 pub(super) const USER: &str = "tern";
 pub(super) const PASSWORD: &str = "mail-s3cret";
+/// The mail server puts this address off until it has taken a mail.
+pub(super) const GREYLISTED: &str = "grey@example.org";
 pub(super) const UNKNOWN: &str = "gone@example.org";
 pub(super) const HOOK_PATH: &str = "/services/hook-s3cret";
 
@@ -97,6 +99,9 @@ fn session(mut stream: BufReader<impl Read + Write>, inbox: &Inbox) -> io::Resul
             "QUIT" => "221 bye",
             _ if !is_logged_in => "530 log in first",
             "RCPT" if command.contains(UNKNOWN) => "550 no such user",
+            "RCPT" if command.contains(GREYLISTED) && inbox.mails.lock().unwrap().is_empty() => {
+                "450 try again later"
+            }
             "DATA" => {
                 stream.get_mut().write_all(b"354 go on\r\n")?;
                 let mut mail = String::new();

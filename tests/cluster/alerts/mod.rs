@@ -15,7 +15,7 @@ use tests::subscriber::Subscriber;
 use tests::traffic::{self, GATEWAY};
 use tests::{Tern, eventually};
 
-use self::mocks::{HOOK_PATH, Inbox, PASSWORD, UNKNOWN, USER};
+use self::mocks::{GREYLISTED, HOOK_PATH, Inbox, PASSWORD, UNKNOWN, USER};
 use super::{joined, prepared, refused, reproduce};
 use crate::api::tls::Files;
 
@@ -229,9 +229,8 @@ fn a_self_signed_mail_server_refuses_one_recipient_and_the_other_gets_the_mail()
     assert_eq!(inbox.mails.lock().unwrap().len(), 1);
 }
 
-#[test]
-fn the_recipients_of_a_tenant_get_its_alerts_and_no_others() {
-    reproduce("alerts::the_recipients_of_a_tenant");
+/// Starts a node whose mail server is only for tenants.
+fn mailing_tenants() -> (Arc<Inbox>, Files, Tern) {
     let (inbox, files, mut node) = (Arc::new(Inbox::default()), Files::new(), prepared(1));
     for (name, value) in [
         ("delay", "1s"),
@@ -244,6 +243,13 @@ fn the_recipients_of_a_tenant_get_its_alerts_and_no_others() {
         node.set(&format!("alerts.{name}"), value);
     }
     node.start_again();
+    (inbox, files, node)
+}
+
+#[test]
+fn the_recipients_of_a_tenant_get_its_alerts_and_no_others() {
+    reproduce("alerts::the_recipients_of_a_tenant");
+    let (inbox, _files, node) = mailing_tenants();
     let tenants = [("north", "0016c001ff10a201"), ("south", "0016c001ff10a202")];
     for (tenant, gateway) in tenants {
         node.ok(&["tenant", "add", tenant]);
@@ -260,4 +266,18 @@ fn the_recipients_of_a_tenant_get_its_alerts_and_no_others() {
     }
     node.ok(&["alert", "recipients", "north", "--test"]);
     assert_eq!(inbox.mails.lock().unwrap().len(), 3);
+}
+
+#[test]
+fn a_recipient_that_is_put_off_gets_the_mail_later_and_the_refusal_is_shown() {
+    reproduce("alerts::a_recipient_that_is_put_off");
+    let (inbox, _files, node) = mailing_tenants();
+    node.ok(&["alert", "recipients", "tern", "--set", GREYLISTED, "--set", "ops@example.org"]);
+    node.ok(&["gateway", "add", GATEWAY]);
+    eventually("the channels show the refusal", PATIENCE, || {
+        node.ok(&["alert", "channels"]).contains("try again later").then_some(())
+    });
+    eventually("a second copy", PATIENCE, || {
+        (told(&inbox, "gateway_not_connected", false).1 == 2).then_some(())
+    });
 }

@@ -24,7 +24,8 @@ type Channel = Schema<'AlertChannel'>;
 const WORDS: Record<Channel['name'], { label: string; setting: string }> = {
   mqtt: { label: 'MQTT', setting: 'alerts.enabled' },
   mail: { label: 'E-mail', setting: 'alerts.mail.*' },
-  hook: { label: 'Web hook', setting: 'alerts.hook.url' },
+  hook: { label: 'Webhook', setting: 'alerts.hook.url' },
+  tenants: { label: 'E-mail to tenants', setting: 'alerts.mail.tenants' },
 };
 
 function State({ channel: { target, error, waiting } }: { channel: Channel }) {

@@ -52,8 +52,15 @@ function RecipientsForm({ id, stored }: { id: string; stored: Schema<'AlertRecip
         onChange={setTyped}
       />
       {stored.error && (
-        <Notice tone="bad" title={`${count(stored.waiting, 'change waits', 'changes wait')}`}>
-          {sentence(stored.error)} Tern keeps trying.
+        <Notice
+          tone="bad"
+          title={
+            stored.waiting > 0
+              ? count(stored.waiting, 'change waits', 'changes wait')
+              : 'The last mail has not reached everybody'
+          }
+        >
+          {sentence(stored.error)} {stored.waiting > 0 && 'Tern keeps trying.'}
         </Notice>
       )}
       {test.error && (

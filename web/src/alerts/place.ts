@@ -17,6 +17,7 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
   integration_behind: link(['integrations']),
   integration_set_aside: link(['integrations']),
   codec_failing: link(['codecs']),
+  uplinks_refused: link(['frames'], { problems: true }),
   joins_refused: link(['frames'], { tab: 'past', kind: 'join', outcome: 'refused' }),
 };
 
@@ -29,6 +30,7 @@ const REMEDIES: Partial<Record<Alert['kind'], string>> = {
   integration_set_aside: 'See the events',
   codec_failing: 'Mend the codec',
   backup_failed: 'See the backups',
+  split_brain: 'See what to do',
   data_dropped: 'Run the doctor',
   history_copies: 'See the copies',
 };
@@ -52,10 +54,11 @@ export function placeOf({ kind, subject, subjectId, name }: Alert): string | und
     case 'gateway':
       return link(['gateways', subjectId]);
     case 'device':
-      return link(['devices', subjectId], { tab: kind === 'joins_refused' ? 'frames' : '' });
+      return link(['devices', subjectId], { tab: kind.endsWith('_refused') ? 'frames' : '' });
     case 'group':
       return GROUPS[kind];
     case 'node':
+      if (kind === 'split_brain' && isAdmin.value) return link(['cluster']);
       return isAdmin.value
         ? link(['cluster', kind === 'backup_failed' ? 'backups' : name])
         : undefined;

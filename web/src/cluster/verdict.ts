@@ -48,7 +48,7 @@ export function verdict(cluster: Cluster): Verdict {
   }
   if (cluster.members.length <= 1) {
     const text = 'With three nodes, the network goes on when one of them fails.';
-    return { tone: 'info', title: 'One node, which survives no failure', text };
+    return { tone: 'info', title: 'This node runs alone, so nothing takes over if it fails', text };
   }
   const text = `${votes} ${running === 1 ? 'is' : 'are'} running. ${rule}`;
   if (cluster.failureTolerance === 0) {

@@ -89,7 +89,7 @@ function Editable({ details }: Props) {
       )}
       {edit.stored.payloadCodecRuntime !== 'NONE' && (
         <Button icon={History} onClick={() => setRedecoding(true)}>
-          Decode anew
+          Decode again
         </Button>
       )}
     </>

@@ -25,6 +25,7 @@ import {
   toast,
 } from '../ui/index.ts';
 import { valuePanels } from '../values/panels.ts';
+import { DeviceProblems } from './DeviceProblems.tsx';
 import { Downlinks } from './Downlinks.tsx';
 import { EditDialog } from './EditDialog.tsx';
 import { EventList } from './EventList.tsx';
@@ -128,6 +129,7 @@ function Found({ details, isStale, onEvent }: Props) {
       actions={canChange && actions}
     >
       <Tabs tabs={tabs} />
+      {tab === '' && <DeviceProblems devEui={device.devEui} />}
       <Loaded query={{ data: details, error: undefined, isStale, isLoading: false }}>
         {() => (
           <>

@@ -21,7 +21,7 @@ type Kind = Integration['kind'];
 
 /** Each kind with its name, and the form of its URL. */
 const KINDS: Record<Kind, readonly [string, string]> = {
-  HTTP: ['Web hook', 'https://HOST/PATH'],
+  HTTP: ['Webhook', 'https://HOST/PATH'],
   INFLUX_DB: ['InfluxDB', 'http://HOST:8086/write?db=NAME'],
   THINGS_BOARD: ['ThingsBoard', 'https://HOST'],
   POSTGRESQL: ['PostgreSQL', 'postgres://USER:PASSWORD@HOST/DATABASE'],
@@ -178,12 +178,12 @@ function ConnectionFields({ bind }: { bind: Bind }) {
     <>
       <TextField
         label="Site"
-        hint="Nodes with this node.site deliver uplinks also without a majority."
+        hint="The nodes of this site keep delivering when they are cut off."
         {...bind('site')}
       />
       <NumberField
         label="Timeout in seconds"
-        hint="0 means 30 s."
+        hint="Leave it at 0 to wait 30 seconds."
         min={0}
         max={300}
         {...bind('timeoutSeconds')}

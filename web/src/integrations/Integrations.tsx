@@ -65,7 +65,7 @@ const COLUMNS: Column<Details>[] = [
 function NoneYet() {
   return (
     <Empty icon={Webhook} title="No integrations yet">
-      Deliver every event to a web hook, a database or a broker, also after an outage.
+      Deliver every event to a webhook, a database or a broker, also after an outage.
     </Empty>
   );
 }

@@ -84,8 +84,7 @@ export function DemoCard() {
         <Faults demo={demo} />
       ) : (
         <p class="muted small">
-          To kill a node or cut its links from here, run{' '}
-          <code>tern demo --nodes 3</code>.
+          To kill a node or cut its links from here, run <code>tern demo --nodes 3</code>.
         </p>
       )}
     </Card>

@@ -91,11 +91,11 @@ function Progress({ region, gateways, device, onLeave }: ProgressProps) {
     },
     {
       title: 'Connect a gateway',
-      note: online ? named(online.name, ' is connected.') : 'It hears the devices for this server.',
+      note: online ? named(online.name, ' is connected.') : 'It passes on what your devices send.',
       isDone: online !== undefined,
       // A tenant can also use the gateways of others.
       isPassed: online !== undefined || hasReading || !may('gateways'),
-      body: <GatewayStep gateway={online ?? gateways[0]} />,
+      body: <GatewayStep region={region} gateway={online ?? gateways[0]} />,
     },
     {
       title: 'Add a device',

@@ -47,7 +47,7 @@ export function MqttStep({ device, account, onMade }: Props) {
       </p>
       {may('devices', tenantId) ? (
         <Form
-          submit="Make the account"
+          submit="Create account"
           command={tern('mqtt-user add', [name], { application: applicationId })}
           onSubmit={make}
         >

@@ -3,7 +3,8 @@ import './overview.css';
 import { signal } from '@preact/signals';
 import { Plus } from 'lucide-preact';
 import { useLayoutEffect } from 'preact/hooks';
-import type { QueryState } from '../api/useQuery.ts';
+import { api } from '../api/client.ts';
+import { type QueryState, useQuery } from '../api/useQuery.ts';
 import { link, queryParam, setQuery } from '../app/router.ts';
 import { isAdmin, may } from '../app/session.ts';
 import { AddGatewayButton } from '../gateways/GatewayList.tsx';
@@ -62,7 +63,13 @@ export function Overview() {
   const isGuided = queryParam('guide') === 'true' && may('devices');
   const summary = useSummary(isGuided);
   const isUnused = summary.data !== undefined && isNew(summary.data);
-  const needsGuide = isUnused && !isGuided && !isSkipped.value && may('devices');
+  // A demo is new only until its devices have joined.
+  const demo = useQuery((signal) => api.GET('/api/v1/demo', { signal }), [], {
+    everyMs: Infinity,
+    isEnabled: isAdmin.value,
+  });
+  const mayBeDemo = isAdmin.value && !demo.error && (demo.data?.isRunning ?? true);
+  const needsGuide = isUnused && !mayBeDemo && !isGuided && !isSkipped.value && may('devices');
   // The address keeps the guide open after the first reading, for its last step.
   useLayoutEffect(() => {
     if (needsGuide) setQuery({ guide: true });
@@ -73,6 +80,7 @@ export function Overview() {
       isSkipped.value = true;
     }
     setQuery({ guide: undefined });
+    scrollTo(0, 0);
   };
   return isGuided ? <Guide onLeave={leave} /> : <Dashboard summary={summary} />;
 }

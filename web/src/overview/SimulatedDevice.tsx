@@ -7,19 +7,19 @@ import { isAdmin, tenantId, tenants } from '../app/session.ts';
 import { tern } from '../text/command.ts';
 import { Button, ConfirmDialog, Notice } from '../ui/index.ts';
 
-export function SimulationOffer() {
+export function SimulationOffer({ hasRegion }: { hasRegion: boolean }) {
   const [isOpen, setOpen] = useState(false);
   const tenant = tenantId.value ?? tenants.value[0]?.id ?? '';
   const start = () => call(api.POST('/api/v1/simulated-device', { body: { tenantId: tenant } }));
   const button = (
-    <Button icon={FlaskConical} onClick={() => setOpen(true)}>
+    <Button icon={FlaskConical} isDisabled={!hasRegion} onClick={() => setOpen(true)}>
       Simulate a device
     </Button>
   );
   return (
     <>
       <Notice title="No hardware at hand?" action={button}>
-        Tern can play a gateway and a thermometer.
+        Tern can play a gateway and a thermometer. {!hasRegion && 'Choose your region first.'}
       </Notice>
       {isOpen && (
         <ConfirmDialog

@@ -63,7 +63,13 @@ function OtherProtocols({ gateway }: { gateway: ListedGateway }) {
 }
 
 /** `gateway` is the one that is online, or else any that is registered. */
-export function GatewayStep({ gateway }: { gateway: ListedGateway | undefined }) {
+export function GatewayStep({
+  gateway,
+  region,
+}: {
+  gateway: ListedGateway | undefined;
+  region: string;
+}) {
   const unknown = useUnknownGateways(GUIDE_MS).data?.result ?? [];
   if (!gateway && !may('gateways')) {
     return <p class="muted">An administrator of your tenant can register a gateway for you.</p>;
@@ -90,12 +96,14 @@ export function GatewayStep({ gateway }: { gateway: ListedGateway | undefined })
       )}
       {!gateway && (
         <details>
-          <summary>Or register it by its EUI, as a Basics Station or MQTT Forwarder needs</summary>
+          <summary>For a Basics Station or an MQTT Forwarder, enter its EUI</summary>
           <AddGatewayForm isBrief />
         </details>
       )}
       {gateway && <OtherProtocols gateway={gateway} />}
-      {gateway?.state !== 'ONLINE' && isAdmin.value && <SimulationOffer />}
+      {gateway?.state !== 'ONLINE' && isAdmin.value && (
+        <SimulationOffer hasRegion={region !== ''} />
+      )}
     </>
   );
 }

@@ -2,6 +2,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
+import { setTimeout as delay } from 'node:timers/promises';
 
 export interface Posted {
   fCnt?: number;
@@ -9,10 +10,11 @@ export interface Posted {
 }
 
 /** `statusOf` decides the answer to each event. The server ends with the process. */
-export async function startWebhook(statusOf: (event: Posted) => number = () => 200) {
+export async function startWebhook(statusOf: (event: Posted) => number = () => 200, delayMs = 0) {
   const taken: Posted[] = [];
   const server = createServer(async (request, response) => {
     const event = (await json(request)) as Posted;
+    await delay(delayMs, undefined, { ref: false });
     const status = statusOf(event);
     if (status === 200) taken.push(event);
     response.writeHead(status, { connection: 'close' }).end();

@@ -12,12 +12,12 @@ use imbl::OrdMap;
 use lorawan::{DevEui, GatewayEui};
 use mac::AirtimeUse;
 use reports::device_activity::{Activity, battery_of};
-use reports::{BatteryState, DeviceState, MemberAlert, MemberDetails};
+use reports::{BatteryState, DeviceState, MemberAlert, MemberDetails, MemberReport, RefusedFrames};
 use store::alerts::{ALERTS_MAX, AlertKey, AlertKind, AlertSubject, Alerts};
 use store::model::Device;
 use store::{Id, State};
 
-use super::joins::JOINS_KEPT;
+use super::refusals::REFUSALS_KEPT;
 use super::rules::Finding;
 use super::{Findings, View, airtime, thresholds};
 
@@ -53,7 +53,7 @@ struct Bucket {
 pub(super) struct Search<'a> {
     fleet: &'a Fleet,
     pub(super) state: &'a State,
-    now: WallTime,
+    pub(super) now: WallTime,
     alerts: Alerts,
     findings: &'a mut Findings,
     buckets: BTreeMap<(Id, AlertKind), Bucket>,
@@ -96,7 +96,8 @@ impl Fleet {
         search.devices(own.is_none_or(|own| !own.alerts.contains(&MemberAlert::ClockSkew)));
         search.gateways();
         search.airtime();
-        search.joins(members);
+        search.refusals(members, AlertKind::JoinsRefused, |report| &report.refused_joins);
+        search.refusals(members, AlertKind::UplinksRefused, |report| &report.refused_uplinks);
         search.downlinks(members);
         search.integrations();
         search.set_aside();
@@ -169,8 +170,12 @@ impl Search<'_> {
         device.values.as_ref().and_then(|_| state.thresholds_of(device).next())?;
         let (tenant, kind) = (state.tenant_of(device.application_id), AlertKind::ValueOutOfRange);
         let key = AlertKey { tenant, kind, subject: AlertSubject::Device(device.dev_eui) };
-        let passed = thresholds::passed(state, device, self.now, self.alerts.get(&key).is_some())?;
-        self.add(key, &device.name, || thresholds::detail(state, device, passed));
+        let open = self.alerts.get(&key);
+        let passed = thresholds::passed(state, device, self.now, open)?;
+        if open.is_some() {
+            self.findings.values.insert(key, passed.clone());
+        }
+        self.add(key, &device.name, || passed.detail);
         Some(())
     }
 
@@ -246,20 +251,25 @@ impl Search<'_> {
         }
     }
 
-    fn joins(&mut self, members: &[MemberDetails]) {
+    fn refusals(
+        &mut self,
+        members: &[MemberDetails],
+        kind: AlertKind,
+        listed: fn(&MemberReport) -> &Vec<RefusedFrames>,
+    ) {
         let (state, now, alerts) = (self.state, self.now, self.alerts.clone());
         let reports = members.iter().filter_map(|member| member.report.as_ref());
-        let reported = reports.flat_map(|report| &report.refused_joins);
+        let reported = reports.flat_map(listed);
         let refused: BTreeMap<DevEui, &str> = reported
             .filter_map(|one| Some((one.dev_eui.parse().ok()?, one.reason.as_str())))
             .collect();
-        // The node that has refused the joins may have restarted.
-        for alert in alerts.open().filter(|alert| alert.key.kind == AlertKind::JoinsRefused) {
+        // The node that has refused the frames may have restarted.
+        for alert in alerts.open().filter(|alert| alert.key.kind == kind) {
             if let AlertSubject::Device(dev_eui) = alert.key.subject
                 && let Some(device) = state.device(dev_eui).filter(|one| !one.is_disabled)
                 && state.tenant_of(device.application_id) == alert.key.tenant
                 && device.last_seen_at < Some(alert.since)
-                && now.since(alert.since) < JOINS_KEPT
+                && now.since(alert.since) < REFUSALS_KEPT
             {
                 self.findings.uncertain.insert(alert.key);
             }
@@ -268,7 +278,7 @@ impl Search<'_> {
             let Some(device) = state.device(dev_eui).filter(|one| !one.is_disabled) else {
                 continue;
             };
-            let (tenant, kind) = (state.tenant_of(device.application_id), AlertKind::JoinsRefused);
+            let tenant = state.tenant_of(device.application_id);
             let key = AlertKey { tenant, kind, subject: AlertSubject::Device(dev_eui) };
             self.add(key, &device.name, || format!("The last one: {reason}."));
         }
@@ -297,6 +307,13 @@ impl Search<'_> {
             if let Some((failed, all)) = tenant.map(|id| sums.entry(id).or_default()) {
                 (*failed, *all) = (*failed + one.failed, *all + one.failed + one.sent);
             }
+        }
+        // A member that does not answer may be the one that fails to send.
+        if members.iter().any(|member| member.report.is_none()) {
+            let open = self.alerts.open().map(|alert| alert.key);
+            self.findings
+                .uncertain
+                .extend(open.filter(|it| it.kind == AlertKind::DownlinksFailing));
         }
         for (tenant, (failed, all)) in sums {
             self.add_to_group(AlertKind::DownlinksFailing, Some(tenant), || {

@@ -1,11 +1,14 @@
 //! Finds what keeps readings or their values from a target: integrations and codecs that fail.
 
+use clock::Duration;
 use planted_bugs::Bug;
 use store::alerts::AlertKind;
 use store::model::Device;
 
 use super::fleet::Search;
 
+/// An integration is behind if its oldest event has waited longer.
+const LAG_MAX: Duration = Duration::from_secs(30);
 /// A codec keeps failing if its devices together have so many recent failures.
 const CODEC_FAILURES_MIN: u32 = 3;
 
@@ -16,10 +19,14 @@ impl Search<'_> {
             let (name, error) = (&one.name, &one.progress.error);
             let detail = if state.will_drop_event(one.progress.next) {
                 format!("The event log will soon drop events that {name} has not delivered.")
-            } else if one.is_paused || error.is_empty() {
-                continue;
+            } else if one.is_paused {
+                format!("The events for {name} wait, because it is paused.")
+            } else if !error.is_empty() {
+                format!("The events for {name} wait, because the last try has failed: {error}.")
+            } else if one.progress.waiting_since.is_some_and(|at| self.now.since(at) > LAG_MAX) {
+                format!("The events for {name} arrive late, because its target is too slow.")
             } else {
-                format!("The events for {name} wait, because its last try has failed: {error}.")
+                continue;
             };
             let tenant = state.tenant_of(one.application_id);
             self.add_to_group(AlertKind::IntegrationBehind, tenant, || detail);

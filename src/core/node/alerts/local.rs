@@ -8,11 +8,11 @@ use imbl::OrdMap;
 use lorawan::{DevEui, GatewayEui};
 use reports::alert_text::{KINDS, channel_name, describe, topic_of};
 use reports::metrics::{catalog, number};
-use reports::{Metric, RefusedJoins, WatchLevel, WatchLine};
+use reports::{Metric, RefusedFrames, WatchLevel, WatchLine};
 use store::alerts::{AlertChannel, AlertStep, Alerts};
 use store::{Change, Event, EventRecord, State};
 
-use super::joins::JoinRefusals;
+use super::refusals::DeviceRefusals;
 use super::{Fleet, View};
 use crate::context::{Advance, Context};
 use crate::status;
@@ -27,24 +27,32 @@ pub(crate) struct LocalAlerts {
     published: u64,
     /// See [`Fleet::heard_by`]. It has at most one entry for each registered device.
     heard_by: OrdMap<DevEui, GatewayEui>,
-    joins: JoinRefusals,
+    joins: DeviceRefusals,
+    uplinks: DeviceRefusals,
     /// Notifications by channel, and by whether they were sent.
     notifications: BTreeMap<(AlertChannel, bool), u64>,
     left_out: usize,
 }
 
 impl LocalAlerts {
-    /// Counts a line of the live view if it tells of a refused join-request.
+    /// Counts a line of the live view if it tells of a refused frame. Copies and repetitions are
+    /// refused too, but need no remedy.
     pub(crate) fn handle_line(&mut self, now: Now, state: &State, line: &WatchLine) {
-        if let Some(dev_eui) = line.dev_eui
-            && line.kind == "join"
-            && line.level != WatchLevel::Good
-        {
-            self.joins.add(now, state, dev_eui, &line.verdict);
+        let Some(dev_eui) = line.dev_eui.filter(|_| line.level != WatchLevel::Good) else { return };
+        match &*line.kind {
+            "join" => self.joins.add(now, state, dev_eui, &line.verdict),
+            "uplink" if line.remedy.is_some() => {
+                self.uplinks.add(now, state, dev_eui, &line.verdict)
+            }
+            _ => {}
         }
     }
 
-    pub(crate) fn refused_joins(&self, now: Now, state: &State) -> Vec<RefusedJoins> {
+    pub(crate) fn refused_uplinks(&self, now: Now, state: &State) -> Vec<RefusedFrames> {
+        self.uplinks.report(now, state)
+    }
+
+    pub(crate) fn refused_joins(&self, now: Now, state: &State) -> Vec<RefusedFrames> {
         self.joins.report(now, state)
     }
 
@@ -113,6 +121,7 @@ impl LocalAlerts {
             name: cx.identity.name.clone(),
             leader: cx.leader,
             is_stopped_by_disk: cx.disk_full && !cx.quorum,
+            is_halted: cx.halted,
             recent_loss: cx.metrics.drops.recent_loss(now.instant),
             state: cx.state.clone(),
             own: self.own.clone(),
@@ -137,6 +146,7 @@ impl LocalAlerts {
     ) {
         self.left_out = left_out;
         self.joins.prune(now, &cx.state);
+        self.uplinks.prune(now, &cx.state);
         let before = self.own.last_change();
         for step in own {
             self.own.take(step, now.wall);

@@ -12,6 +12,8 @@ use super::{Findings, View};
 
 const NO_MAJORITY: &str = "It reaches no leader, so it refuses changes and buffers frames. Bring \
                            the other nodes back, or mend the network.";
+const SPLIT_BRAIN: &str = "It was restored or recovered from a cluster that still runs, so it \
+                           serves no gateways. Decide which of the two shall stay.";
 const DISK_FULL: &str = "Less than storage.reserve is free under the data folder. Free some space.";
 const OVERLOADED: &str = "Frames arrive faster than it can handle them. Look for a gateway that \
                           floods it, or give it a faster machine.";
@@ -41,6 +43,9 @@ impl Findings {
                 findings.left_to_leader.insert(disk);
             }
         }
+        if view.is_halted {
+            findings.add(about(view.node, AlertKind::SplitBrain), &view.name, SPLIT_BRAIN.into());
+        }
         if view.leader.is_none() {
             findings.add(about(view.node, AlertKind::NoMajority), &view.name, NO_MAJORITY.into());
             let loss = about(view.node, AlertKind::FramesDropped);
@@ -58,7 +63,7 @@ impl Findings {
         for (id, local) in view.local_deliveries.iter().filter(|(_, it)| !it.error.is_empty()) {
             let Some(one) = view.state.integration(*id) else { continue };
             let detail = format!(
-                "The events for {} wait on {}, because its last try has failed: {}.",
+                "The events for {} wait on {}, because the last try has failed: {}.",
                 one.name, view.name, local.error
             );
             let first = Finding { name: view.name.clone(), detail, count: 0 };
@@ -179,7 +184,7 @@ impl Findings {
             let (kind, detail) = match alert {
                 MemberAlert::Disconnected => {
                     let text = format!(
-                        "It does not answer at {}. Start it, or check the network between the nodes.",
+                        "It does not answer at {}. Start it, or check the network to it.",
                         info.address
                     );
                     (AlertKind::MemberDown, text)

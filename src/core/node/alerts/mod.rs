@@ -12,12 +12,12 @@
 mod airtime;
 mod fleet;
 mod integrations;
-mod joins;
 mod local;
 mod members;
 mod notification;
 mod outbox;
 mod problems;
+mod refusals;
 mod rules;
 mod thresholds;
 
@@ -31,7 +31,7 @@ pub use self::fleet::{Fleet, PAUSE_PER_DEVICE};
 pub(crate) use self::local::LocalAlerts;
 pub use self::local::TEST_TOPIC;
 pub use self::notification::Notification;
-pub use self::outbox::{Audience, Batch, Outbox, SEND_TIMEOUT};
+pub use self::outbox::{Audience, Batch, Outbox, SEND_TIMEOUT, Sent};
 pub use self::problems::Problem;
 pub use self::rules::{Findings, Rules};
 use crate::integrations::LocalDeliveries;
@@ -78,6 +78,8 @@ pub struct View {
     pub leader: Option<NodeId>,
     /// Whether the node's own full disk keeps it from committing anything.
     pub is_stopped_by_disk: bool,
+    /// Whether it serves nothing, because a second cluster has the same devices.
+    pub is_halted: bool,
     /// Which frames it has dropped lately; empty if none.
     pub recent_loss: String,
     /// The replicated state, with the alerts of the cluster.
@@ -89,8 +91,11 @@ pub struct View {
 }
 
 impl View {
-    /// Returns whether this node decides and sends the alerts of the cluster.
+    /// Returns whether this node decides and sends the alerts of the cluster. A halted node hears
+    /// nothing, so it would report every gateway and device.
     pub fn leads(&self) -> bool {
-        self.leader == Some(self.node) && self.state.supports(store::Feature::Alerts)
+        self.leader == Some(self.node)
+            && !self.is_halted
+            && self.state.supports(store::Feature::Alerts)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use clock::WallTime;
 use reports::Alert;
 use reports::alert_text::{describe, kind_name, one_line};
 use store::alerts::AlertChange;
@@ -45,17 +46,11 @@ fn headline(alert: &Alert) -> String {
 fn paragraph(alert: &Alert) -> String {
     let (headline, Alert { detail, since, id, .. }) = (headline(alert), alert);
     match alert.ended_at {
-        Some(end) => format!("{headline}\nIt lasted from {since} to {end}.\nAlert {id}"),
-        None => format!("{headline}\n{}\nAlert {id}, since {since}", left_to_right(detail)),
-    }
-}
-
-/// A mail reader takes a line's direction from its first letter (Unicode UAX #9), and a detail can
-/// begin with a user's name for something.
-fn left_to_right(line: &str) -> String {
-    match line.chars().find(|letter| letter.is_alphabetic()) {
-        Some(first) if !first.is_ascii() => format!("\u{200E}{line}"),
-        _ => line.to_owned(),
+        Some(end) => {
+            let end = WallTime::from_unix_secs(end.unix_micros() / 1_000_000);
+            format!("{headline}\nIt lasted from {since} to {end}.\nAlert {id}")
+        }
+        None => format!("{headline}\n{detail}\nAlert {id}, since {since}"),
     }
 }
 

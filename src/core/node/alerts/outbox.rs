@@ -60,6 +60,13 @@ pub struct Batch {
     own: u64,
 }
 
+/// The result of a try that need not be repeated.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sent {
+    /// Which recipients have not got it, and why; empty if all have.
+    pub refusals: String,
+}
+
 /// The state of one audience on one node.
 #[derive(Debug)]
 pub struct Outbox {
@@ -156,14 +163,15 @@ impl Outbox {
     }
 
     /// Takes the result of sending a batch. `view` is one from after the try.
-    pub fn handle_result(&mut self, view: &View, batch: &Batch, result: Result<(), String>) {
+    pub fn handle_result(&mut self, view: &View, batch: &Batch, result: Result<Sent, String>) {
         let now = view.now.instant;
         let delivery = match result {
-            Ok(()) => {
+            Ok(Sent { refusals }) => {
                 self.full_at = self.full_at.max(now) + self.interval;
                 (self.own_sent, self.retry_after) = (batch.own, RETRY_MIN);
                 let sent_at = Some(view.now.wall);
-                batch.cluster.map(|sent| AlertDelivery { sent, sent_at, error: String::new() })
+                let error = refusals.chars().take(ERROR_MAX).collect();
+                batch.cluster.map(|sent| AlertDelivery { sent, sent_at, error })
             }
             Err(error) => {
                 self.retry_at = now + self.retry_after;

@@ -37,6 +37,9 @@ impl Findings {
             if let Some(found) = self.found.get(&alert.key) {
                 (alert.detail, alert.count) = (found.detail.clone(), found.count);
             }
+            if let Some(values) = self.values.get(&alert.key) {
+                alert.detail.clone_from(&values.detail);
+            }
             all.insert(alert.key, Problem { alert, is_raised: true });
         }
         let mut all: Vec<_> = all.into_values().collect();

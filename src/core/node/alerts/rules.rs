@@ -10,6 +10,8 @@ use clock::{Duration, Instant, Now, WallTime};
 use store::State;
 use store::alerts::{ALERT_STEPS_MAX, ALERTS_MAX, Alert, AlertChange, AlertKey, AlertStep, Alerts};
 
+use super::thresholds::Passed;
+
 /// Maximum number of steps from one search. The rest follows from the next searches.
 const STEPS_MAX: usize = 4 * ALERT_STEPS_MAX;
 /// Tenants leave room for the alerts about members.
@@ -34,6 +36,8 @@ pub struct Findings {
     pub(super) uncertain: BTreeSet<AlertKey>,
     /// What the leader should find, too. It gets a head start, so that only one of them tells.
     pub(super) left_to_leader: BTreeSet<AlertKey>,
+    /// How the values of devices with an open alert are now.
+    pub(super) values: BTreeMap<AlertKey, Passed>,
     /// Whether the devices and gateways were searched, too.
     pub(super) has_fleet: bool,
 }
@@ -46,6 +50,7 @@ impl Findings {
     /// Adds the findings of another search.
     pub fn extend(&mut self, other: Self) {
         self.found.extend(other.found);
+        self.values.extend(other.values);
     }
 
     /// Forgets the kinds that a member of an older version could not read in the log.
@@ -99,6 +104,9 @@ impl Rules {
                 }
                 Some(_) | None => {}
             }
+        }
+        for (key, now) in findings.values.iter().filter(|(_, it)| it.has_more || it.has_fewer) {
+            steps.insert(*key, AlertStep::Detail(*key, now.detail.clone(), now.has_more));
         }
         let (mut open, mut left_out) = (alerts.open().len(), 0);
         for (key, found) in findings.found.iter().filter(|(key, _)| alerts.get(key).is_none()) {

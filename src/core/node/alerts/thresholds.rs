@@ -3,34 +3,74 @@
 //! A value must be out of range for a threshold's duration to raise the alert, and back in range
 //! for as long to end it. So a value that flaps around its limit gives at most one alert.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clock::WallTime;
 use store::State;
-use store::model::{Device, Measurement, Threshold};
+use store::alerts::Alert;
+use store::model::{Device, LatestValue, Measurement, Threshold};
 
-/// Returns the first threshold that justifies an alert about the device.
+/// What is wrong with the values of one device.
+#[derive(Clone, Debug)]
+pub(super) struct Passed {
+    /// A sentence for each value.
+    pub(super) detail: String,
+    /// Whether it has a value that the open alert does not name.
+    pub(super) has_more: bool,
+    /// Whether the open alert names a value that is well again.
+    pub(super) has_fewer: bool,
+}
+
+/// Returns `None` if no threshold justifies an alert about the device.
 ///
-/// * `is_open`: whether the device has such an alert already.
-pub(super) fn passed<'a>(
-    state: &'a State,
+/// * `open`: the alert that the device has already.
+pub(super) fn passed(
+    state: &State,
     device: &Device,
     now: WallTime,
-    is_open: bool,
-) -> Option<&'a Threshold> {
+    open: Option<&Alert>,
+) -> Option<Passed> {
     let values = device.values.as_deref()?;
-    state.thresholds_of(device).find(|threshold| {
-        values.crossing(threshold).is_some_and(|crossing| {
-            let has_lasted = now.since(crossing.since) >= threshold.duration();
-            if is_open { crossing.is_out || !has_lasted } else { crossing.is_out && has_lasted }
-        })
+    let profile = state.device_profile(device.device_profile_id);
+    let (mut sentences, mut told) = (BTreeMap::new(), BTreeSet::new());
+    for threshold in state.thresholds_of(device) {
+        let Some(crossing) = values.crossing(threshold) else { continue };
+        let of = Measurement::of(profile, &threshold.key);
+        // A mail reader takes a line's direction from its first word, so that is not the user's.
+        let subject = format!("The value “{}”", of.name);
+        let is_told = open.is_some_and(|alert| alert.detail.contains(&subject));
+        let has_lasted = now.since(crossing.since) >= threshold.duration();
+        if is_told {
+            told.insert(&threshold.key);
+        }
+        // A value stays in its alert until it has been back in range for long enough.
+        let counts = if has_lasted { crossing.is_out } else { is_told };
+        if counts {
+            let sentence = describe(&subject, &of, values.get(&threshold.key), threshold);
+            if crossing.is_out || !sentences.contains_key(&threshold.key) {
+                sentences.insert(&threshold.key, sentence);
+            }
+        }
+    }
+    (!sentences.is_empty()).then(|| Passed {
+        has_more: sentences.keys().any(|key| !told.contains(key)),
+        has_fewer: told.iter().any(|key| !sentences.contains_key(key)),
+        detail: sentences.into_values().collect::<Vec<_>>().join(" "),
     })
 }
 
-pub(super) fn detail(state: &State, device: &Device, threshold: &Threshold) -> String {
-    let of = Measurement::of(state.device_profile(device.device_profile_id), &threshold.key);
-    let value = device.values.as_ref().and_then(|values| values.get(&threshold.key));
-    let told = value.and_then(|value| {
-        let (side, limit) = threshold.passed_by(value.number?)?;
-        Some(format!("{} is {}, {side} {}.", of.name, of.with_unit(value), of.with_unit(limit)))
-    });
-    told.unwrap_or_else(|| format!("{} was out of range, and is no number now.", of.name))
+fn describe(
+    subject: &str,
+    of: &Measurement,
+    value: Option<&LatestValue>,
+    threshold: &Threshold,
+) -> String {
+    let Some((value, number)) = value.and_then(|value| Some((value, value.number?))) else {
+        return format!("{subject} was out of range, and is no number now.");
+    };
+    let value = of.with_unit(value);
+    match threshold.passed_by(number) {
+        Some((side, limit)) => format!("{subject} is {value}, {side} {}.", of.with_unit(limit)),
+        None => format!("{subject} has just come back to {value}."),
+    }
 }

@@ -180,6 +180,7 @@ impl Node {
             gateways,
             exclusive_gateways,
             mqtt_clients: self.cx.broker.client_count() as u64,
+            refused_uplinks: self.alerts.refused_uplinks(now, &self.cx.state),
             refused_joins: self.alerts.refused_joins(now, &self.cx.state),
             performance: self.records.performance(now),
             ..MemberReport::default()

@@ -95,6 +95,12 @@ pub enum AlertKind {
     /// A member's scheduled backup has failed.
     #[n(23)]
     BackupFailed = 23,
+    /// A restored or recovered node has found a node of the cluster that it was made from.
+    #[n(24)]
+    SplitBrain = 24,
+    /// The uplinks of a device are refused.
+    #[n(25)]
+    UplinksRefused = 25,
 }
 
 impl AlertKind {
@@ -123,7 +129,9 @@ impl AlertKind {
             | Self::DownlinksFailing
             | Self::DataDropped
             | Self::LinkDown
-            | Self::BackupFailed => Feature::SetupAlerts,
+            | Self::BackupFailed
+            | Self::SplitBrain
+            | Self::UplinksRefused => Feature::SetupAlerts,
         }
     }
 }
@@ -185,7 +193,7 @@ pub struct Alert {
     pub since: WallTime,
 }
 
-/// What people are told: an alert was raised, its group has doubled, or it has ended.
+/// What people are told: an alert was raised, has got worse, or has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AlertChange {
     /// The alert.
@@ -208,12 +216,19 @@ pub enum AlertStep {
     /// End the alert that began at this time.
     #[n(2)]
     Clear(#[n(0)] AlertKey, #[n(1)] WallTime),
+    /// Give an open alert another detail, and tell people again if the flag is set. Only for
+    /// [`AlertKind::ValueOutOfRange`], whose feature it needs.
+    #[n(3)]
+    Detail(#[n(0)] AlertKey, #[n(1)] String, #[n(2)] bool),
 }
 
 impl AlertStep {
     pub(crate) const fn kind(&self) -> AlertKind {
         match self {
-            Self::Raise(Alert { key, .. }) | Self::Count(key, _) | Self::Clear(key, _) => key.kind,
+            Self::Raise(Alert { key, .. })
+            | Self::Count(key, _)
+            | Self::Clear(key, _)
+            | Self::Detail(key, ..) => key.kind,
         }
     }
 }
@@ -239,7 +254,7 @@ pub struct AlertDelivery {
     /// When it was sent.
     #[n(1)]
     pub sent_at: Option<WallTime>,
-    /// Why the try after that has failed; empty if none has.
+    /// Why the try after that has failed, or else who has refused it; empty if all is well.
     #[n(2)]
     pub error: String,
 }
@@ -292,6 +307,13 @@ impl Alerts {
                 alert.count = *count;
                 if *count / 2 >= alert.told_count.max(1) {
                     alert.told_count = *count;
+                    let alert = alert.clone();
+                    self.tell(alert, None);
+                }
+            }
+            AlertStep::Detail(key, detail, is_news) => {
+                let Some(alert) = self.open.get_mut(key).map(Arc::make_mut) else { return };
+                if core::mem::replace(&mut alert.detail, detail.clone()) != *detail && *is_news {
                     let alert = alert.clone();
                     self.tell(alert, None);
                 }

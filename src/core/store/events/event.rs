@@ -98,6 +98,10 @@ pub struct EventHistory {
     /// The serial number of each reception's gateway; `None` if it is not registered.
     #[n(2)]
     pub gateways: Vec<Option<u32>>,
+    /// The keys to graph first, if the device has more values than the history keeps. Needs
+    /// [`crate::Feature::LatestValues`].
+    #[n(3)]
+    pub graphed: Option<Vec<String>>,
 }
 
 impl EventRecord {

@@ -134,7 +134,13 @@ impl State {
         applied: &mut Applied,
     ) {
         match &decoded {
-            Some(Decoded::Object(object)) => _ = self.note_values(&record, object),
+            Some(Decoded::Object(object)) => {
+                if self.note_values(&record, object).is_some()
+                    && let Some(facts) = &mut record.history
+                {
+                    facts.graphed = self.graphed_keys(record.device.dev_eui);
+                }
+            }
             Some(Decoded::Failed(_)) => self.count_codec_failure(record.device.dev_eui),
             None => {}
         }

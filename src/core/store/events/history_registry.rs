@@ -142,7 +142,7 @@ impl HistoryRegistry {
                     let unknown = Owner::UnknownGateway(one.gateway);
                     serial(at).map_or(unknown, |serial| Owner::Gateway(one.gateway, serial))
                 }));
-                Entry::Frame(Box::new(uplink(up, facts.map_or(0, |one| one.lost))))
+                Entry::Frame(Box::new(uplink(up, facts)))
             }
             Event::Join { dev_addr } => {
                 Entry::Frame(Box::new(accepted(FrameKind::Join, *dev_addr)))
@@ -176,7 +176,7 @@ const fn accepted(kind: FrameKind, dev_addr: DevAddr) -> Frame {
     }
 }
 
-fn uplink(up: &UpEvent, lost: i32) -> Frame {
+fn uplink(up: &UpEvent, facts: Option<&crate::EventHistory>) -> Frame {
     let reception = |one: &mac::Reception| Reception {
         gateway: one.gateway,
         rssi_dbm: one.known_rssi_dbm(),
@@ -185,7 +185,8 @@ fn uplink(up: &UpEvent, lost: i32) -> Frame {
         after_ms: 0,
         channel: None,
     };
-    let numbers = up.object.as_deref().map(codec::numbers).unwrap_or_default();
+    let graphed = facts.and_then(|one| one.graphed.as_deref()).unwrap_or_default();
+    let numbers = up.object.as_deref().map(|it| codec::numbers(it, graphed)).unwrap_or_default();
     let measurement =
         |(name, value): (String, f64)| history::Measurement { name, bits: value.to_bits() };
     Frame {
@@ -194,7 +195,7 @@ fn uplink(up: &UpEvent, lost: i32) -> Frame {
         data: up.data.clone(),
         channel: Some(Channel { frequency_hz: up.frequency_hz, modulation: up.modulation }),
         dr: Some(up.dr),
-        lost,
+        lost: facts.map_or(0, |one| one.lost),
         receptions: up.receptions.iter().map(reception).collect(),
         measurements: numbers.into_iter().map(measurement).collect(),
         ..accepted(FrameKind::Uplink, up.dev_addr)

@@ -6,8 +6,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
-use host::alerts::Notification;
+use host::alerts::{Notification, SEND_TIMEOUT, Sent};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message};
 use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
@@ -17,9 +18,24 @@ use lettre::transport::smtp::extension::{ClientId, Extension, MailParameter};
 use secrets::Secret;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
+
+/// The pauses before a mail is offered again to recipients that the server has put off. Greylisting
+/// usually ends within a quarter of an hour.
+const DEFERRED_PAUSES_S: [u64; 7] = [10, 60, 300, 600, 1_800, 3_600, 7_200];
+/// Limits the mails that wait for this.
+static DEFERRED: Semaphore = Semaphore::const_new(256);
+
+/// A recipient that the server has not taken.
+struct Refusal {
+    to: Mailbox,
+    reason: String,
+    /// Whether the reply was 4xx.
+    is_transient: bool,
+}
 
 /// How the connection to the mail server is protected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,25 +65,50 @@ pub(crate) struct Mail {
 impl Mail {
     /// Succeeds if one recipient gets it, or the others would get it again with each try. A test
     /// fails unless all get it.
-    pub(crate) async fn send(&self, notification: &Notification) -> Result<(), String> {
+    pub(crate) async fn send(&self, notification: &Notification) -> Result<Sent, String> {
         let parse = |text: &String| text.parse().map_err(|_| format!("`{text}` is no address"));
         let to = match &notification.to[..] {
             [] => self.to.clone(),
             addresses => addresses.iter().map(parse).collect::<Result<_, _>>()?,
         };
         let message = self.message(notification, &to)?.formatted();
-        let mut connection = self.connect().await?;
-        let refusals = self.deliver(&mut connection, &to, &message).await;
-        let refusals = refusals.map_err(|error| self.without_password(error.to_string()))?;
+        let refusals = self.try_once(&to, &message).await?;
         if refusals.is_empty() {
-            return Ok(());
+            return Ok(Sent::default());
         }
-        let error = self.without_password(format!("the server refuses {}", refusals.join("; ")));
+        let all: Vec<_> =
+            refusals.iter().map(|it| format!("{}: {}", it.to.email, it.reason)).collect();
+        let error = self.without_password(format!("the server refuses {}", all.join("; ")));
         if refusals.len() == to.len() || notification.is_test() {
             return Err(error);
         }
         tracing::warn!(%error, "a notification has not reached all its recipients");
-        Ok(())
+        tokio::spawn(self.clone().send_deferred(deferred(refusals), message));
+        Ok(Sent { refusals: reports::alert_text::one_line(&error) })
+    }
+
+    async fn try_once(&self, to: &[Mailbox], message: &[u8]) -> Result<Vec<Refusal>, String> {
+        let mut connection = self.connect().await?;
+        let refusals = self.deliver(&mut connection, to, message).await;
+        refusals.map_err(|error| self.without_password(error.to_string()))
+    }
+
+    /// The log counts the mail as sent, so these tries end with the process.
+    async fn send_deferred(self, mut to: Vec<Mailbox>, message: Vec<u8>) {
+        let permit = DEFERRED.try_acquire();
+        for pause in DEFERRED_PAUSES_S {
+            if to.is_empty() || permit.is_err() {
+                break;
+            }
+            tokio::time::sleep(Duration::from_secs(pause)).await;
+            let tried = tokio::time::timeout(SEND_TIMEOUT, self.try_once(&to, &message)).await;
+            if let Ok(Ok(refusals)) = tried {
+                to = deferred(refusals);
+            }
+        }
+        for Mailbox { email, .. } in to {
+            tracing::warn!(%email, "a notification is no longer offered to this recipient");
+        }
     }
 
     /// Reads the CA file anew, so that it can be replaced without a restart.
@@ -89,13 +130,12 @@ impl Mail {
         greet(Encrypted { greeting, stream }, &self.own_name).await
     }
 
-    /// Returns the recipients that the server refuses, each with its reason.
     async fn deliver(
         &self,
         connection: &mut AsyncSmtpConnection,
         to: &[Mailbox],
         message: &[u8],
-    ) -> Result<Vec<String>, lettre::transport::smtp::Error> {
+    ) -> Result<Vec<Refusal>, lettre::transport::smtp::Error> {
         if let Some((user, password)) = &self.login {
             let credentials = Credentials::new(user.clone(), password.expose().to_owned());
             connection.auth(DEFAULT_MECHANISMS, &credentials).await?;
@@ -105,10 +145,11 @@ impl Mail {
         let from = Some(self.from.email.clone());
         connection.command(commands::Mail::new(from, Vec::from_iter(options))).await?;
         let mut refusals = Vec::new();
-        for Mailbox { email, .. } in to {
-            match connection.command(Rcpt::new(email.clone(), Vec::new())).await {
+        for one in to {
+            match connection.command(Rcpt::new(one.email.clone(), Vec::new())).await {
                 Err(error) if error.status().is_some() => {
-                    refusals.push(format!("{email}: {error}"));
+                    let (reason, is_transient) = (error.to_string(), error.is_transient());
+                    refusals.push(Refusal { to: one.clone(), reason, is_transient });
                 }
                 result => drop(result?),
             }
@@ -148,6 +189,10 @@ impl Mail {
         }
         error
     }
+}
+
+fn deferred(refusals: Vec<Refusal>) -> Vec<Mailbox> {
+    refusals.into_iter().filter(|one| one.is_transient).map(|one| one.to).collect()
 }
 
 async fn greet(

@@ -6,7 +6,7 @@
 pub(crate) mod hook;
 pub(crate) mod mail;
 
-use host::alerts::{Notification, Settings};
+use host::alerts::{Notification, Sent, Settings};
 use store::alerts::AlertChannel;
 
 use self::hook::Hook;
@@ -26,10 +26,12 @@ impl AlertOptions {
         &self,
         channel: AlertChannel,
         notification: &Notification,
-    ) -> Result<(), String> {
+    ) -> Result<Sent, String> {
         match (channel, &self.mail, &self.hook) {
             (AlertChannel::Mail, Some(mail), _) => mail.send(notification).await,
-            (AlertChannel::Hook, _, Some(hook)) => hook.send(notification).await,
+            (AlertChannel::Hook, _, Some(hook)) => {
+                hook.send(notification).await.map(|()| Sent::default())
+            }
             (AlertChannel::Mail, None, _) | (AlertChannel::Hook, _, None) => {
                 Err("this channel is not set up".to_owned())
             }

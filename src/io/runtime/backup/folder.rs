@@ -72,7 +72,8 @@ impl Series {
             let (day, time) =
                 name.strip_prefix(&self.prefix)?.strip_suffix(".bak")?.split_once('T')?;
             let taken_at = format!("{day}T{}", time.replace('-', ":")).parse().ok()?;
-            Some(Stored { taken_at, bytes: entry.metadata().ok()?.len(), name })
+            let bytes = Some(entry.metadata().ok()?.len()).filter(|bytes| *bytes > 0)?;
+            Some(Stored { taken_at, bytes, name })
         };
         let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
         let mut files: Vec<_> = entries.filter_map(stored).collect();
@@ -93,13 +94,16 @@ impl Series {
         });
         let explain = |error: io::Error| format!("{}: {error}", self.folder.display());
         written.inspect_err(|_| drop(fs::remove_file(&unfinished))).map_err(explain)?;
-        // After a clock was set back, the new file is not the last by its name.
-        let others = self.files().into_iter().rev().filter(|file| file.name != name);
+        // A file with a later time is of a wrong clock, and must not displace the others.
+        let others = self.files().into_iter().rev().filter(|file| file.taken_at < at);
         let mut oldest = others.skip((keep as usize).saturating_sub(1));
         oldest.try_for_each(|file| fs::remove_file(self.folder.join(file.name))).map_err(explain)
     }
 
     fn write(&self, path: &Path, mut chunks: Chunks) -> io::Result<()> {
+        if self.folder.is_file() {
+            return Err(io::Error::other("this is a file, and no folder"));
+        }
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
         let mut options = OpenOptions::new();
         let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(path)?;

@@ -108,11 +108,12 @@ fn is_due(files: &[Stored], schedule: &BackupSchedule, now: WallTime) -> bool {
 }
 
 fn status_of(files: &[Stored], error: String) -> BackupStatus {
+    let latest = files.iter().rfind(|file| file.taken_at <= now());
     BackupStatus {
         files: u32::try_from(files.len()).unwrap_or(u32::MAX),
         bytes: files.iter().map(|file| file.bytes).sum(),
-        latest_file: files.last().map(|file| file.name.clone()).unwrap_or_default(),
-        latest_at: files.last().map(|file| file.taken_at),
+        latest_file: latest.map(|file| file.name.clone()).unwrap_or_default(),
+        latest_at: latest.map(|file| file.taken_at),
         error,
         ..BackupStatus::default()
     }

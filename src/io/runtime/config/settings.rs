@@ -110,7 +110,7 @@ settings! {
         => reserve_bytes: u64 = parse::bytes;
     "storage.hold" = "256MiB", "memory and disk space for frames that wait for a quorum"
         => buffer_bytes: usize = parse::bytes_in_memory;
-    "backup.folder" = "", "where scheduled backups are written; if empty, backups in the data folder"
+    "backup.folder" = "", "where scheduled backups go; if empty, backups in the data folder"
         => backups: BackupFolder = |text| Ok(BackupFolder::new(&data, text));
     "history.frames_age" = "7d", "how long the history keeps frames; at least 2h"
         => history_frames_age;

@@ -60,7 +60,7 @@ impl RequestContext {
             let Some(step) = self.begin_decoding(subject, &row) else { continue };
             let is_script = matches!(step, Step::Script(_));
             let decoded = self.run_patiently(step).await?;
-            changed.extend(note(&mut report, &row, decoded));
+            changed.extend(note(&mut report, state, &row, decoded));
             if is_script && self.elapsed().await? >= TIME_MAX {
                 break;
             }
@@ -134,8 +134,16 @@ struct Page {
 }
 
 /// Counts a decoded uplink, and returns its new row if its numbers have changed.
-fn note(counts: &mut RedecodeReport, row: &Row, decoded: Report) -> Option<Row> {
-    match decoded.into_json().map(|json| history::with_numbers(row, codec::numbers(&json))) {
+fn note(
+    counts: &mut RedecodeReport,
+    state: &store::State,
+    row: &Row,
+    decoded: Report,
+) -> Option<Row> {
+    let Owner::Device(dev_eui, _) = Record::from_row(row)?.owner else { return None };
+    let graphed = state.graphed_keys(dev_eui).unwrap_or_default();
+    let with_numbers = |json: String| history::with_numbers(row, codec::numbers(&json, &graphed));
+    match decoded.into_json().map(with_numbers) {
         Ok(Some(new)) => {
             counts.changed += 1;
             return Some(new);

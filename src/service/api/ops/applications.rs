@@ -6,9 +6,7 @@ use store::model::Application;
 use store::{Command, Feature, Id, Put, Update};
 
 use super::devices::values::thresholds_to_wire;
-use crate::context::{
-    RequestContext, check_text, checked_name, contains, created, denied, page_by_name,
-};
+use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
 use crate::wire::{self, Created, Empty, List, ListQuery};
@@ -67,7 +65,11 @@ async fn list_applications(
     let tenants = tenants.filter(|one| cx.rights(one.id).read);
     let all = tenants.flat_map(|tenant| state.applications_of(tenant.id));
     let all = all.filter(|one| contains(&query.search, &[&one.name]));
-    let (total_count, items) = page_by_name(&query, all, |one| &one.name);
+    let mut all: Vec<_> = all.collect();
+    for of_tenant in all.chunk_by_mut(|one, next| one.tenant_id == next.tenant_id) {
+        of_tenant.sort_by_key(|one| user_text::Natural(&one.name));
+    }
+    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
     let item = |one: &Application| wire::ApplicationListItem {
         id: one.id.to_string(),
         created_at: Some(one.created_at),

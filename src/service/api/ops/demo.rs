@@ -1,4 +1,4 @@
-//! Operations for trying Tern without hardware: a simulated device, and the controls of `tern demo`.
+//! Operations for trying Tern without hardware: a simulated device, and the demo's controls.
 
 use schemars::JsonSchema;
 use serde::Deserialize;

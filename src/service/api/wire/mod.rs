@@ -50,7 +50,7 @@ pub use reports::{
     MemberAlert, MemberContact, MemberDetails, MemberEvent, MemberEventKind, MemberEventPage,
     MemberInfo, MemberLevel, MemberLog, MemberLogLine, MemberPreview, MemberReport,
     MembershipResponse, MemoryUsage, Metric, MetricKind, NodeInfo, NodeState, PartitionInfo,
-    PartitionView, PerformanceMinute, PingResult, ProblemList, RefusedJoins, ReplicationRequest,
+    PartitionView, PerformanceMinute, PingResult, ProblemList, RefusedFrames, ReplicationRequest,
     RotationPhase, Sample, Traffic, TrafficMinute, UnknownDevices, UnknownGateway, UpgradeInfo,
     WatchItem, WatchLevel, WatchLine, WatchPage,
 };

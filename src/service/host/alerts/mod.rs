@@ -7,4 +7,4 @@
 pub(crate) mod search;
 pub(crate) mod send;
 
-pub use node::alerts::{Notification, Settings};
+pub use node::alerts::{Notification, SEND_TIMEOUT, Sent, Settings};

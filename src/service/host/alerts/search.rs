@@ -97,7 +97,7 @@ impl Leader {
 fn log(steps: &[AlertStep]) {
     let mut raised = steps.iter().filter_map(|step| match step {
         AlertStep::Raise(alert) => Some(alert),
-        AlertStep::Count(..) | AlertStep::Clear(..) => None,
+        AlertStep::Count(..) | AlertStep::Clear(..) | AlertStep::Detail(..) => None,
     });
     if let Some(first) = raised.next() {
         let (title, others) = (describe(first, None).title, raised.count());

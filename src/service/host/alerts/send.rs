@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clock::Duration;
-use node::alerts::{Audience, Notification, Outbox, SEND_TIMEOUT, Settings, View};
+use node::alerts::{Audience, Notification, Outbox, SEND_TIMEOUT, Sent, Settings, View};
 use reports::alert_text::{channel_name, one_line, without_error_numbers};
 use store::alerts::AlertChannel;
 
@@ -15,6 +15,17 @@ use crate::peer::rpc::MemberContext;
 
 /// How often a channel looks for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A leader that was frozen for so long may have been replaced, and learns that within this time.
+const FROZEN_FOR: Duration = Duration::from_secs(10);
+
+/// Waits until the next look for changes.
+async fn pause<W: World>(world: &W) {
+    let before = world.now().instant;
+    W::Runtime::sleep(POLL_INTERVAL).await;
+    if world.now().instant.since(before) > FROZEN_FOR {
+        W::Runtime::sleep(FROZEN_FOR).await;
+    }
+}
 
 /// Makes one try, and counts it.
 pub(crate) async fn try_once<W: World>(
@@ -22,7 +33,7 @@ pub(crate) async fn try_once<W: World>(
     context: &MemberContext<W>,
     channel: AlertChannel,
     notification: &Notification,
-) -> Result<(), String> {
+) -> Result<Sent, String> {
     let result = W::Runtime::timeout(SEND_TIMEOUT, world.notify(channel, notification)).await;
     // A server that expects TLS from the start never greets.
     let advice = match channel {
@@ -52,7 +63,7 @@ pub(crate) async fn run<W: World>(
     let mut outbox = Outbox::new(Audience::Operator(channel), &settings);
     context.with_node(move |node, _| node.count_notifications(channel, 0, 0)).await;
     loop {
-        W::Runtime::sleep(POLL_INTERVAL).await;
+        pause(&world).await;
         let Some(mut view) = view_of(&context).await else { return };
         step(&world, &context, &mut outbox, &mut view).await;
     }
@@ -66,7 +77,7 @@ pub(crate) async fn run_for_tenants<W: World>(
 ) {
     let mut outboxes = BTreeMap::new();
     loop {
-        W::Runtime::sleep(POLL_INTERVAL).await;
+        pause(&world).await;
         let Some(mut view) = view_of(&context).await else { return };
         outboxes.retain(|tenant, _| !view.state.alert_recipients(*tenant).is_empty());
         for tenant in view.state.tenants_with_recipients() {

@@ -21,9 +21,9 @@ impl<W: World> Outbound for Handle<W> {
         notification: Notification,
     ) -> Pending<'_, Result<(), String>> {
         let (commands, context) = self.commands();
-        self.run(
-            async move { Ok(try_once(&commands.world, &context, channel, &notification).await) },
-        )
+        self.run(async move {
+            Ok(try_once(&commands.world, &context, channel, &notification).await.map(drop))
+        })
     }
 
     fn test_integration(&self, test: IntegrationTest) -> Pending<'_, IntegrationTestResult> {

@@ -295,7 +295,7 @@ pub trait World: Clone + Send + Sync + 'static {
         &self,
         channel: store::alerts::AlertChannel,
         notification: &node::alerts::Notification,
-    ) -> impl Future<Output = Result<(), String>> + Send {
+    ) -> impl Future<Output = Result<node::alerts::Sent, String>> + Send {
         let _ = (channel, notification);
         std::future::ready(Err("this node cannot send notifications".to_owned()))
     }

@@ -78,6 +78,11 @@ pub(crate) fn run(command: AlertCommand, client: &Client, out: &Printer) -> Resu
         AlertCommand::Test => {
             let report = client.call(ops::TestAlertChannels)?;
             channels(&report, out)?;
+            if report.channels.iter().all(|one| one.name == "mqtt" || one.target.is_empty()) {
+                eprintln!(
+                    "warning: no mail was sent. For a tenant: `tern alert recipients --test`"
+                );
+            }
             match report.channels.iter().find(|channel| !channel.error.is_empty()) {
                 Some(failed) => {
                     Err(CliError::Serve(clean(&format!("{}: {}", failed.name, failed.error))))

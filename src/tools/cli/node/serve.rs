@@ -360,7 +360,10 @@ async fn print_banner(running: Running, node: &NodeHandle, http: &HttpServer, co
     if let Ok(Outcome::Node(info)) = result {
         say!("  cluster   {} {}", info.cluster_name, info.cluster_id);
         match &*info.region {
-            "" => say!("  region    none; for LoRaWAN devices, start with --region"),
+            "" => say!("  region    none; choose it on the web page, or start with --region"),
+            region if ![region, ""].contains(&&*config.serve.region) => {
+                say!("  region    {region}, because the cluster's setting overrides this node's");
+            }
             region => say!("  region    {region}"),
         }
         say!("  devices   {}", info.counts.get("devices").copied().unwrap_or(0));

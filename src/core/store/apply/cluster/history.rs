@@ -159,7 +159,12 @@ impl State {
         };
         let gateways = receptions.iter().map(|one| self.gateway_serial(one.gateway)).collect();
         // No registration gets the number 0 any more, so the rows of an unknown device are erased.
-        Some(EventHistory { serial: self.device_serial(dev_eui).unwrap_or(0), lost, gateways })
+        Some(EventHistory {
+            serial: self.device_serial(dev_eui).unwrap_or(0),
+            lost,
+            gateways,
+            graphed: None,
+        })
     }
 
     pub(super) fn need_live_member(&self, node: NodeId) -> Result<&Member, Refusal> {

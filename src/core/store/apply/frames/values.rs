@@ -13,6 +13,20 @@ impl State {
         all.filter(move |one| one.covers(dev_eui))
     }
 
+    /// Returns the keys with a measurement or a threshold, if the device has more values than the
+    /// history keeps.
+    pub fn graphed_keys(&self, dev_eui: lorawan::DevEui) -> Option<Vec<String>> {
+        let device = self.device(dev_eui)?;
+        let all =
+            Some(device.values.as_deref()?.all()).filter(|it| it.len() > codec::NUMBERS_MAX)?;
+        let profile = self.device_profile(device.device_profile_id)?;
+        let is_wanted = |key: &&String| {
+            self.thresholds_of(device).any(|one| one.key == **key)
+                || profile.measurement(key).is_some()
+        };
+        Some(all.iter().map(|one| &one.key).filter(is_wanted).cloned().collect())
+    }
+
     pub(crate) fn note_values(&mut self, record: &EventRecord, object: &str) -> Option<()> {
         let Event::Up(up) = &record.event else { return None };
         let dev_eui = record.device.dev_eui;

@@ -1,5 +1,5 @@
-//! The operations that begin and schedule backups. Only global administrators can take a backup, because it
-//! contains the keys of all devices.
+//! The operations that begin and schedule backups. Only global administrators can take a backup,
+//! because it contains the keys of all devices.
 
 use std::ops::RangeInclusive;
 

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use history::{Note, Owner, tables};
 use node::alerts::{Notification, Settings, TEST_TOPIC, View};
 use reports::alert_text::{channel_name, describe, id_of, is_critical};
+use store::alert_recipients::TenantDelivery;
 use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use store::levels::FINISH_FIRST;
 use store::{Feature, Id, NodeId, State};
@@ -32,7 +33,7 @@ pub(super) struct AlertScope {
 }
 
 impl AlertScope {
-    /// Returns whether the caller sees an alert. An unknown gateway is for all who could register it.
+    /// Returns whether the caller sees an alert. An unknown gateway is for all who may register it.
     pub(super) fn sees(&self, key: &AlertKey) -> bool {
         let may_register = || self.rights.values().any(|(_, gateways)| *gateways);
         self.rights.contains_key(&key.tenant)
@@ -201,11 +202,30 @@ pub(super) fn channels(settings: Option<&Settings>, view: &View) -> wire::AlertC
     };
     let (name, target) = ("mqtt".to_owned(), "$SYS/alerts/#".to_owned());
     let mqtt = wire::AlertChannel { name, target, ..Default::default() };
+    let tenants = settings.filter(|it| it.mails_tenants).and_then(|_| mail_of_tenants(&view.state));
     wire::AlertChannels {
         node: view.name.clone(),
         is_enabled: settings.is_some(),
-        channels: [mqtt].into_iter().chain(CHANNELS.map(describe)).collect(),
+        channels: [mqtt].into_iter().chain(CHANNELS.map(describe)).chain(tenants).collect(),
     }
+}
+
+/// Sums up the mail of all tenants, if any has recipients.
+fn mail_of_tenants(state: &State) -> Option<wire::AlertChannel> {
+    let mut sum = wire::AlertChannel { name: "tenants".to_owned(), ..Default::default() };
+    for (before, tenant) in state.tenants_with_recipients().enumerate() {
+        let TenantDelivery { delivery, waiting } = state.tenant_delivery(tenant);
+        sum.target = match before {
+            0 => "the recipients of 1 tenant".to_owned(),
+            _ => format!("the recipients of {} tenants", before + 1),
+        };
+        sum.waiting = sum.waiting.saturating_add(u32::try_from(waiting).unwrap_or(u32::MAX));
+        sum.sent_at = sum.sent_at.max(delivery.sent_at);
+        if let Some(tenant) = state.tenant(tenant).filter(|_| !delivery.error.is_empty()) {
+            sum.error = format!("for {}, {}", tenant.name, delivery.error);
+        }
+    }
+    Some(sum).filter(|sum| !sum.target.is_empty())
 }
 
 /// The test passes no limit and waits for no leader: it shows whether this node can send.
@@ -221,6 +241,8 @@ pub(super) async fn test(
     let (notification, now) = (&Notification::test(view), view.now.wall);
     let copy = notification.clone();
     cx.backend.with_node(move |node, now| node.handle_alert_test(now, &copy)).await?;
+    // The recipients of a tenant have their own test.
+    report.channels.truncate(1 + CHANNELS.len());
     let Some((mqtt, others)) = report.channels.split_first_mut() else { return Ok(report) };
     (mqtt.target, mqtt.sent_at) = (TEST_TOPIC.to_owned(), Some(now));
     let set_up = others.iter_mut().zip(CHANNELS).filter(|(one, _)| !one.target.is_empty());

@@ -33,7 +33,9 @@ async fn list_problems(cx: RequestContext, tenant: String) -> ApiResult<wire::Pr
     let mut findings = Findings::of_own(&view);
     findings.extend(Findings::of_cluster(&view, &members, None));
     let mut list = wire::ProblemList::default();
-    if view.leader.is_some() {
+    if view.is_halted {
+        list.warnings.push("this node serves no gateways, so it cannot check them".to_owned());
+    } else if view.leader.is_some() {
         if members.iter().any(|member| member.report.is_none()) {
             list.warnings.push("not every node has sent its report".to_owned());
         }

@@ -16,7 +16,7 @@ use super::radio::revision_text;
 use super::saved_downlinks::saved_downlinks_to_wire;
 use crate::ApiError;
 use crate::context::{
-    RequestContext, check_text, checked_name, contains, created, denied, page_by_name, small,
+    RequestContext, check_text, checked_name, contains, created, denied, page, small,
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
@@ -90,7 +90,11 @@ async fn list_device_profiles(
     let all = all.filter(|one| contains(&query.search, &[&one.name]));
     let is_for = |one: &&DeviceProfile| model_of(one).is_some_and(|it| it.id.to_string() == model);
     let all = all.filter(|one| model.is_empty() || is_for(one));
-    let (total_count, items) = page_by_name(&query, all, |one| &one.name);
+    let mut all: Vec<_> = all.collect();
+    for of_tenant in all.chunk_by_mut(|one, next| one.tenant_id == next.tenant_id) {
+        of_tenant.sort_by_key(|one| user_text::Natural(&one.name));
+    }
+    let (total_count, items) = page(query.limit, query.offset, all.into_iter());
     let item = |(one, model): (&DeviceProfile, DeviceModel)| wire::DeviceProfileListItem {
         id: one.id.to_string(),
         created_at: Some(one.created_at),
@@ -258,7 +262,7 @@ impl RequestContext {
         if region.is_empty() {
             let why = format!(
                 "which region, like EU868? This server has no default one: name it for the \
-                 {of}, or set one with `tern cluster set --region` or `tern serve --region`"
+                 {of}, or choose one in the settings of the cluster"
             );
             return Err(ApiError::invalid("region", why));
         }
