@@ -1,9 +1,11 @@
 // Codecs by click: the editor, its drafts, vendors' profiles, and the formats of a downlink.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import type { Page } from 'playwright-core';
 import type { Schema } from '../src/api/client.ts';
-import { button, field, finish, follow, heading } from './shown.ts';
+import { button, field, finish, follow, heading, openDialog } from './shown.ts';
 import { assertAccessible, HOSTILE_NAME, logInByClick, test, until } from './support/index.ts';
 
 const SCRIPTED = {
@@ -168,4 +170,45 @@ test('a downlink is an object, text, base64 or hexadecimal', async (world) => {
     ['Bw==', 'NSDCsEM=', 'Af8=', 'Cgs='],
   );
   await assertAccessible(page);
+});
+
+test('an upload of vendors gives the same profiles as the command', async (world) => {
+  const [node, other] = [await world.spare(), await world.spare()];
+  const checkout = join(node.folder, 'checkout');
+  const radio = "mac_version = '1.0.4'\nreg_params_revision = 'RP002-1.0.3'\nsupports_otaa = true";
+  for (const [name, text] of Object.entries({
+    'vendor.toml': `[vendor]\nid = '${randomUUID()}'\nname = 'Acme'\nvendor_id = 7`,
+    'devices/broken.toml': '[device',
+    'devices/t1.toml': `[device]\nid = '${randomUUID()}'\nname = 'T1'\n[[device.firmware]]
+      version = '2'\nprofiles = ['eu.toml', 'us.toml']\ncodec = 't1.js'`,
+    'profiles/eu.toml': `[profile]\nregion = 'EU868'\n${radio}\nsupports_class_c = true
+      [profile.class_c]\ntimeout_secs = 9`,
+    'profiles/us.toml': `[profile]\nregion = 'US915'\n${radio}`,
+    'codecs/t1.js': '\ufefffunction decodeUplink() { return { data: { t: 1 } }; }',
+  })) {
+    const path = join(checkout, 'vendors/acme', name);
+    await mkdir(dirname(path), { recursive: true });
+    await writeFile(path, text);
+  }
+  const page = await world.open('/codecs?tab=vendors', { node });
+  const dialog = await openDialog(page, 'Upload vendors’ profiles');
+  await field(dialog, 'Folder').setInputFiles(checkout);
+  await field(dialog, 'Region').selectOption('EU868');
+  await button(dialog, 'Upload').click();
+  await dialog.getByText('1 profile added, 0 known already', { exact: true }).waitFor();
+  await dialog.getByText('broken.toml').waitFor();
+  await button(dialog, 'Upload').click();
+  await dialog.getByText('0 profiles added, 1 known already', { exact: true }).waitFor();
+  await assertAccessible(page);
+  await finish(dialog, 'Close');
+  await follow(page, 'Acme');
+  await follow(page, 'T1');
+
+  await assert.rejects(other.run('profile', 'import', checkout, '--region', 'EU868'), /broken/);
+  const path = `/api/device-profiles/${encodeURIComponent('Acme T1 2 EU868 class C')}`;
+  const profileOn = async (one: typeof node) => {
+    const { deviceProfile } = await one.call<Schema<'DeviceProfileDetails'>>('GET', path);
+    return { ...deviceProfile, id: '' };
+  };
+  assert.deepEqual(await profileOn(node), await profileOn(other));
 });

@@ -6,6 +6,7 @@ import { Button, Loaded, Page, Tabs, tabsOf } from '../ui/index.ts';
 import { CodecEditor } from './CodecEditor.tsx';
 import { CodecTable } from './CodecTable.tsx';
 import { DraftList, UnsavableDraft } from './Unsaved.tsx';
+import { UploadVendors } from './UploadVendors.tsx';
 import { Vendors } from './Vendors.tsx';
 
 const TABS = [
@@ -16,7 +17,11 @@ const TABS = [
 export function CodecList() {
   const { tab, tabs } = tabsOf(TABS, (name) => link(['codecs'], { tab: name }));
   return (
-    <Page title="Codecs" subtitle="A codec turns a device’s bytes into values.">
+    <Page
+      title="Codecs"
+      subtitle="A codec turns a device’s bytes into values."
+      actions={<UploadVendors />}
+    >
       <DraftList />
       <Tabs tabs={tabs} />
       {tab === 'vendors' ? <Vendors /> : <CodecTable />}

@@ -4,7 +4,6 @@ import { api } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link, queryParam } from '../app/router.ts';
 import { ListCard, NameLink } from '../manage/parts.tsx';
-import { mention } from '../text/command.ts';
 import { Empty, Name, pageQuery } from '../ui/index.ts';
 import { CodecTable } from './CodecTable.tsx';
 
@@ -38,8 +37,7 @@ function Choices({ vendorId }: { vendorId: string }) {
       rowKey={(row) => row.id}
       empty={
         <Empty icon={Factory} title="No vendors’ profiles yet">
-          Import ChirpStack’s device profiles, with their codecs, by{' '}
-          <code>{mention('profile import')}</code>.
+          An administrator of the server can upload ChirpStack’s collection, with its codecs.
         </Empty>
       }
     />
