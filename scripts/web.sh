@@ -28,7 +28,7 @@ case ${1:-} in
   format) biome check --write . ;;
   lint) types && tsc && biome ci --error-on-warnings . ;;
   test) run "${@:2}" ;;
-  screenshots) WEB_TEST_PICTURES=../docs/images run tutorial support/screenshots.ts ;;
+  screenshots) WEB_TEST_PICTURES=../docs/images run tutorial demo support/screenshots.ts ;;
   bench) run bench/main.ts "${@:2}" ;;
   dev) exec node dev.mjs "${@:2}" ;;
   *) sed -n 's/^#   //p' "../scripts/${0##*/}" >&2 && exit 2 ;;

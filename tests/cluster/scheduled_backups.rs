@@ -58,8 +58,8 @@ fn each_node_keeps_its_newest_backups_and_tells_of_a_failure() {
     fs::copy(&written[2], &newest).unwrap();
     drop((first, second));
     let mut new = prepared(3);
-    new.use_clock(&clock);
-    new.ok(&["restore", newest.to_str().unwrap(), "--passphrase-file", phrase]);
+    // By the real clock, the backup is from the future.
+    new.ok(&["restore", newest.to_str().unwrap(), "--passphrase-file", phrase, "--end-sessions"]);
     new.start_again();
     assert_eq!(new.json(&["device", "list"])["totalCount"], 3);
     assert_eq!(new.json(&["backup", "schedule"])["schedule"]["keep"], 2);

@@ -25,12 +25,16 @@ testAlone('the buttons of the demo kill a node and cut its links', async (world)
         .filter({ hasText: /^Node n3/ })
         .waitFor();
       await page.getByText('All nodes run.').waitFor({ timeout: OUTAGE_MS });
+      if (PICTURES && label === 'Kill it') {
+        await page.getByRole('heading', { name: '1 thing needs attention' }).waitFor();
+        await page.evaluate(() => scrollTo(0, 0));
+        await page.screenshot({ path: join(PICTURES, 'demo.png') });
+      }
     }
     const counts = page.locator('.demo-counts > div');
     await counts.filter({ hasText: /^Posted to the webhook[1-9]/ }).waitFor();
     await counts.filter({ hasText: /^Lost0$/ }).waitFor();
     await assertAccessible(page);
-    if (PICTURES) await page.screenshot({ path: join(PICTURES, 'demo.png') });
     await page.close();
     await demo.interrupt();
     await demo.shows(/lost 0$/m);

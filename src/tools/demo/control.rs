@@ -96,7 +96,8 @@ async fn exchange(socket: &Path, order: Option<DemoOrder>) -> Result<Shared, Str
 
 /// Returns the state of the demo at `socket`, after it has taken the order.
 pub async fn ask(socket: &Path, order: Option<DemoOrder>) -> Result<DemoStatus, String> {
-    exchange(socket, order).await.map(|shared| shared.status)
+    // The demo prints its address before it has counted anything.
+    exchange(socket, order).await.map(|shared| DemoStatus { is_running: true, ..shared.status })
 }
 
 /// Returns the filter by which the demo at `socket` cuts the links of the node at `own`.

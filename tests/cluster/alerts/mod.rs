@@ -53,6 +53,8 @@ fn register(node: &Tern) {
         assert_eq!(status, 200, "{answer}");
     };
     node.ok(&["gateway", "add", GATEWAY, "--name", "<!channel> roof", "--stats-interval", "10"]);
+    // Or it would soon have an alert for never having connected.
+    transmit(node, None);
     node.ok(&["application", "add", "office"]);
     let profile = json!({"name": "room", "region": "EU868", "macVersion": "LORAWAN_1_0_3",
         "supportsOtaa": true, "uplinkInterval": 3});

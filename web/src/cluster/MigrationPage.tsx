@@ -146,13 +146,17 @@ function Migration({ status }: { status: Status }) {
               isCode
               isRequired
             />
-            <TextField {...bind('tenant')} label="Only this tenant" hint="Empty copies all." />
+            <TextField
+              {...bind('tenant')}
+              label="Only this tenant"
+              hint="Leave it empty to copy all."
+            />
           </div>
           <div class="field-row">
             <TextField
               {...bind('user')}
               label="User there"
-              hint="Empty for an API key. Only a user learns its receive windows."
+              hint="Leave it empty for an API key. With a user, the receive windows are copied too."
             />
             <TextField
               {...bind('secret')}

@@ -116,7 +116,7 @@ export function MoreFields({ form: { bind } }: { form: DraftForm }) {
       />
       <TextField
         label={LABELS.site}
-        hint="Nodes with this node.site answer the devices that the gateway hears."
+        hint="The nodes of this site answer the devices that the gateway hears."
         {...bind('site')}
       />
       <TagsField label={LABELS.tags} {...bind('tags')} />

@@ -11,7 +11,10 @@ const GATEWAYS = [
   { name: 'garage', latitude: 53.574, longitude: 10.031 },
   { name: 'barn', latitude: 53.583, longitude: 9.962 },
 ];
-const DEVICES = ['room-temp-1', 'room-temp-2', 'front-door', 'water-meter', 'soil-1', 'soil-2'];
+const DEVICES = ['room-temp-1', 'room-temp-2', 'hall', 'store', 'workshop-1', 'workshop-2'];
+const CODEC = `function decodeUplink({ bytes }) {
+  return { data: { celsius: parseFloat(String.fromCharCode(...bytes)) } };
+}`;
 
 async function addGroup(site: Site, name: string, members: readonly Device[]): Promise<string> {
   const session = {
@@ -49,8 +52,15 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
   const gateways = await Promise.all(
     GATEWAYS.map(({ name, ...location }) => site.gateway({ name: rename(name), location })),
   );
+  const deviceProfileId = await site.profile({
+    name: rename('climate sensor'),
+    payloadCodecRuntime: 'JS',
+    payloadCodecScript: CODEC,
+    measurements: { celsius: { name: rename('Temperature'), kind: 'GAUGE', unit: '°C' } },
+  });
   const devices: Device[] = [];
-  for (const name of DEVICES) devices.push(await site.activeDevice({ name: rename(name) }));
+  for (const name of DEVICES)
+    devices.push(await site.activeDevice({ name: rename(name), deviceProfileId }));
   const spare = await site.device({ name: rename('spare-sensor') });
   const { applicationId, tenantId } = site;
   await node.call('POST', '/api/v1/mqtt-users', { mqttUser: { name: 'dashboard', applicationId } });
@@ -79,7 +89,6 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
     const path = `/api/v1/frames?devEui=${devEui}&limit=1`;
     return (await node.call<Schema<'FramePage'>>('GET', path)).frames[0];
   });
-  const codec = { payloadCodecRuntime: 'JS', payloadCodecScript: 'function decodeUplink() {}' };
   // It is paused, so nothing is sent to its address.
   const integration = {
     name: rename('dashboard'),
@@ -91,14 +100,14 @@ export async function fillNetwork(world: World, rounds: number, rename = (name: 
   return {
     applications: applicationId,
     cluster: cluster.nodes[1].name,
-    codecs: await site.profile({ name: rename('thermometer'), ...codec }),
+    codecs: deviceProfileId,
     devices: devEui,
     frames: frame.id,
     fuota: await addUpdate(site, rename),
     gateways: gateways[0]?.gatewayId ?? '',
     integrations: await site.post('/api/v1/integrations', { integration }),
     multicast: await addGroup(site, rename('all rooms'), [...devices, spare]),
-    profiles: site.deviceProfileId,
+    profiles: deviceProfileId,
     tenants: tenantId,
     users: user.email,
     'channel-plans': 'eu868',
