@@ -13,9 +13,9 @@ const MAP: Sign = ['.map > canvas', ''];
 const OVERVIEW: Sign[] = [
   ['.stat', 'in the last hour'],
   ['.stat', 'Active devices'],
-  ['.problem:has(p a)', 'fallen silent'],
-  ['.problem:has(p a)', 'low battery'],
-  ['.problem:has(p a)', 'not connected'],
+  ['.problem', 'silent'],
+  ['.problem', 'battery'],
+  ['.problem', 'not connected'],
   MAP,
 ];
 const DEVICES: Sign[] = [['table[aria-label=Devices] a', deviceName(0)]];

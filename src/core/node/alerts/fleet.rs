@@ -301,11 +301,11 @@ impl Search<'_> {
 
     fn downlinks(&mut self, members: &[MemberDetails]) {
         let reports = members.iter().filter_map(|member| member.report.as_ref());
-        let mut sums = BTreeMap::<Id, (u64, u64)>::new();
+        let mut sums = BTreeMap::<Id, u64>::new();
         for one in reports.flat_map(|report| &report.failing_downlinks) {
             let tenant = one.tenant_id.parse().ok().filter(|id| self.state.tenant(*id).is_some());
-            if let Some((failed, all)) = tenant.map(|id| sums.entry(id).or_default()) {
-                (*failed, *all) = (*failed + one.failed, *all + one.failed + one.sent);
+            if let Some(tenant) = tenant {
+                *sums.entry(tenant).or_default() += one.failed;
             }
         }
         // A member that does not answer may be the one that fails to send.
@@ -315,12 +315,9 @@ impl Search<'_> {
                 .uncertain
                 .extend(open.filter(|it| it.kind == AlertKind::DownlinksFailing));
         }
-        for (tenant, (failed, all)) in sums {
+        for (tenant, failed) in sums {
             self.add_to_group(AlertKind::DownlinksFailing, Some(tenant), || {
-                format!(
-                    "Within ten minutes, {failed} of {all} found no gateway that could send them. \
-                     The frames say why."
-                )
+                format!("In the last ten minutes, {failed} could not be sent. The frames say why.")
             });
         }
     }

@@ -91,11 +91,8 @@ pub struct View {
 }
 
 impl View {
-    /// Returns whether this node decides and sends the alerts of the cluster. A halted node hears
-    /// nothing, so it would report every gateway and device.
+    /// Returns whether this node decides and sends the alerts of the cluster.
     pub fn leads(&self) -> bool {
-        self.leader == Some(self.node)
-            && !self.is_halted
-            && self.state.supports(store::Feature::Alerts)
+        self.leader == Some(self.node) && self.state.supports(store::Feature::Alerts)
     }
 }

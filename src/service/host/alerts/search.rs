@@ -69,7 +69,8 @@ impl Leader {
         let cluster = membership.members(context).await.ok()?;
         let history = context.history.status();
         let mut findings = Findings::of_cluster(&view, &cluster.members, history.as_ref());
-        if view.now.instant >= self.fleet_due {
+        // A halted node hears nothing, so it would report every gateway and device.
+        if view.now.instant >= self.fleet_due && !view.is_halted {
             let devices = u32::try_from(view.state.device_count()).unwrap_or(u32::MAX);
             self.fleet_due = view.now.instant + PAUSE_PER_DEVICE * devices;
             let fleet = context.with_node(|node, now| node.alert_fleet(now)).await?;

@@ -262,7 +262,7 @@ impl RequestContext {
         if region.is_empty() {
             let why = format!(
                 "which region, like EU868? This server has no default one: name it for the \
-                 {of}, or choose one in the settings of the cluster"
+                 {of}, as with --region, or choose one in the settings of the cluster"
             );
             return Err(ApiError::invalid("region", why));
         }
