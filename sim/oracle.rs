@@ -35,7 +35,9 @@ use store::Proposal;
 pub use self::history::{
     Cell, DeviceLedger, HistoryFact, Look, NoteAck, NoteRead, NoteWrite, Trust,
 };
-pub use admin::{AdminStep, FrameRecord, Gathered, GatheredContent, Versioned, deleted_by};
+pub use admin::{
+    AdminStep, AppliedChange, FrameRecord, Gathered, GatheredContent, Versioned, deleted_by,
+};
 pub use delivery::{DeliveryFact, EventCopy};
 pub use device::{DeviceFact, Rejoin};
 pub use frame::{Acceptance, FrameStep, UplinkId};

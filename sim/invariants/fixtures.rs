@@ -234,7 +234,7 @@ pub(super) fn disk_lost(wiped: bool) -> Fact {
 }
 
 pub(crate) fn logged<const N: usize>(index: u64, commands: [Command; N]) -> Fact {
-    let proposals = commands.map(|command| Proposal { request: RequestId([0; 16]), command });
+    let proposals = commands.map(|command| Proposal::new(RequestId([0; 16]), command));
     Fact::Logged { node: "n1".to_owned(), index, proposals: proposals.into() }
 }
 

@@ -212,9 +212,11 @@ mod tests {
     }
 
     fn entry(index: u64, changes: &[(u64, MemberStatus)]) -> Fact {
-        let proposal = |(id, status): &(u64, MemberStatus)| Proposal {
-            request: RequestId([0; 16]),
-            command: Command::SetMemberStatus { node: NodeId(*id), status: *status },
+        let proposal = |(id, status): &(u64, MemberStatus)| {
+            Proposal::new(
+                RequestId([0; 16]),
+                Command::SetMemberStatus { node: NodeId(*id), status: *status },
+            )
         };
         let proposals = changes.iter().map(proposal).collect();
         Fact::Logged { node: "n1".to_owned(), index, proposals }

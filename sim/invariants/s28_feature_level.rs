@@ -1,8 +1,8 @@
 //! S28, feature level: no command enters the Raft log before its feature level is switched on.
 //!
 //! A member that runs the previous release could not read such an entry. The checker knows the
-//! commands of conditional changes, batches, logouts, rejoins, local joins, multicast and firmware
-//! updates.
+//! commands of conditional changes, batches, logouts, rejoins, local joins, multicast, firmware
+//! updates, access control and the audit log.
 //!
 //! Source: CONTRIBUTING.md, "Change what the log does".
 
@@ -42,6 +42,8 @@ impl FeatureLevel {
             Command::AcceptLocalJoin(_) => Feature::LocalJoins,
             Command::AcceptLocalQueue(_) | Command::ReserveRanges(..) => Feature::LocalDownlinks,
             Command::ForceRejoin(..) => Feature::LoRaWan1_1,
+            Command::Access(_) => Feature::AccessControl,
+            Command::Audit(_) => Feature::AuditLog,
             _ => return None,
         };
         self.cases.judge(Rule::Features);

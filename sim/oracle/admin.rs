@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use clock::WallTime;
 use lorawan::DevEui;
-use store::Command;
+use store::audit::ActorKind;
+use store::{Command, RequestId};
 
 use super::{CallOutcome, UplinkId};
 
@@ -42,6 +43,21 @@ pub enum AdminStep {
     },
     /// A call that collects answers from all members has ended.
     Gathered(Gathered),
+    /// A node has applied a change, or has refused it.
+    Applied(AppliedChange),
+}
+
+/// A change in the Raft log, and what the audit log has of it afterwards.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AppliedChange {
+    /// The node that has applied it.
+    pub node: String,
+    /// The ID of its request, which a retry has too.
+    pub request: RequestId,
+    /// Whether the state machine has refused it.
+    pub is_refused: bool,
+    /// The kind of actor in each record with that ID.
+    pub actors: Vec<ActorKind>,
 }
 
 /// An object with a version and a value.

@@ -70,7 +70,7 @@ fn a_start_forgets_what_waits() {
         let mut state = bench.node.state().clone();
         let boot =
             store::Command::Boot { node: NodeId(1), boot: 2, feature_level: 1, identity: None };
-        let proposals = vec![Proposal { request: RequestId([1; 16]), command: boot }];
+        let proposals = vec![Proposal::new(RequestId([1; 16]), boot)];
         let entry = Entry { wall: clock::WallTime::UNIX_EPOCH, elapsed_micros: 0, proposals };
         state.apply(state.applied_index() + 1, &entry).unwrap();
         state.client_queue("dashboard/app", 0).count()

@@ -19,7 +19,7 @@ fn a_start_reserves_again_what_was_used() {
         let before = state.device(DEVICE).unwrap().session.clone().unwrap().n_f_cnt_down.next;
         let boot =
             store::Command::Boot { node: NodeId(1), boot: 2, feature_level: 1, identity: None };
-        let proposals = vec![Proposal { request: RequestId([1; 16]), command: boot }];
+        let proposals = vec![Proposal::new(RequestId([1; 16]), boot)];
         let entry = Entry { wall: clock::WallTime::UNIX_EPOCH, elapsed_micros: 0, proposals };
         state.apply(state.applied_index() + 1, &entry).unwrap();
         let after = state.device(DEVICE).unwrap().session.clone().unwrap().n_f_cnt_down.next;

@@ -1,5 +1,6 @@
 //! Tests the HTTP API of a real node: under load, and over TLS.
 
+mod audit;
 mod files;
 mod load;
 pub(crate) mod tls;

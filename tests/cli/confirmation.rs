@@ -37,8 +37,8 @@ fn a_deletion_says_what_goes_and_asks_a_person_alone() {
     assert_eq!(tern.json(&["device", "list"])["totalCount"], 1);
     let said = at_terminal(&tern, "tenant delete tern", "\n");
     assert!(said.contains("2 applications: hall, office") && said.contains("1 device"), "{said}");
-    let said = at_terminal(&tern, "user delete admin", "n\n");
-    assert!(said.contains("the last administrator"), "{said}");
+    let said = at_terminal(&tern, "user delete admin", "y\n");
+    assert!(said.contains("the last global administrator"), "{said}");
 
     // When the command is not run from a terminal, it skips the confirmation prompt and prints only
     // the result.

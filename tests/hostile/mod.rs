@@ -129,10 +129,14 @@ pub(crate) fn open_files(tern: &Tern) -> usize {
     std::fs::read_dir(format!("/proc/{}/fd", tern.pid())).expect("alive").count()
 }
 
+/// One address gets 20 audit records a minute, and a test may reach into a third minute.
+const REFUSALS_MAX: u64 = 60;
+
 /// The parts of a server's state that bad input must not change.
 struct StateSnapshot {
     pid: u32,
-    applied: Value,
+    applied: u64,
+    refusals: u64,
     events: Value,
     printed: usize,
     resident_kib: u64,
@@ -141,10 +145,12 @@ struct StateSnapshot {
 impl StateSnapshot {
     fn of(tern: &Tern) -> Self {
         let node = local_json(tern, "/api/v1/node");
+        let refusals = local_json(tern, "/api/v1/audit?outcome=refused&limit=1000");
         assert!(node["applied"].as_u64().is_some_and(|applied| applied > 0), "{node}");
         Self {
             pid: tern.pid(),
-            applied: node["applied"].clone(),
+            applied: node["applied"].as_u64().unwrap(),
+            refusals: refusals["records"].as_array().unwrap().len() as u64,
             events: node["events"].clone(),
             printed: tern.log().len(),
             resident_kib: resident_kib(tern),
@@ -152,12 +158,18 @@ impl StateSnapshot {
     }
 
     /// Checks that the server is ready and has not restarted since this state was captured. The
-    /// server's memory usage must not have increased by more than `kib` KiB. The Raft log must be
-    /// unchanged, and the server must have printed very little.
+    /// server's memory usage must not have increased by more than `kib` KiB. The Raft log must have
+    /// gained only the audit records of refusals, and the server must have printed very little.
     fn compare(&self, tern: &Tern, kib: u64) {
         let after = Self::of(tern);
         assert_eq!(after.pid, self.pid);
-        assert_eq!((&after.applied, &after.events), (&self.applied, &self.events), "the log");
+        let (entries, refusals) = (after.applied - self.applied, after.refusals - self.refusals);
+        // One more entry notes that an API key was used.
+        assert!(
+            entries <= refusals + 1 && refusals <= REFUSALS_MAX,
+            "{entries} entries, {refusals}"
+        );
+        assert_eq!(after.events, self.events);
         let (status, body) = tern.get("/health/ready").expect("HTTP is served");
         assert_eq!(status, 200, "{body}");
         let printed = after.printed - self.printed;

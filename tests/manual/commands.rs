@@ -18,16 +18,21 @@ struct RunBy(&'static str, &'static str);
 
 /// `make test-full` runs its step `page`, and `make soak` all steps.
 const INSTALLED: &str = "deploy/installed.sh";
+/// It has an identity provider.
+const SIGN_ON: &str = "web/test/sign-on.test.ts";
 const DOCKER: &str = "tests/deploy/engines/docker.sh";
 const KUBERNETES: &str = "tests/deploy/engines/kubernetes.sh";
 
 /// The blocks that this test does not run: the page in `docs/`, and how the block begins.
-const NOT_RUN: [(&str, &str, RunBy); 16] = [
+const NOT_RUN: [(&str, &str, RunBy); 19] = [
     ("start/tutorial.md", "tern demo", RunBy("web/test/tutorial.test.ts", "block('sh')")),
     ("start/install.md", "sha256sum", RunBy(INSTALLED, "'Debian package'")),
     ("start/install.md", "tar -xf", RunBy(INSTALLED, "'A copied binary as a service'")),
     ("start/install.md", "cargo install", RunBy(INSTALLED, "cargo install --locked")),
     ("start/install.md", "make dist", RunBy("scripts/gate.sh", "native_release dist-test")),
+    ("guides/sign-on.md", "tern login-settings provider", RunBy(SIGN_ON, "'provider'")),
+    ("guides/sign-on.md", "tern login-settings add-rule", RunBy(SIGN_ON, "'add-rule'")),
+    ("guides/sign-on.md", "tern login --sso", RunBy(SIGN_ON, "'--sso'")),
     ("operate/one-machine.md", "tern serve", RunBy("tests/cluster/names.rs", "fn four_nodes")),
     ("operate/balancers.md", "apt install keepalived", RunBy(INSTALLED, ".md keepalived")),
     ("operate/balancers.md", "apt install nginx", RunBy(INSTALLED, ".md nginx")),

@@ -57,6 +57,43 @@ fn rules_judge_each_message_and_a_change_ends_the_sessions() {
 }
 
 #[test]
+fn each_kind_of_account_subscribes_and_publishes_where_the_table_says() {
+    let tern = start(&[]);
+    tern.ok(&["tenant", "add", "farm"]);
+    tern.ok(&["tenant", "add", "stranger"]);
+    let places = [("own", "farm"), ("sibling", "farm"), ("foreign", "stranger")];
+    let ids = places.map(|(name, tenant)| {
+        tern.json(&["application", "add", name, "--tenant", tenant])["id"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    });
+    // For each of the three applications: `s` for a subscription, and `p` for a command. A
+    // tenant's account may subscribe to any, and is sent only what is its own.
+    let table: [(&[&str], &str); 6] = [
+        (&["--application", "own"], "s- -- --"),
+        (&["--application", "own", "--publish"], "sp -- --"),
+        (&["--tenant", "farm"], "s- s- s-"),
+        (&["--tenant", "farm", "--publish"], "sp sp s-"),
+        (&["--all"], "s- s- s-"),
+        (&["--all", "--publish"], "sp sp sp"),
+    ];
+    for (number, (options, expected)) in table.into_iter().enumerate() {
+        let mut client =
+            MqttClient::connect(tern.mqtt(), &account(&tern, &format!("a{number}"), options));
+        let seen = ids.each_ref().map(|id| {
+            let events = client.subscribe(&format!("application/{id}/#"), AtLeastOnce);
+            let topic = format!("application/{id}/device/0000000000000001/command/down");
+            let command = client.publish(&topic, r#"{"fPort": 1, "data": "AQ=="}"#, AtLeastOnce);
+            let letter =
+                |(answer, letter)| if answer == Some(NotAuthorized) { '-' } else { letter };
+            [(events, 's'), (command, 'p')].map(letter).iter().collect::<String>()
+        });
+        assert_eq!(seen.join(" "), expected, "{options:?}");
+    }
+}
+
+#[test]
 fn an_anonymous_client_has_only_what_its_rules_allow_and_no_session() {
     let tern = start(&[("mqtt.anonymous", "mqtt")]);
     let config = ClientConfig::new(Version::V5, "guest").persistent(60);

@@ -52,6 +52,7 @@ fn config(history: Option<HistoryConfig>) -> Config {
         is_active: true,
         password: PasswordHash::Sha256([0; 32]),
         generation: 0,
+        auth: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
     };
@@ -175,7 +176,7 @@ impl Bench {
     /// Applies a command as if another node had proposed it.
     fn commit(&mut self, command: Command) {
         let request = RequestId(u128::from(self.applied.0).to_le_bytes());
-        self.apply(Proposal { request, command });
+        self.apply(Proposal::new(request, command));
         self.settle();
     }
 

@@ -194,7 +194,7 @@ impl Loopback {
     /// Commits a command that the node has not proposed.
     pub fn commit(&mut self, command: store::Command) {
         let request = store::RequestId(u128::from(self.index).to_be_bytes());
-        self.apply(store::Proposal { request, command });
+        self.apply(store::Proposal::new(request, command));
         self.drain();
     }
 
@@ -343,6 +343,7 @@ fn config() -> Config {
                 is_active: true,
                 password: PasswordHash::Sha256([0; 32]),
                 generation: 0,
+                auth: None,
                 created_at: WallTime::UNIX_EPOCH,
                 updated_at: WallTime::UNIX_EPOCH,
             },

@@ -111,7 +111,7 @@ impl History {
                 let mut request = [0; 16];
                 let number = u64::try_from(self.asked.len()).expect("few");
                 request[..8].copy_from_slice(&number.to_be_bytes());
-                Proposal { request: mac::RequestId(request), command }
+                Proposal::new(mac::RequestId(request), command)
             }
             Submission::Again(back) => self.asked.iter().rev().nth(back)?.clone(),
         };

@@ -20,7 +20,8 @@ impl Admin {
             self.use_token(&target, login).await;
         }
         let password = Secret::new(self.shared.password.clone());
-        let login = ops::Login { email: NAME.to_owned(), password };
+        let login =
+            ops::Login { email: NAME.to_owned(), password, code: Secret::new(String::new()) };
         let reply = self.target().call_as(Credentials::Anonymous, login.into()).await;
         self.outcome("S26", &reply);
         let Ok(Outcome::Login(token)) = reply else { return };

@@ -74,7 +74,8 @@ impl Refusal {
                 | Unavailable::Bootstrapping
                 | Unavailable::CatchingUp,
             )
-            | ApiError::ResourceExhausted(_) => Self::NotDone,
+            | ApiError::ResourceExhausted(_)
+            | ApiError::Throttled(..) => Self::NotDone,
             ApiError::NotFound(_) => Self::NotFound,
             ApiError::AlreadyExists(_) => Self::AlreadyExists,
             ApiError::Conflict(_) => Self::Conflict,

@@ -194,6 +194,7 @@ fn bootstrap(
         is_active: true,
         password: PasswordHash::Sha256(seed.bytes("admin password")),
         generation: 0,
+        auth: None,
         created_at: clock::WallTime::UNIX_EPOCH,
         updated_at: clock::WallTime::UNIX_EPOCH,
     };

@@ -16,12 +16,13 @@ use store::model::Device;
 use store::multicast::{ItemEnd, MulticastCommand, NextStep};
 use store::{Command, Reply, RequestId, State};
 
+use super::audit::applied_change;
 use super::local_downlinks::{ranges_ahead, written_queue};
 use crate::marks::Mark;
 use crate::node_world::ApplyObserver;
 use crate::oracle::{
-    Acceptance, DeliveryFact, DeviceFact, Fact, FrameStep, ListedMember, MemberStep, MulticastFact,
-    RaftStep, UplinkId,
+    Acceptance, AdminStep, DeliveryFact, DeviceFact, Fact, FrameStep, ListedMember, MemberStep,
+    MulticastFact, RaftStep, UplinkId,
 };
 use crate::sometimes;
 use crate::world::record::Record;
@@ -207,6 +208,9 @@ impl ApplyObserver for ApplyRecorder {
             self.report_ranges(*index, &proposal.command, reply, state);
             self.report_claim(&proposal.command, reply, state);
             self.report_multicast(&proposal.command, reply, state);
+            if let Some(change) = applied_change(&self.node, proposal, reply, state) {
+                self.record.observe(Fact::Admin(AdminStep::Applied(change)));
+            }
             if let Command::Boot { .. } | Command::SetMemberStatus { .. } = proposal.command {
                 self.report_members(*index, state);
             }

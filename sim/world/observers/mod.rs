@@ -1,6 +1,7 @@
 //! Watches the nodes from outside: Raft logs, event logs, log lines, downlinks and resources.
 
 pub(super) mod applied;
+mod audit;
 pub(super) mod decoder;
 #[cfg(test)]
 mod decoder_tests;

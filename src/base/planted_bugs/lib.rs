@@ -247,6 +247,10 @@ bugs! {
     BatchHalfDone: "batch-half-done", ["S25"], "admins_netsplit";
     /// A logout holds only on the node that has handled it.
     LogoutOnOneNode: "logout-on-one-node", ["S26"], "admins_netsplit";
+    /// A change of several devices leaves no record in the audit log.
+    BatchNotAudited: "batch-not-audited", ["S38"], "admins_netsplit";
+    /// A node does not say who has asked for a command.
+    CallerForgotten: "caller-forgotten", ["S38"], "admins_netsplit";
     /// A logout goes into the log before the upgrade has enabled that command.
     LogoutBeforeLevel: "logout-before-level", ["S28"], "admins_upgrade";
     /// A node does not record in the log that it has sent an alert.

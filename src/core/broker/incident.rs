@@ -25,6 +25,17 @@ pub enum Incident {
         /// Why the connection closed.
         cause: CloseCause,
     },
+    /// A client lacked the password or the right. This is for the audit log.
+    Denied {
+        /// Network address of the client.
+        peer: SocketAddr,
+        /// The user name that it has given.
+        account: String,
+        /// `log_in`, `publish` or `subscribe`.
+        action: &'static str,
+        /// The topic or the filter; `None` for a login.
+        topic: Option<String>,
+    },
     /// A client tried to publish to a topic that its account is not allowed to use.
     NotAllowed {
         /// The name of the client's session (`account/client ID`).

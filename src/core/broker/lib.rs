@@ -43,6 +43,7 @@ use self::cluster::skipped_qos2::Copies;
 use self::connection::client::{Client, UNSENT_BYTES_MAX};
 use self::connection::passwords::Passwords;
 pub use self::connection::stream::{Origin, StreamId};
+use self::connection::throttle::Throttle;
 use self::connection::timers::ClientTimers;
 use self::delivery::backlog::Backlog;
 use self::delivery::deliver::RouteOptions;
@@ -118,6 +119,7 @@ pub struct Broker {
     tokens: Tokens,
     timers: ClientTimers,
     passwords: Passwords,
+    throttle: Throttle,
     proposals: PendingProposals,
     deferred: DeferredMessages,
     copies: Copies,
@@ -199,6 +201,7 @@ impl Broker {
             tokens: Tokens::default(),
             timers: ClientTimers::default(),
             passwords: Passwords::default(),
+            throttle: Throttle::default(),
             proposals: PendingProposals::default(),
             deferred: DeferredMessages::default(),
             copies: Copies::default(),
@@ -340,6 +343,7 @@ impl Broker {
         while let Some(stream) = self.timers.pop_due(view.now.instant) {
             if let Some(client) = self.clients.get_mut(&stream) {
                 client.connection.handle_timeout(view.now.instant);
+                self.authenticate_if_due(view, stream);
                 self.propose_dequeue(view, stream);
                 self.close_if_overdue(view, stream);
                 self.settle(view, stream);

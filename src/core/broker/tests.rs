@@ -86,6 +86,7 @@ impl Fixture {
             is_active: true,
             password: password.clone(),
             generation: 0,
+            auth: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
         };
@@ -112,7 +113,7 @@ impl Fixture {
         };
         let put = Command::PutMqttAccount(Put { must_exist: Some(false), value: account });
         for (number, command) in (0..).zip([found, put]) {
-            bench.apply(vec![Proposal { request: RequestId([number; 16]), command }]);
+            bench.apply(vec![Proposal::new(RequestId([number; 16]), command)]);
         }
         bench
     }
@@ -134,7 +135,7 @@ impl Fixture {
         };
         let command = Command::PutMqttAccount(Put { must_exist: None, value });
         let request = RequestId([self.index.to_le_bytes(); 2].concat().try_into().unwrap());
-        self.apply(vec![Proposal { request, command }]);
+        self.apply(vec![Proposal::new(request, command)]);
     }
 
     /// Sets one limit of the broker.
@@ -142,7 +143,7 @@ impl Fixture {
         let mut settings = self.state.cluster_settings();
         settings.mqtt_limits.get_or_insert_default().insert(limit, value);
         let request = RequestId([self.index.to_le_bytes(); 2].concat().try_into().unwrap());
-        self.apply(vec![Proposal { request, command: Command::SetClusterSettings(settings) }]);
+        self.apply(vec![Proposal::new(request, Command::SetClusterSettings(settings))]);
     }
 
     fn now(&self) -> Now {
@@ -529,7 +530,7 @@ fn opened_elsewhere(client_id: &str) -> Proposal {
         expiry_s: 3_600,
         node: NodeId(2),
     };
-    Proposal { request: RequestId([5; 16]), command }
+    Proposal::new(RequestId([5; 16]), command)
 }
 
 #[test]
@@ -544,7 +545,7 @@ fn what_was_under_way_here_is_still_known_after_the_client_was_elsewhere() {
             let taken =
                 bench.state.client_queue(&client_id, 0).map(|(position, _)| position).collect();
             let command = Command::AckMessages { client_id, fence, taken };
-            bench.apply(vec![Proposal { request: RequestId([6; 16]), command }]);
+            bench.apply(vec![Proposal::new(RequestId([6; 16]), command)]);
         }
         bench.come_back(1, 3);
         bench.commit();

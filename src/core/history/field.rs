@@ -28,9 +28,9 @@ pub const DOWNLINKS: u32 = 12;
 pub const FAILED_DOWNLINKS: u32 = 13;
 /// All frames that a gateway has forwarded, also those of other networks.
 pub const RECEIVED: u32 = 14;
-/// Air time of the frames that a gateway has forwarded, in microseconds.
+/// Air time of the frames that a gateway has forwarded, or of a tenant's, in microseconds.
 pub const RECEIVED_AIRTIME_US: u32 = 15;
-/// Air time of a gateway's downlinks, in microseconds.
+/// Air time of the downlinks of a gateway or a tenant, in microseconds.
 pub const SENT_AIRTIME_US: u32 = 16;
 /// Round trip to a gateway, in microseconds.
 pub const ROUND_TRIP_US: Mean = Mean(17);
@@ -46,6 +46,8 @@ pub const DISK_FREE_MIB: Mean = Mean(24);
 pub const REQUESTS: u32 = 26;
 /// Those of them that have failed.
 pub const FAILED_REQUESTS: u32 = 27;
+/// Downlinks of any class that were sent to single devices of a tenant.
+pub const TRANSMITTED: u32 = 28;
 /// `log` events of a device, by their code.
 pub const ERRORS: Histogram = Histogram { first: 64, keys: 64 };
 /// Uplinks by data rate.

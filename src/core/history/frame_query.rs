@@ -53,6 +53,8 @@ pub struct FrameFilter {
 pub struct FrameQuery {
     /// The tenants whose frames the caller may see; `None` if it may see all frames.
     pub tenants: Option<Vec<[u8; 16]>>,
+    /// Applications of other tenants, whose frames count, too.
+    pub applications: Vec<[u8; 16]>,
     /// The device. Without one, all partitions are searched.
     pub owner: Option<Owner>,
     /// The first and the last second.
@@ -81,6 +83,9 @@ struct Wire<'a> {
     result: Option<u8>,
     #[n(6)]
     problems: bool,
+    /// Their ids, one behind the other.
+    #[cbor(b(7), with = "minicbor::bytes")]
+    applications: Option<&'a [u8]>,
 }
 
 impl FrameQuery {
@@ -89,7 +94,9 @@ impl FrameQuery {
         let FrameFilter { application, gateway, dev_addr, kind, result, problems } = self.filter;
         let (kind, result) = (kind.map(|one| one as u8), result.map(|one| one as u8));
         let tenants = self.tenants.as_ref().map(|ids| ids.as_flattened());
-        let wire = Wire { tenants, application, gateway, dev_addr, kind, result, problems };
+        let applications = Some(self.applications.as_flattened()).filter(|ids| !ids.is_empty());
+        let wire =
+            Wire { tenants, application, gateway, dev_addr, kind, result, problems, applications };
         Query {
             table: tables::FRAMES,
             subject: self.owner.map(Owner::subject),
@@ -105,8 +112,10 @@ impl Wire<'_> {
     fn covers(&self, place: Option<Place>) -> bool {
         let is_among =
             |ids: &[u8]| place.is_some_and(|one| ids.as_chunks().0.contains(&one.tenant));
-        self.tenants.is_none_or(is_among)
-            && self.application.is_none_or(|id| place.and_then(|one| one.application) == Some(id))
+        let application = place.and_then(|one| one.application);
+        let is_granted = |ids: &[u8]| application.is_some_and(|id| ids.as_chunks().0.contains(&id));
+        (self.tenants.is_none_or(is_among) || self.applications.is_some_and(is_granted))
+            && self.application.is_none_or(|id| application == Some(id))
     }
 
     fn matches(&self, owner: Owner, frame: &Frame) -> bool {
@@ -132,6 +141,9 @@ impl<R: Registry> Rules for HistoryRules<R> {
     }
 
     fn matches(&self, table: TableId, filter: &[u8], row: &Row) -> bool {
+        if tables::AUDITS.contains(&table) {
+            return crate::audit::matches(filter, row);
+        }
         let filter = minicbor::decode::<Wire<'_>>(filter).ok().filter(|_| table == tables::FRAMES);
         let Some((filter, owner)) = filter.zip(Owner::of(table, row.key.subject)) else {
             return false;

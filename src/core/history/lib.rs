@@ -1,5 +1,5 @@
 //! What Tern remembers for people, as tables of the [`eventual_store`]: frames, sums for graphs,
-//! notes, and acknowledgements of alerts.
+//! notes, acknowledgements of alerts, and the audit log.
 //!
 //! Nothing here adds to a stored number. A frame is a row whose key follows from its event, so any
 //! member may write it any number of times. The sum of an hour is computed from the rows of that
@@ -10,6 +10,7 @@
 //! * [`RollUps`] computes hours, days and months when they are over.
 //! * [`Graph`] and [`FrameQuery`] read.
 
+pub mod audit;
 mod codec;
 pub mod field;
 mod frame;

@@ -56,6 +56,10 @@ impl Owner {
     /// Returns the owner of a subject in a table.
     pub fn of(table: TableId, subject: Subject) -> Option<Self> {
         let Subject(high, low) = subject;
+        // The audit log outlives what it is about.
+        if tables::AUDITS.contains(&table) {
+            return None;
+        }
         if tables::TRAFFIC.tables().contains(&table) {
             let tenant = Self::Tenant((u128::from(high) << 64 | u128::from(low)).to_be_bytes());
             return Some(if subject == Self::Network.subject() { Self::Network } else { tenant });

@@ -9,6 +9,12 @@ use crate::resolution::Resolution;
 pub const NOTES: TableId = 0;
 /// Acknowledgements of alerts.
 pub const ACKNOWLEDGEMENTS: TableId = 1;
+/// The audit log, without its downlinks and refusals.
+pub const AUDIT: TableId = 2;
+/// The downlinks and refusals of the audit log.
+pub const AUDIT_FREQUENT: TableId = 3;
+/// Both tables of the audit log. Programs before feature level 11 lack them.
+pub const AUDITS: [TableId; 2] = [AUDIT, AUDIT_FREQUENT];
 /// Frames, and what else the event log says about devices.
 pub const FRAMES: TableId = DEVICES.0;
 /// Sums by device. Its minutes are not stored: they are computed from [`FRAMES`].
@@ -117,5 +123,15 @@ pub fn all(settings: &Settings) -> Vec<Table> {
             });
         }
     }
+    let audit = Table {
+        partitions: 1,
+        leaf_secs: 3_600,
+        default_copy: CopyKind::DiscOnly,
+        age_max,
+        bytes_max: 2 * GIB,
+        ..notes
+    };
+    all.push(Table { id: AUDIT, name: "audit", ..audit });
+    all.push(Table { id: AUDIT_FREQUENT, name: "audit_frequent", ..audit });
     all
 }

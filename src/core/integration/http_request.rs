@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use clock::WallTime;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
-use store::{EventRecord, State};
+use store::{EventRecord, Id, State};
 
 use crate::target::Target;
 use crate::url::{self, Url};
@@ -52,9 +52,7 @@ pub struct Attempt<'a> {
 impl Attempt<'_> {
     /// Returns the request of a web hook, given the encoded event.
     pub fn web_hook(&self, content_type: &str, body: Vec<u8>) -> Request {
-        let (path, kind) = (&self.url.path_and_query, event_json::kind(&self.record.event));
-        let mark = if path.contains('?') { '&' } else { '?' };
-        self.request(format!("{path}{mark}event={kind}"), content_type, body)
+        self.request(with_event(self.url, event_json::kind(&self.record.event)), content_type, body)
     }
 
     /// Returns the request that gives InfluxDB these lines, which begin with those of the event.
@@ -80,17 +78,38 @@ impl Attempt<'_> {
     }
 
     fn request(&self, path: String, content_type: &str, body: Vec<u8>) -> Request {
-        let (id, seconds) =
-            (self.record.id.to_string(), (self.now.unix_micros() / 1_000_000).to_string());
-        let signed = self.target.signing_key().map(|key| signature(&key, &id, &seconds, &body));
+        Request::signed(self.target, (self.record.id, self.now), path, content_type, body)
+    }
+}
+
+impl Request {
+    /// Returns the request that gives a web hook some records of the audit log, as a JSON array.
+    pub fn audit(target: &Target, url: &Url, id: Id, now: WallTime, body: Vec<u8>) -> Self {
+        Self::signed(target, (id, now), with_event(url, "audit"), "application/json", body)
+    }
+
+    fn signed(
+        target: &Target,
+        (id, now): (Id, WallTime),
+        path: String,
+        content_type: &str,
+        body: Vec<u8>,
+    ) -> Self {
+        let (id, seconds) = (id.to_string(), (now.unix_micros() / 1_000_000).to_string());
+        let signed = target.signing_key().map(|key| signature(&key, &id, &seconds, &body));
         let own = [("content-type", content_type.to_owned()), ("webhook-id", id)].into_iter();
         let own = own.chain([("webhook-timestamp", seconds)]);
         let own = own.chain(signed.map(|signed| ("webhook-signature", signed)));
         let mut headers: BTreeMap<_, _> = own.map(|(name, value)| (name.into(), value)).collect();
-        headers
-            .extend(self.target.headers.iter().map(|(name, it)| (name.to_lowercase(), it.clone())));
-        Request { path, headers, body }
+        headers.extend(target.headers.iter().map(|(name, it)| (name.to_lowercase(), it.clone())));
+        Self { path, headers, body }
     }
+}
+
+fn with_event(url: &Url, kind: &str) -> String {
+    let path = &url.path_and_query;
+    let mark = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{mark}event={kind}")
 }
 
 fn signature(key: &[u8], id: &str, seconds: &str, body: &[u8]) -> String {

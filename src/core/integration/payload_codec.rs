@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clock::WallTime;
 use codec::{Input, Job, Output, Report, Scope, Task, cayenne_lpp};
 use store::model::{Device, PayloadCodec, Tags};
-use store::{DeviceInfo, Event, EventRecord, State};
+use store::{DeviceInfo, Event, EventRecord, Id, State};
 
 /// The answer to a downlink that has an `object` but no codec.
 pub const NO_CODEC: &str = "the device's profile has no payload codec: give data (base64)";
@@ -20,13 +20,22 @@ pub enum Step {
     Script(Box<Job>),
 }
 
+impl Step {
+    fn within_quota(mut self, state: &State, tenant: Id) -> Self {
+        if let Self::Script(job) = &mut self {
+            job.quota_ms = state.quotas(tenant).codec_ms_per_minute;
+        }
+        self
+    }
+}
+
 /// Begins a task with the codec of a device; `None` if it has none.
 #[must_use]
 pub fn begin_for(state: &State, device: &Device, task: Task, at: WallTime) -> Option<Step> {
     let codec = codec_of(state, device)?;
     let tenant = state.application(device.application_id)?.tenant_id.0;
     let scope = Scope::Profile { tenant, profile: device.device_profile_id.0 };
-    Some(begin(codec, scope, task, &device.variables, at))
+    Some(begin(codec, scope, task, &device.variables, at).within_quota(state, Id(tenant)))
 }
 
 /// Begins to decode the payload of an `up` event with the codec that its device has now. If the
@@ -42,7 +51,7 @@ pub fn begin_for_event(state: &State, record: &EventRecord) -> Option<Step> {
     }
     let codec = state.device_profile(device_profile_id)?.codec.as_ref()?;
     let scope = Scope::Profile { tenant: tenant_id.0, profile: device_profile_id.0 };
-    Some(begin(codec, scope, task, &Tags::new(), record.time))
+    Some(begin(codec, scope, task, &Tags::new(), record.time).within_quota(state, tenant_id))
 }
 
 /// Returns the codec of a device's profile.
@@ -70,6 +79,7 @@ pub fn begin(
                 script: Arc::clone(script),
                 input,
                 is_urgent: false,
+                quota_ms: 0,
             }))
         }
     }

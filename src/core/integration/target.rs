@@ -14,6 +14,8 @@ use crate::{event_json, topic};
 
 /// The kinds of event, as in their topics.
 pub const EVENT_KINDS: [&str; 6] = ["up", "join", "ack", "txack", "status", "log"];
+/// Stands for the id of an integration in the seal of the audit log's target.
+pub const AUDIT_TARGET: Id = Id([0; 16]);
 /// The Standard Webhooks specification recommends 15 to 30 s.
 const TIMEOUT_DEFAULT_S: u32 = 30;
 const TIMEOUT_MAX_S: u32 = 300;
@@ -224,6 +226,27 @@ impl Target {
             && self.is_home_assistant == other.is_home_assistant
     }
 
+    /// Returns the names in the API of the fields in which `new` differs.
+    pub fn changed_fields(&self, new: &Self) -> Vec<String> {
+        let fields = [
+            ("kind", self.kind != new.kind),
+            ("url", self.url != new.url),
+            ("headers", self.headers != new.headers),
+            ("signingSecret", self.signing_secret != new.signing_secret),
+            ("events", self.events != new.events),
+            ("encoding", self.is_protobuf != new.is_protobuf),
+            ("topic", self.topic != new.topic),
+            ("commandTopic", self.command_topic != new.command_topic),
+            ("caCertificate", self.ca_certificate != new.ca_certificate),
+            ("clientCertificate", self.client_certificate != new.client_certificate),
+            ("clientKey", self.client_key != new.client_key),
+            ("timeoutSeconds", self.timeout_s != new.timeout_s),
+            ("isStrict", self.is_strict != new.is_strict),
+            ("isHomeAssistant", self.is_home_assistant != new.is_home_assistant),
+        ];
+        fields.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.into()).collect()
+    }
+
     /// Seals the target of the integration `id`.
     pub fn seal(&self, vault: &Vault, id: Id, nonce: [u8; 24]) -> Sealed {
         vault.seal(&aad(id), nonce, &serde_json::to_vec(self).expect("a target has text keys"))
@@ -232,6 +255,12 @@ impl Target {
     /// Returns the target of an integration; `None` under another data key.
     pub fn open(vault: &Vault, integration: &Integration) -> Option<Self> {
         serde_json::from_slice(&vault.open(&aad(integration.id), &integration.target)?).ok()
+    }
+
+    /// Returns the target of the audit log, which was sealed under [`AUDIT_TARGET`].
+    pub fn of_audit_log(vault: &Vault, state: &store::State) -> Option<Self> {
+        let sealed = &state.audit_target()?.target;
+        serde_json::from_slice(&vault.open(&aad(AUDIT_TARGET), sealed)?).ok()
     }
 
     const fn event_kinds(&self) -> &'static [&'static str] {

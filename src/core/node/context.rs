@@ -12,6 +12,7 @@ use reports::NodeState;
 use secrets::Vault;
 use store::{Applied, Command, Entry, Id, NodeIdentity, Proposal, RequestId, State};
 
+use crate::audit_notes::AuditNotes;
 use crate::effect::Effect;
 use crate::frames::local_sessions::LocalSessions;
 use crate::integrations::LocalDeliveries;
@@ -74,6 +75,7 @@ pub(crate) struct Context {
     pub(crate) broker: Broker,
     pub(crate) peers: Peers,
     pub(crate) metrics: Metrics,
+    pub(crate) audit_notes: AuditNotes,
     pub(crate) rng: ChaCha20Rng,
     pub(crate) effects: VecDeque<Effect>,
 }
@@ -116,7 +118,7 @@ impl Context {
     /// Proposes a command under a new request ID.
     pub(crate) fn propose(&mut self, command: Command) -> RequestId {
         let request = RequestId(self.random_bytes());
-        self.effects.push_back(Effect::Propose(Proposal { request, command }));
+        self.effects.push_back(Effect::Propose(Proposal::new(request, command)));
         request
     }
 

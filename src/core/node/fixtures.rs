@@ -54,6 +54,7 @@ impl SingleNode {
             is_active: true,
             password: PasswordHash::Sha256([0; 32]),
             generation: 0,
+            auth: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
         };

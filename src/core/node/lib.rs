@@ -2,6 +2,7 @@
 //! `gateway`, `mac` and `broker` around the replicated state.
 
 pub mod alerts;
+mod audit_notes;
 mod calls;
 mod config;
 mod context;

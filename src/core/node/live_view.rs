@@ -224,6 +224,8 @@ pub(crate) fn broker(now: Now, note: &Incident) -> Option<WatchLine> {
             let who = if name.is_empty() { peer.to_string() } else { format!("{name} ({peer})") };
             (WatchLevel::Note, format!("{who}: {cause}"))
         }
+        // Another incident follows, which has the line.
+        Incident::Denied { .. } => return None,
         Incident::NotAllowed { name, topic } => {
             (WatchLevel::Bad, format!("{name} may not publish on {topic}"))
         }

@@ -65,6 +65,10 @@ pub enum AlertKind {
     SplitBrain,
     /// Three uplinks of a device in a row were refused.
     UplinksRefused,
+    /// Records of the audit log wait for its target, or for the history.
+    AuditBehind,
+    /// A tenant has used up its quota of downlinks, or of time for its codecs.
+    QuotaReached,
 }
 
 /// How urgent an alert is.

@@ -6,7 +6,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::AlertSeverity;
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, crate::AlertKind); 26] = [
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 28] = [
     (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", crate::AlertKind::Disk),
@@ -41,6 +41,8 @@ pub const KINDS: [(AlertKind, &str, crate::AlertKind); 26] = [
     (AlertKind::BackupFailed, "backup_failed", crate::AlertKind::BackupFailed),
     (AlertKind::SplitBrain, "split_brain", crate::AlertKind::SplitBrain),
     (AlertKind::UplinksRefused, "uplinks_refused", crate::AlertKind::UplinksRefused),
+    (AlertKind::AuditBehind, "audit_behind", crate::AlertKind::AuditBehind),
+    (AlertKind::QuotaReached, "quota_reached", crate::AlertKind::QuotaReached),
 ];
 
 /// Returns the name of a kind, like `gateway_silent`.
@@ -145,6 +147,8 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::LinkDown, _) => format!("Node {name} does not reach all others"),
         (AlertKind::SplitBrain, _) => format!("Node {name} has found a second cluster"),
         (AlertKind::BackupFailed, _) => format!("The backup on {name} has failed"),
+        (AlertKind::AuditBehind, _) => "The audit log is behind".to_owned(),
+        (AlertKind::QuotaReached, _) => format!("Tenant {name} has used up a quota"),
         (AlertKind::GatewaySilent, false) => format!("Gateway {name} is silent"),
         (AlertKind::GatewayAirtime, false) => format!("Gateway {name} is out of air time"),
         (AlertKind::DeviceSilent, false) => format!("Device {name} is silent"),

@@ -5,6 +5,7 @@
 
 mod alert;
 pub mod alert_text;
+pub mod audit;
 mod backup;
 mod cluster;
 mod cursor;

@@ -40,15 +40,37 @@ pub enum TenantScope {
     All,
     /// The tenants with these IDs.
     Tenants(BTreeSet<[u8; 16]>),
+    /// Some tenants, and only some applications of others.
+    Limited {
+        /// The tenants of which the caller sees everything.
+        whole: BTreeSet<[u8; 16]>,
+        /// The others, of which it also sees the gateways and the sums.
+        partly: BTreeSet<[u8; 16]>,
+        /// The applications that it sees in those.
+        applications: BTreeSet<[u8; 16]>,
+    },
 }
 
 impl TenantScope {
-    /// Returns whether the caller may see what belongs to `tenant`.
+    /// Returns whether the caller may see what belongs to `tenant`, and to none of its
+    /// applications.
     pub fn covers(&self, tenant: Option<Id>) -> bool {
         match self {
             Self::All => true,
             Self::Tenants(ids) => tenant.is_some_and(|tenant| ids.contains(&tenant.0)),
+            Self::Limited { whole, partly, .. } => {
+                tenant.is_some_and(|id| whole.contains(&id.0) || partly.contains(&id.0))
+            }
         }
+    }
+
+    /// Returns whether the caller may see what belongs to `tenant`, and maybe to an application.
+    pub fn covers_in(&self, tenant: Option<Id>, application: Option<Id>) -> bool {
+        let (Self::Limited { whole, applications, .. }, Some(application)) = (self, application)
+        else {
+            return self.covers(tenant);
+        };
+        tenant.is_some_and(|id| whole.contains(&id.0)) || applications.contains(&application.0)
     }
 }
 

@@ -9,4 +9,7 @@ mod vault;
 pub use basic_login::basic_login;
 pub use password_hash::KnownHash;
 pub use secret::Secret;
-pub use vault::{AAD_BACKUPS, Vault, aad_fuota, aad_gateway, aad_multicast, aad_root, aad_session};
+pub use vault::{
+    AAD_BACKUPS, AAD_PROVIDER, Vault, aad_fuota, aad_gateway, aad_multicast, aad_root,
+    aad_second_factor, aad_session,
+};

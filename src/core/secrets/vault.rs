@@ -6,6 +6,8 @@
 //! was encrypted for one device therefore cannot be decrypted for another device. The caller
 //! generates the nonces.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hmac::{Hmac, Mac as _};
@@ -60,6 +62,21 @@ impl Vault {
     /// token, and `seal` is the signature to check. The comparison runs in constant time.
     pub fn is_login_seal(&self, payload: &[u8], seal: &[u8]) -> bool {
         hmac(&self.login_key, payload).verify_slice(seal).is_ok()
+    }
+
+    /// Encrypts something that a caller keeps and shows again, and returns it as base64url.
+    pub fn seal_token(&self, purpose: &str, nonce: [u8; 24], content: &[u8]) -> String {
+        let payload = Payload { msg: content, aad: &[b"token:", purpose.as_bytes()].concat() };
+        let sealed = self.cipher.encrypt(&XNonce::from(nonce), payload).expect("a token is short");
+        URL_SAFE_NO_PAD.encode([&nonce[..], &sealed].concat())
+    }
+
+    /// Returns the content of a token that this cluster has made for `purpose`.
+    pub fn open_token(&self, purpose: &str, token: &str) -> Option<Zeroizing<Vec<u8>>> {
+        let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
+        let (nonce, sealed) = bytes.split_first_chunk::<24>()?;
+        let payload = Payload { msg: sealed, aad: &[b"token:", purpose.as_bytes()].concat() };
+        self.cipher.decrypt(&XNonce::from(*nonce), payload).ok().map(Zeroizing::new)
     }
 
     /// Encrypts `secret` with the associated data `aad`.
@@ -121,6 +138,14 @@ pub fn aad_fuota(deployment: [u8; 16]) -> Vec<u8> {
 
 /// The associated data for the passphrase of scheduled backups.
 pub const AAD_BACKUPS: &[u8] = b"back:";
+
+/// The associated data for the client secret at an identity provider.
+pub const AAD_PROVIDER: &[u8] = b"oidc:";
+
+/// The associated data for the secret of a user's second factor.
+pub fn aad_second_factor(user: [u8; 16]) -> Vec<u8> {
+    [&b"totp:"[..], &user].concat()
+}
 
 fn aad(purpose: &[u8; 5], dev_eui: DevEui) -> [u8; 13] {
     let mut aad = [0; 13];

@@ -206,6 +206,10 @@ features! {
         DefaultRegion: "the default region of the cluster",
         /// [`crate::BackupSchedule`].
         BackupSchedule: "scheduled backups",
+        /// [`crate::access`]. The last local administrator cannot be removed.
+        AccessControl: "single sign-on, second factors, invitations, rights by application, quotas",
+        /// [`crate::audit`], and its tables in the history.
+        AuditLog: "the audit log",
     }
 }
 

@@ -24,7 +24,9 @@
 //! [`limits`] defines a limit for every growable list, queue and map. The indexes in `index.rs` are
 //! derived from the state and are never sent to other nodes.
 
+pub mod access;
 mod apply;
+pub mod audit;
 mod broker;
 mod cbor_arc;
 mod clock_step;

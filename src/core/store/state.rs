@@ -11,6 +11,7 @@ use mac::multicast::KeyFingerprint;
 use mac::{ChannelPlan, NodeId, RequestId, SessionEpoch};
 use minicbor::{Decode, Encode};
 
+use crate::access::{Invitation, Login, LoginSettings};
 use crate::alert_recipients::TenantDelivery;
 use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
 use crate::broker::client_session::{ClientSession, Retained, StoredMessage};
@@ -30,7 +31,7 @@ use crate::snapshot::format::{Format as _, Pairs, Replies, Sessions, SharedPairs
 use crate::table::Contents::{Counted, CountedUnless, Nothing, Uncounted};
 use crate::table::Restore::{Adjust, Clear, Keep};
 use crate::table::tables;
-use crate::{Id, MqttWill, Reply};
+use crate::{Id, MqttWill, Reply, audit};
 
 /// The identity of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -137,6 +138,15 @@ pub(crate) struct Core {
     /// See [`State::backup_schedule`].
     #[n(18)]
     pub(crate) backup_schedule: Option<crate::BackupSchedule>,
+    /// See [`State::login_settings`].
+    #[n(19)]
+    pub(crate) login_settings: Option<Box<LoginSettings>>,
+    /// The number of the newest record of the audit log; `None` before the first.
+    #[n(20)]
+    pub(crate) last_audit_record: Option<u64>,
+    /// See [`State::audit_target`].
+    #[n(21)]
+    pub(crate) audit_target: Option<Box<audit::AuditTarget>>,
 }
 
 /// The downlink frame counters of a session that has ended. The counters are saved because a later
@@ -174,6 +184,13 @@ pub struct State {
     pub(crate) users: OrdMap<Id, Arc<User>>,
     /// When each login that a logout has ended would expire, by user and login.
     pub(crate) logouts: OrdMap<(Id, Id), WallTime>,
+    /// By user and login.
+    pub(crate) logins: OrdMap<(Id, Id), Login>,
+    pub(crate) invitations: OrdMap<Id, Arc<Invitation>>,
+    /// For each tenant with a quota, the latest hour since 1970 with downlinks, and their number.
+    pub(crate) downlink_counts: OrdMap<Id, (i64, u32)>,
+    /// The newest records of the audit log, by their numbers.
+    pub(crate) audit_records: OrdMap<u64, Arc<audit::Record>>,
     pub(crate) api_keys: OrdMap<Id, Arc<ApiKey>>,
     pub(crate) mqtt_accounts: OrdMap<String, Arc<MqttAccount>>,
     pub(crate) applications: OrdMap<Id, Arc<Application>>,
@@ -239,6 +256,10 @@ tables! {
     users: 4, Values(|one: &User| one.id), CountedUnless("user", Self::has_only_first_user), Keep;
     tenant_users: 3, Pairs, Counted("tenant user"), Keep;
     logouts: 17, Pairs, Nothing, Keep;
+    logins: 45, Pairs, Nothing, Keep;
+    invitations: 46, Values(|one: &Invitation| one.id), Counted("invitation"), Keep;
+    downlink_counts: 47, Pairs, Nothing, Keep;
+    audit_records: 48, SharedPairs, Nothing, Keep;
     gateway_clocks: 42, Pairs, Nothing, Keep;
     serials: 18, Pairs, Nothing, Keep;
     api_keys: 5, Values(|one: &ApiKey| one.id), Counted("API key"), Keep;

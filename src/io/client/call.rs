@@ -239,8 +239,19 @@ impl Client {
         call: C,
         each: impl FnMut(&[u8]) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
-        let (_, path, body) = call.request().routed::<C>(None);
-        self.download(&path, &body.unwrap_or_default(), each)
+        let (method, path, body) = call.request().routed::<C>(None);
+        self.download(method, &path, body.as_ref(), each)
+    }
+
+    /// Like [`Self::fetch_file`], from the endpoint's route that has this format.
+    pub fn fetch_as<C: Call>(
+        &self,
+        call: C,
+        form: ResponseFormat,
+        each: impl FnMut(&[u8]) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
+        let (method, path, body) = call.request().routed::<C>(Some(form));
+        self.download(method, &path, body.as_ref(), each)
     }
 }
 

@@ -155,7 +155,19 @@ impl HttpClient {
         headers: impl IntoIterator<Item = (String, String)>,
         body: Vec<u8>,
     ) -> Result<Response<Incoming>, HttpError> {
-        let request = Request::post(format!("{}{path}", self.base)).header(HOST, &self.authority);
+        self.request(Method::POST, path, headers, body).await
+    }
+
+    /// Like [`Self::post`], with any method.
+    pub async fn request(
+        &self,
+        method: Method,
+        path: &str,
+        headers: impl IntoIterator<Item = (String, String)>,
+        body: Vec<u8>,
+    ) -> Result<Response<Incoming>, HttpError> {
+        let request = Request::builder().method(method).uri(format!("{}{path}", self.base));
+        let request = request.header(HOST, &self.authority);
         let request = headers.into_iter().fold(request, |it, (name, value)| it.header(name, value));
         let login = self.proxy_authorization.iter();
         let request = login.fold(request, |it, login| it.header(PROXY_AUTHORIZATION, login));

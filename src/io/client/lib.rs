@@ -215,17 +215,18 @@ impl Client {
         })
     }
 
-    /// Sends a POST request, and passes each chunk of the response body to the `each` callback.
+    /// Sends a request, and passes each chunk of the response body to the `each` callback.
     ///
     /// * Errors: the server or the callback returns an error, or the download is truncated.
     fn download(
         &self,
+        method: Method,
         path: &str,
-        body: &Value,
+        body: Option<&Value>,
         mut each: impl FnMut(&[u8]) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
         self.runtime.block_on(async {
-            let response = self.send(Method::POST, path, Some(body)).await?;
+            let response = self.send(method, path, body).await?;
             let status = response.status();
             let mut body = response.into_body();
             if !status.is_success() {
@@ -330,6 +331,7 @@ impl Client {
             && status == StatusCode::UNAUTHORIZED
         {
             message = match token {
+                None if message.starts_with("wrong code") => message,
                 None if is_login => format!(
                     "{message}. The first password of `admin` is in the file admin.password in \
                      the server's data folder. To get a new one, run `tern user reset-password \

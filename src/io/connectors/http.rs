@@ -43,6 +43,22 @@ impl Http {
         Attempt { target, url, record: &batch.events[0], now: batch.now }
     }
 
+    pub(crate) async fn post_audit_records(
+        &self,
+        id: store::Id,
+        now: WallTime,
+        json: Vec<u8>,
+    ) -> Result<(), String> {
+        let Server { target, url, .. } = &self.server;
+        match self.post(Request::audit(target, url, id, now, json), now).await {
+            Ok(None) | Err(Outcome::Delivered) => Ok(()),
+            Ok(Some(Refusal { status, .. })) => {
+                Err(format!("it has answered with status {status}"))
+            }
+            Err(Outcome::Failed(_, why)) => Err(why),
+        }
+    }
+
     async fn deliver(&self, batch: Batch<'_>) -> Vec<Outcome> {
         let kind = self.server.target.kind;
         if kind == Kind::InfluxDb {

@@ -56,6 +56,20 @@ impl Connector for Connectors {
         // An MQTT broker may refuse a client id of more than 23 bytes.
         self.client_with(one, target, None, &format!("n{:x}", node.0 & 0xFFFF))
     }
+
+    fn post_audit_records<'a>(
+        &'a self,
+        target: &'a Target,
+        (id, now): (store::Id, clock::WallTime),
+        json: Vec<u8>,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            // Only a global administrator names this target.
+            let server = Server::new(target, false)?;
+            let proxy = self.proxies.of(&server.url.authority);
+            http::Http::new(server, proxy).post_audit_records(id, now, json).await
+        })
+    }
 }
 
 impl Connectors {

@@ -6,6 +6,7 @@
 //! frames as CSV. [`gateways`] has the files that list gateways, and [`lorawan_server`] the
 //! backup folder of that server. The crate performs no I/O.
 
+pub mod audit;
 mod batch;
 mod byte_order;
 mod columns;

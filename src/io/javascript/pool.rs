@@ -1,7 +1,8 @@
 //! Shares a few worker processes among the tenants.
 //!
 //! Each tenant has a queue, and so have all trials together. One job of a queue runs at a time, and
-//! the queues take turns. So a script that hangs holds up its own tenant only.
+//! the queues take turns. So a script that hangs holds up its own tenant only. A tenant that has
+//! used up its quota finds the pool busy until the minute is over, and its uplinks wait in the log.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
@@ -23,6 +24,9 @@ const CALLER_WAITS_MAX: Duration = Duration::from_secs(5);
 /// How long a script is not run after it has cost a process.
 const SUSPENDED_FOR: Duration = Duration::from_secs(60);
 
+/// The time for which a tenant's quota holds.
+const QUOTA_PERIOD: Duration = Duration::from_secs(60);
+
 /// The ID of a tenant; `None` for the trials.
 type QueueId = Option<[u8; 16]>;
 
@@ -39,6 +43,8 @@ struct State {
     /// The queues of which no job runs, in the order of their turns.
     turns: VecDeque<QueueId>,
     suspended: BTreeMap<Scope, (Arc<str>, Instant)>,
+    /// For each tenant with a quota, when its period began, and how long its scripts have run.
+    used: BTreeMap<QueueId, (Instant, Duration)>,
     workers: usize,
     busy: usize,
     is_closed: bool,
@@ -98,7 +104,18 @@ impl Drop for Pool {
 impl State {
     fn refusal(&self, id: QueueId, job: &Job) -> Option<Report> {
         let is_full = self.queues.get(&id).is_some_and(|queue| queue.len() >= QUEUE_MAX);
-        self.suspension(job).map(|why| Report::failed(&why)).or_else(|| is_full.then(Report::busy))
+        let is_busy = is_full || self.is_over_quota(id, job);
+        self.suspension(job).map(|why| Report::failed(&why)).or_else(|| is_busy.then(Report::busy))
+    }
+
+    fn is_over_quota(&self, id: QueueId, job: &Job) -> bool {
+        let used = self.used.get(&id).filter(|(since, _)| since.elapsed() < QUOTA_PERIOD);
+        job.quota_ms > 0 && used.is_some_and(|(_, used)| used.as_millis() >= job.quota_ms.into())
+    }
+
+    fn count_time(&mut self, id: QueueId, begun: Instant) {
+        self.used.retain(|_, (since, _)| since.elapsed() < QUOTA_PERIOD);
+        self.used.entry(id).or_insert((begun, Duration::ZERO)).1 += begun.elapsed();
     }
 
     fn suspension(&self, job: &Job) -> Option<String> {
@@ -121,12 +138,19 @@ impl Shared {
         let mut process = None;
         while let Some((id, Waiting { job, since, done })) = self.take() {
             let patience = if job.is_urgent { URGENT_WAITS_MAX } else { CALLER_WAITS_MAX };
-            let suspension = self.lock().suspension(&job);
+            let (suspension, is_over_quota) = {
+                let state = self.lock();
+                (state.suspension(&job), state.is_over_quota(id, &job))
+            };
+            let begun = Instant::now();
             let report = match suspension {
                 Some(why) => Report::failed(&why),
-                None if since.elapsed() > patience => Report::busy(),
+                None if is_over_quota || since.elapsed() > patience => Report::busy(),
                 None => self.run(&mut process, &job),
             };
+            if job.quota_ms > 0 && !report.is_busy {
+                self.lock().count_time(id, begun);
+            }
             self.end_turn(id);
             done(report);
         }

@@ -5,14 +5,10 @@
 //!
 //! Sources: RFC 7617, and `src/lorawan_admin.erl` in the gotthardp/lorawan-server repository.
 
-use std::net::{IpAddr, Ipv6Addr};
-
 use api::http::{ResponseFormat, Route};
 use api::{ApiError, Credentials};
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
-
-use super::handler::Origin;
 
 const CHALLENGE: &str = r#"Basic realm="Tern", charset="UTF-8""#;
 
@@ -21,16 +17,12 @@ pub(super) fn is_taken_by(route: &Route) -> bool {
 }
 
 /// * `encoded`: what follows `Basic` in the header.
-pub(super) fn credentials(encoded: &str, origin: Option<Origin>) -> Result<Credentials, ApiError> {
+pub(super) fn credentials(encoded: &str) -> Result<Credentials, ApiError> {
     let Some((name, password)) = secrets::basic_login(encoded) else {
         let why = "a Basic login is NAME:PASSWORD in UTF-8 and base64";
         return Err(ApiError::Unauthenticated(why.to_owned()));
     };
-    let from = match origin {
-        Some(Origin::Network(from)) => from,
-        Some(Origin::Socket) | None => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-    };
-    Ok(Credentials::Password { name, password, from })
+    Ok(Credentials::Password { name, password })
 }
 
 /// Offers the login in a refusal. Some clients, like wget, send it only then.

@@ -12,6 +12,7 @@ use api::wire::{LoginToken, WebSession};
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use secrets::Secret;
 
 use super::listener::OverTls;
 use super::response::json_response;
@@ -21,6 +22,8 @@ pub(super) const NAME: &str = "tern_login";
 /// The name over HTTPS. With one name for both, a browser would refuse a login over HTTP while it
 /// holds the `Secure` cookie of the same host.
 const SECURE_NAME: &str = "__Secure-tern_login";
+/// The name of the cookie of a login at an identity provider.
+const FLOW_NAME: &str = "tern_sign_on";
 /// The header that proves that a request was not sent by a page of another origin.
 const CSRF_HEADER: &str = "x-requested-with";
 
@@ -51,6 +54,21 @@ pub(super) fn token(headers: &HeaderMap) -> Option<&str> {
         let found = pairs(headers).find(|(name, value)| *name == wanted && !value.is_empty());
         found.map(|(_, value)| value)
     })
+}
+
+/// Returns what a browser has kept of its login at an identity provider.
+pub(super) fn flow(headers: &HeaderMap) -> Secret {
+    let found = pairs(headers).find(|(name, _)| *name == FLOW_NAME);
+    Secret::new(found.map(|(_, value)| value.to_owned()).unwrap_or_default())
+}
+
+/// Sets that cookie, or deletes it with an empty text. It is `Lax`, because a browser withholds a
+/// `Strict` one when it comes back from the provider.
+pub(super) fn set_flow(response: &mut Response<Body>, flow: &str) {
+    let seconds = if flow.is_empty() { 0 } else { api::ops::FLOW_LIFETIME.as_secs() };
+    let line = format!("{FLOW_NAME}={flow}; Max-Age={seconds}; Path=/; HttpOnly; SameSite=Lax");
+    let value = HeaderValue::try_from(line).expect("a flow is base64");
+    response.headers_mut().append(header::SET_COOKIE, value);
 }
 
 /// Checks that a request which uses or sets the cookie was not started by a page of another origin.
@@ -110,10 +128,15 @@ impl CookieNames {
     pub(super) fn set(&self, login: &LoginToken) -> Response<Body> {
         let body = serde_json::to_vec(&WebSession { expires_at: login.expires_at });
         let mut response = json_response(StatusCode::OK, body.unwrap_or_default());
-        for name in &self.0 {
-            append(&mut response, name, &login.jwt, api::LOGIN_LIFETIME.as_secs());
-        }
+        self.add(&mut response, login);
         response
+    }
+
+    /// Gives the browser the cookies of a login.
+    pub(super) fn add(&self, response: &mut Response<Body>, login: &LoginToken) {
+        self.0
+            .iter()
+            .for_each(|name| append(response, name, &login.jwt, api::LOGIN_LIFETIME.as_secs()));
     }
 
     /// Tells the browser to delete the cookies.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use api::http::{HttpMethod, Params, ResponseFormat, Route};
 use api::wire::{ListQuery, STALE_HEADER};
-use api::{ApiError, Credentials, Operation, Outcome, ops};
+use api::{ApiError, Channel, Credentials, Operation, Outcome, ops};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::ws::WebSocketUpgrade;
@@ -25,8 +25,8 @@ use super::page::{self, Page};
 use super::response::{error_response, json_response, outcome_response, plain_error, with_type};
 use super::upload::{self, UnreadFile};
 use super::{
-    backup, basic_auth, cookie, export_file, grpc, history_file, openapi, servers, stale, stream,
-    websocket,
+    audit_file, backup, basic_auth, cookie, export_file, grpc, history_file, openapi, servers,
+    sign_on, stale, stream, websocket,
 };
 use crate::node_handle::{CallResult, NodeHandle};
 
@@ -160,7 +160,7 @@ pub(super) struct ApiRequest {
     pub(super) credentials: Credentials,
     pub(super) operation: Operation,
     pub(super) is_sse: bool,
-    cookies: CookieNames,
+    pub(super) cookies: CookieNames,
     /// The handle for upgrading the connection to a WebSocket, if the client requested an upgrade.
     pub(super) upgrade: Option<WebSocketUpgrade>,
 }
@@ -183,7 +183,7 @@ async fn translate(
 ) -> Result<ApiRequest, Refused> {
     let (mut parts, body) = request.into_parts();
     let origin = parts.extensions.get::<Origin>().copied();
-    let mut credentials = credentials(route, &parts, origin)?;
+    let credentials = credentials(route, &parts, origin, Channel::Rest)?;
     let mut params = Params::default();
     let path = RawPathParams::from_request_parts(&mut parts, &()).await;
     let path = path.map_err(|_| ApiError::invalid("path", "this is not UTF-8"))?;
@@ -205,11 +205,9 @@ async fn translate(
     }
     let accepts = parts.headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let is_sse = accepts.is_some_and(|accept| accept.contains("text/event-stream"));
-    let operation = (route.build)(&params)?;
-    // Identify a login attempt by its IP address and ignore any bearer token, so that wrong
-    // passwords are always counted per address.
-    if let (Operation::Login(_), Some(Origin::Network(from))) = (&operation, origin) {
-        credentials = Credentials::AnonymousFrom(from);
+    let mut operation = (route.build)(&params)?;
+    if let Operation::FinishSignOn(call) = &mut operation {
+        call.flow = cookie::flow(&parts.headers);
     }
     let upgrade = match route.form == ResponseFormat::Events
         && parts.headers.contains_key(header::UPGRADE)
@@ -220,7 +218,8 @@ async fn translate(
         }
         false => None,
     };
-    let cookies = if route.form == ResponseFormat::SetCookie {
+    let cookies = if matches!(route.form, ResponseFormat::SetCookie | ResponseFormat::FromProvider)
+    {
         CookieNames::for_login(&parts)
     } else if route.form == ResponseFormat::ClearCookie {
         CookieNames::for_logout(&parts.headers)
@@ -269,7 +268,20 @@ pub(super) fn credentials(
     route: &Route,
     request: &Parts,
     origin: Option<Origin>,
+    channel: Channel,
 ) -> Result<Credentials, ApiError> {
+    let (shown, is_of_page) = shown_credentials(route, request)?;
+    Ok(match origin {
+        Some(Origin::Network(from)) => {
+            shown.via(if is_of_page { Channel::Page } else { channel }, from)
+        }
+        Some(Origin::Socket) if matches!(shown, Credentials::Anonymous) => Credentials::Local,
+        Some(Origin::Socket) | None => shown,
+    })
+}
+
+/// Also returns whether the request uses or sets the cookie of the web page.
+fn shown_credentials(route: &Route, request: &Parts) -> Result<(Credentials, bool), ApiError> {
     let headers = &request.headers;
     let given = headers.get(header::AUTHORIZATION);
     let given = given.or_else(|| headers.get("grpc-metadata-authorization"));
@@ -286,23 +298,21 @@ pub(super) fn credentials(
         cookie::check_origin(request)?;
     }
     if let Some(token) = in_cookie {
-        return Ok(Credentials::Bearer(Secret::new(token.to_owned())));
+        return Ok((Credentials::Bearer(Secret::new(token.to_owned())), true));
     }
     let Some((scheme, token)) = given.filter(|_| is_bearer || !route.is_public) else {
-        return Ok(match origin {
-            Some(Origin::Socket) => Credentials::Local,
-            Some(Origin::Network(_)) | None => Credentials::Anonymous,
-        });
+        let is_of_page = changes_cookie || route.form == ResponseFormat::FromProvider;
+        return Ok((Credentials::Anonymous, is_of_page));
     };
     let token = token.trim();
     if scheme.eq_ignore_ascii_case("basic") && basic_auth::is_taken_by(route) {
-        return basic_auth::credentials(token, origin);
+        return Ok((basic_auth::credentials(token)?, false));
     }
     if !is_bearer || token.is_empty() || token.len() > 1_024 {
         let why = "give a token: Authorization: Bearer TOKEN".to_owned();
         return Err(ApiError::Unauthenticated(why));
     }
-    Ok(Credentials::Bearer(Secret::new(token.to_owned())))
+    Ok((Credentials::Bearer(Secret::new(token.to_owned())), false))
 }
 
 async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response<Body> {
@@ -321,6 +331,10 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
         }
         ResponseFormat::GraphCsv | ResponseFormat::FramesCsv => {
             return history_file::respond(app, request).await;
+        }
+        ResponseFormat::AuditCsv => return audit_file::respond(app, request).await,
+        ResponseFormat::ToProvider | ResponseFormat::FromProvider => {
+            return sign_on::respond(app, request).await;
         }
         ResponseFormat::Events if request.upgrade.is_some() => {
             return websocket::respond(app, request).await;

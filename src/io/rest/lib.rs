@@ -4,6 +4,7 @@
 //! The routes come from the declarations in [`api::ops`]. [`HttpSettings`] defines the web layer's
 //! limits. The web layer counts rejected requests, grouped by reason.
 
+mod audit_file;
 mod backup;
 mod basic_auth;
 mod connection_limit;
@@ -21,6 +22,7 @@ mod openapi;
 mod page;
 mod response;
 mod servers;
+mod sign_on;
 mod stale;
 mod stream;
 mod upload;

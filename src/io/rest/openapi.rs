@@ -65,7 +65,7 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
         "state",
         QueryType::Text,
         "Only devices in this state: `ACTIVE`, `JOINING`, `SILENT`, `NEVER_SEEN`, `NO_KEYS` or \
-         `DISABLED`.",
+         `DISABLED`. In the callback of a sign-on: the state that the provider sends back.",
     ),
     ("battery", QueryType::Text, "Only devices with `OK`, `LOW`, `EXTERNAL` or `UNKNOWN`."),
     ("ended", QueryType::Bool, "`true`: the alerts that have ended, not the open ones."),
@@ -135,8 +135,8 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     (
         "cursor",
         QueryType::Text,
-        "The `cursor` of an earlier answer: only what has come since, or in the history the older \
-         frames.",
+        "The `cursor` of an earlier answer: only what has come since, or the older frames of the \
+         history, or the older records of the audit log.",
     ),
     (
         "start",
@@ -157,8 +157,17 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
     (
         "outcome",
         QueryType::Text,
-        "Only `accepted`, `buffered`, `repeated`, `refused` or `unknown`.",
+        "Only `accepted`, `buffered`, `repeated`, `refused` or `unknown`. In the audit log: \
+         `done`, `refused` or `begun`.",
     ),
+    ("actor", QueryType::Text, "Only the records of this user, API key or MQTT account."),
+    ("object", QueryType::Text, "Only the records about this object: its ID, EUI or name."),
+    ("action", QueryType::Text, "Only the records whose action contains this, like `delete`."),
+    ("place", QueryType::Text, "Where on the web page a login ends, like `#/devices`."),
+    ("challenge", QueryType::Text, "The PKCE challenge of a terminal that logs in by a browser."),
+    ("code", QueryType::Text, "The authorization code of the identity provider."),
+    ("error", QueryType::Text, "The error code of the identity provider."),
+    ("errorDescription", QueryType::Text, "What the identity provider says about its error."),
     ("problems", QueryType::Bool, "`true`: only frames whose `level` is `bad`."),
     ("event", QueryType::Text, "Only events of this kind, like `up`."),
     ("newestFirst", QueryType::Bool, "`true`: begin with the newest event, and go back."),
@@ -276,9 +285,13 @@ fn response_body(route: &Route) -> (&'static str, SchemaFn) {
         ResponseFormat::WatchStream => ("application/x-ndjson", schema::<WatchItem>),
         ResponseFormat::ImportProgress => ("application/x-ndjson", schema::<FileImportProgress>),
         ResponseFormat::DevicesJsonLines => ("application/x-ndjson", schema::<DeviceToImport>),
-        ResponseFormat::DevicesCsv | ResponseFormat::GraphCsv | ResponseFormat::FramesCsv => {
-            ("text/csv", schema::<String>)
+        ResponseFormat::ToProvider | ResponseFormat::FromProvider => {
+            ("text/html", schema::<String>)
         }
+        ResponseFormat::AuditCsv
+        | ResponseFormat::DevicesCsv
+        | ResponseFormat::GraphCsv
+        | ResponseFormat::FramesCsv => ("text/csv", schema::<String>),
         ResponseFormat::Backup => {
             ("application/octet-stream", |_| json_schema!({"type": "string", "format": "binary"}))
         }

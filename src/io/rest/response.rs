@@ -56,6 +56,7 @@ pub(super) fn error_response(error: &ApiError) -> Response<Body> {
         | ApiError::AlreadyExists(_)
         | ApiError::Conflict(_)
         | ApiError::ResourceExhausted(_)
+        | ApiError::Throttled(..)
         | ApiError::Unimplemented(_)
         | ApiError::Unavailable(_)
         | ApiError::UnknownOutcome => json!([]),
@@ -63,6 +64,9 @@ pub(super) fn error_response(error: &ApiError) -> Response<Body> {
     let mut response = error_body(status, error.grpc_code(), &error.to_string(), &details);
     if status == StatusCode::SERVICE_UNAVAILABLE {
         response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER));
+    }
+    if let ApiError::Throttled(_, seconds) = error {
+        response.headers_mut().insert(header::RETRY_AFTER, (*seconds).into());
     }
     if status == StatusCode::UNAUTHORIZED {
         let bearer = HeaderValue::from_static("Bearer");

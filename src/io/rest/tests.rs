@@ -26,12 +26,7 @@ fn node(
     let own = Arc::clone(&calls);
     let respond = Arc::new(respond);
     let handle = NodeHandle::new(move |credentials, operation| {
-        let who = match &credentials {
-            Credentials::Anonymous | Credentials::AnonymousFrom(_) => "nobody".to_owned(),
-            Credentials::Local => "local".to_owned(),
-            Credentials::Bearer(token) => token.expose().to_owned(),
-            Credentials::Password { name, .. } => name.clone(),
-        };
+        let who = name_of(&credentials);
         let result = respond(&operation);
         // Do not record `NoteRefusals` operations, because the web layer sends them in the
         // background at unpredictable times.
@@ -45,6 +40,16 @@ fn node(
 
 fn done(_: &Operation) -> CallResult {
     Ok(Outcome::Empty(Empty {}))
+}
+
+fn name_of(credentials: &Credentials) -> String {
+    match credentials {
+        Credentials::Anonymous => "nobody".to_owned(),
+        Credentials::Local => "local".to_owned(),
+        Credentials::Bearer(token) => token.expose().to_owned(),
+        Credentials::Password { name, .. } => name.clone(),
+        Credentials::Via(_, _, inner) => name_of(inner),
+    }
 }
 
 async fn server(node: NodeHandle, socket: Option<std::path::PathBuf>) -> HttpServer {

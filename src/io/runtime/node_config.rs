@@ -131,6 +131,7 @@ pub(crate) fn admin(password: Option<&Zeroizing<String>>) -> User {
         is_active: true,
         password: PasswordHash::Phc(phc),
         generation: 0,
+        auth: None,
         created_at: clock::WallTime::UNIX_EPOCH,
         updated_at: clock::WallTime::UNIX_EPOCH,
     }

@@ -85,6 +85,8 @@ pub struct Job {
     pub input: Input,
     /// Whether its answer is of no use after a deduplication window.
     pub is_urgent: bool,
+    /// How many milliseconds the scripts of its tenant may run in a minute; 0 for no limit.
+    pub quota_ms: u32,
 }
 
 /// What a codec has made.

@@ -17,7 +17,7 @@ const REASONS: [(&[&str], &str); 9] = [
         &["Gcp", "Aws", "Azure", "PilotThings", "Ifttt", "MyDevices", "Blynk"],
         "this server does not have this kind of integration: see /api/v1/integrations",
     ),
-    (&["OpenId", "OAuth2"], "this server has no login by another provider"),
+    (&["OpenId", "OAuth2"], "this server has its own single sign-on: see /api/v1/sign-on"),
     (&["DevAddrPrefix"], "the tenants of this server have no DevAddr prefixes"),
     (&["Region"], "this server has channel plans instead: see /api/v1/channel-plans"),
     (&["DeleteVendor", "DeleteDevice"], "makers and models go with their last device profile"),

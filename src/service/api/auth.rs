@@ -5,7 +5,8 @@
 use clock::{Now, WallTime};
 use secrets::Vault;
 use sha2::{Digest as _, Sha256};
-use store::model::PasswordHash;
+use store::access::Grants;
+use store::model::{PasswordHash, TenantUser};
 use store::{Id, State};
 
 use super::call::Credentials;
@@ -34,7 +35,7 @@ pub(super) struct Principal {
     pub(super) login: Option<([u8; 32], WallTime)>,
 }
 
-/// A caller's permissions in one tenant.
+/// A caller's permissions in one tenant, or in one application.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Rights {
     /// The caller can see the tenant.
@@ -45,6 +46,8 @@ pub(super) struct Rights {
     pub(super) devices: bool,
     /// The caller can create, edit and delete gateways.
     pub(super) gateways: bool,
+    /// The caller reaches only the applications and device profiles that it was granted.
+    pub(super) is_limited: bool,
 }
 
 impl Principal {
@@ -55,9 +58,16 @@ impl Principal {
 
     /// Returns the caller's permissions in `tenant`.
     pub(super) fn rights(&self, state: &State, tenant: Id) -> Rights {
-        let write = !self.is_read_only;
+        let is_limited = self.grants(state, tenant).is_some();
         if self.is_admin || self.key_tenant == Some(tenant) {
-            return Rights { read: true, admin: write, devices: write, gateways: write };
+            let write = !self.is_read_only && !is_limited;
+            return Rights {
+                read: true,
+                admin: write,
+                devices: write,
+                gateways: write,
+                is_limited,
+            };
         }
         let Some(row) = self.user.and_then(|user| state.tenant_user(tenant, user)) else {
             return Rights::default();
@@ -67,7 +77,40 @@ impl Principal {
             admin: row.is_admin,
             devices: row.is_admin || row.is_device_admin,
             gateways: row.is_admin || row.is_gateway_admin,
+            is_limited,
         }
+    }
+
+    /// Returns what the caller is limited to in a tenant, if it is limited.
+    pub(super) fn grants<'a>(&self, state: &'a State, tenant: Id) -> Option<&'a Grants> {
+        if self.is_admin {
+            return None;
+        }
+        if self.key_tenant == Some(tenant) {
+            return state.api_key(self.key?)?.grants.as_ref();
+        }
+        let row = state.tenant_user(tenant, self.user?)?;
+        row.grants.as_ref().filter(|_| !row.is_admin && !row.is_device_admin)
+    }
+
+    /// Returns the caller's permissions in an application.
+    pub(super) fn rights_in(&self, state: &State, application: Id) -> Rights {
+        let Some(tenant) = state.tenant_of(application) else { return Rights::default() };
+        let rights = self.rights(state, tenant);
+        match self.grants(state, tenant).map(|grants| grants.applications.get(&application)) {
+            None => rights,
+            Some(None) => Rights::default(),
+            Some(Some(is_read_only)) => {
+                Rights { devices: !is_read_only && !self.is_read_only, ..rights }
+            }
+        }
+    }
+
+    /// Returns the caller with all that its rights follow from, to tell whether they have changed.
+    pub(super) fn with_roles(self, state: &State) -> (Self, Vec<(Id, TenantUser)>) {
+        let rows = self.user.into_iter().flat_map(|user| state.tenants_of(user));
+        let rows = rows.map(|(tenant, row)| (tenant, row.clone())).collect();
+        (Self { login: None, ..self }, rows)
     }
 
     /// Returns whether the caller is a global administrator with write access.
@@ -102,8 +145,8 @@ pub(super) fn identify(
     memory: &Memory,
     now: Now,
 ) -> Result<Principal, ApiError> {
-    let token = match credentials {
-        Credentials::Anonymous | Credentials::AnonymousFrom(_) | Credentials::Password { .. } => {
+    let token = match credentials.bare() {
+        Credentials::Anonymous | Credentials::Via(..) | Credentials::Password { .. } => {
             let why = "log in first, or give a token: Authorization: Bearer";
             return Err(ApiError::Unauthenticated(why.to_owned()));
         }
@@ -116,6 +159,9 @@ pub(super) fn identify(
         let key = id.parse().ok().and_then(|id| state.api_key(id)).ok_or_else(unknown)?;
         if !verify_generated_secret(&key.secret, secret.as_bytes()) {
             return Err(unknown());
+        }
+        if key.expires_at.is_some_and(|end| end <= now.wall) {
+            return Err(ApiError::Unauthenticated(format!("the API key {} has expired", key.name)));
         }
         return Ok(Principal {
             is_admin: key.is_admin,

@@ -1,6 +1,9 @@
 //! The parts of a call that are not specific to one operation: credentials, and filters of feeds.
 
+use core::net::IpAddr;
+
 use secrets::Secret;
+use store::audit::Channel;
 
 use crate::wire::{FrameKind, FrameResult};
 
@@ -10,9 +13,6 @@ pub enum Credentials {
     /// The caller has no credentials. An anonymous caller can only log in, check the node's health
     /// and read metrics.
     Anonymous,
-    /// The caller has no credentials, but the caller's IP address is known. Failed logins are
-    /// counted per IP address.
-    AnonymousFrom(core::net::IpAddr),
     /// The caller is connected through the local Unix socket. The socket has mode 0600, so only
     /// local processes that run under the server's uid can open it. The caller has the rights of a
     /// global administrator. Only the code that serves the local socket is allowed to use this
@@ -26,9 +26,23 @@ pub enum Credentials {
         name: String,
         /// Password of the user.
         password: Secret,
-        /// The caller's IP address.
-        from: core::net::IpAddr,
     },
+    /// The caller has come over the network in this way, from this address, with these credentials.
+    /// Failed logins are counted per address.
+    Via(Channel, IpAddr, Box<Self>),
+}
+
+impl Credentials {
+    /// Says how and from where the caller has come.
+    #[must_use]
+    pub fn via(self, channel: Channel, address: IpAddr) -> Self {
+        Self::Via(channel, address.to_canonical(), Box::new(self))
+    }
+
+    /// Returns them without [`Self::Via`].
+    pub(crate) fn bare(&self) -> &Self {
+        if let Self::Via(_, _, inner) = self { inner.bare() } else { self }
+    }
 }
 
 /// Selects the events that a call reads from the event log.

@@ -12,11 +12,13 @@ use planted_bugs::Bug;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use secrets::Vault;
+use store::audit::Subject;
 use store::levels::FINISH_FIRST;
 use store::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
 use store::{Command, Feature, Id, Reply, State, Update};
 use user_text::Natural;
 
+use crate::audit_trail::Trail;
 use crate::auth::{Principal, Rights};
 use crate::call::Credentials;
 use crate::endpoint::{Access, Kind};
@@ -52,6 +54,9 @@ pub struct RequestContext {
     pub(super) local_deliveries: node::integrations::LocalDeliveries,
     pub(super) caller: Principal,
     pub(super) client_ip: ClientIp,
+    pub(super) trail: Arc<Trail>,
+    /// Whether the call is served without a quorum.
+    pub(super) is_stale: bool,
     /// Whether what the call creates or renames may take a name that is in use.
     pub(super) allows_equal_name: bool,
     pub(super) backend: Arc<dyn Backend>,
@@ -66,7 +71,7 @@ impl RequestContext {
         backend: Arc<dyn Backend>,
         memory: Arc<Memory>,
         snapshot: Snapshot,
-        caller: Principal,
+        trail: Arc<Trail>,
         credentials: &Credentials,
         kind: Kind,
     ) -> Self {
@@ -77,7 +82,9 @@ impl RequestContext {
             settings: snapshot.settings,
             gateway_paths: BTreeMap::new(),
             local_deliveries: snapshot.local_deliveries,
-            caller,
+            caller: Principal::default(),
+            trail,
+            is_stale: false,
             client_ip: source_of(credentials),
             allows_equal_name: false,
             backend,
@@ -117,6 +124,7 @@ impl RequestContext {
         &self,
         mut commands: Vec<Command>,
     ) -> Result<Reply, ApiError> {
+        self.trail.set_recorded(commands.last().is_none_or(|last| self.state.is_audited(last)));
         if commands.is_empty() {
             return Ok(Reply::Done);
         }
@@ -131,10 +139,13 @@ impl RequestContext {
         if planted_bugs::planted(Bug::ResponseBeforeCommit)
             && let Some(Command::Enqueue { .. }) = commands.last()
         {
-            self.backend.with_node(|node, now| drop(node.propose_all(now, commands))).await?;
+            let caller = self.trail.caller();
+            self.backend
+                .with_node(|node, now| drop(node.propose_all(now, commands, caller)))
+                .await?;
             return Ok(Reply::Done);
         }
-        self.backend.propose(commands).await
+        self.backend.propose(commands, self.trail.caller()).await
     }
 
     /// Returns the report of a payload codec, at once or when its script has run.
@@ -161,6 +172,31 @@ impl RequestContext {
     /// Returns the caller's permissions in a tenant.
     pub(super) fn rights(&self, tenant: Id) -> Rights {
         self.caller.rights(&self.state, tenant)
+    }
+
+    /// Returns the caller's permissions in an application.
+    pub(super) fn rights_in(&self, application: Id) -> Rights {
+        self.caller.rights_in(&self.state, application)
+    }
+
+    /// Returns the applications of a tenant that the caller can see.
+    pub(super) fn applications_of(&self, tenant: Id) -> impl Iterator<Item = &Application> {
+        let all = self.rights(tenant).read.then(|| self.state.applications_of(tenant));
+        all.into_iter().flatten().filter(|one| self.rights_in(one.id).read)
+    }
+
+    /// Returns whether the caller may change devices in a tenant, in all applications or in one.
+    pub(super) fn manages_devices(&self, tenant: Id) -> bool {
+        let grants = self.caller.grants(&self.state, tenant);
+        let mut granted = grants.into_iter().flat_map(|grants| grants.applications.keys());
+        self.rights(tenant).devices || granted.any(|id| self.rights_in(*id).devices)
+    }
+
+    /// Returns whether the caller was granted a device profile, and may therefore change it.
+    pub(super) fn is_granted(&self, profile: &DeviceProfile) -> bool {
+        let grants = profile.tenant_id.and_then(|tenant| self.caller.grants(&self.state, tenant));
+        !self.caller.is_read_only
+            && grants.is_some_and(|it| it.device_profiles.contains(&profile.id))
     }
 
     /// Returns an error if the caller is not a global administrator or uses a read-only key.
@@ -237,12 +273,13 @@ impl RequestContext {
             };
         }
         let by_id = text.parse().ok().and_then(|id| state.tenant(id));
-        by_id
-            .filter(visible)
-            .map_or_else(|| only("tenant", text, state.tenants_named(text).filter(visible)), Ok)
+        let named = || only("tenant", text, state.tenants_named(text).filter(visible));
+        let found = by_id.filter(visible).map_or_else(named, Ok);
+        found.inspect(|one| self.trail.concerns(Subject::Tenant(one.id)))
     }
 
-    /// Finds a user by id or login name.
+    /// Finds a user by id or login name. The error tells whether the name exists, so the caller's
+    /// rights must have been checked.
     pub(super) fn user(&self, text: &str) -> Result<&User, ApiError> {
         let state = &self.state;
         let by_id = text.parse().ok().and_then(|id| state.user(id));
@@ -253,12 +290,13 @@ impl RequestContext {
     /// among the applications that the caller can see.
     pub(super) fn application(&self, text: &str) -> Result<&Application, ApiError> {
         let state = &self.state;
-        let visible = |one: &&Application| self.rights(one.tenant_id).read;
-        if let Some(one) = text.parse().ok().and_then(|id| state.application(id)) {
-            return Some(one).filter(visible).ok_or_else(|| missing("application", text));
-        }
+        let visible = |one: &&Application| self.rights_in(one.id).read;
         let named = state.tenants().flat_map(|tenant| state.applications_named(tenant.id, text));
-        only("application", text, named.filter(visible))
+        let found = match text.parse().ok().and_then(|id| state.application(id)) {
+            Some(one) => Some(one).filter(visible).ok_or_else(|| missing("application", text)),
+            None => only("application", text, named.filter(visible)),
+        };
+        found.inspect(|one| self.trail.concerns(Subject::Application(one.id)))
     }
 
     /// Finds a device profile by its id or name, if the caller can see it. If several profiles have
@@ -290,16 +328,14 @@ impl RequestContext {
     /// among the devices that the caller can see.
     pub(super) fn device(&self, text: &str) -> Result<(&Device, Rights), ApiError> {
         let state = &self.state;
-        let rights = |one: &Device| {
-            state.tenant_of(one.application_id).map_or(Rights::default(), |id| self.rights(id))
-        };
+        let rights = |one: &Device| self.rights_in(one.application_id);
         // The name of a device can look like an EUI, for example `2026.12.18_00000001`.
         let by_eui = text.parse::<DevEui>().ok().and_then(|dev_eui| state.device(dev_eui));
-        if let Some(one) = by_eui.filter(|one| rights(one).read) {
-            return Ok((one, rights(one)));
-        }
-        let named = state.devices_named(text).filter(|one| rights(one).read);
-        only("device", text, named).map(|one| (one, rights(one)))
+        let named =
+            || only("device", text, state.devices_named(text).filter(|one| rights(one).read));
+        let one = by_eui.filter(|one| rights(one).read).map_or_else(named, Ok)?;
+        self.trail.concerns(Subject::Device(one.dev_eui));
+        Ok((one, rights(one)))
     }
 
     /// Finds a device by its DevEUI or name, and checks that the caller has permission to modify
@@ -315,10 +351,9 @@ impl RequestContext {
         let state = &self.state;
         let visible = |one: &&Gateway| self.rights(one.tenant_id).read;
         let by_id = text.parse::<GatewayEui>().ok().and_then(|id| state.gateway(id));
-        if let Some(one) = by_id.filter(visible) {
-            return Ok(one);
-        }
-        only("gateway", text, state.gateways().filter(|one| one.name == text).filter(visible))
+        let named = state.gateways().filter(|one| one.name == text).filter(visible);
+        let found = by_id.filter(visible).map_or_else(|| only("gateway", text, named), Ok);
+        found.inspect(|one| self.trail.concerns(Subject::Gateway(one.gateway_id)))
     }
 }
 

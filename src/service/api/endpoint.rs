@@ -21,6 +21,11 @@ pub(crate) type ApiResult<T> = Result<T, ApiError>;
 pub trait Endpoint: Into<Operation> + Send + 'static {
     /// The type that the handler returns and that the routes document.
     type Response: Into<Outcome>;
+    /// The name of its handler, which the audit log calls the action.
+    const NAME: &str;
+    /// Whether a route has another method than GET. Such a call leaves a record in the audit log,
+    /// unless `audit_trail.rs` names it as harmless.
+    const CHANGES: bool;
     /// What the operation needs from the cluster.
     const KIND: Kind;
     /// Who may call the operation. This is checked before the handler runs.

@@ -10,7 +10,6 @@ use store::model::Application;
 use store::multicast::MulticastGroup;
 
 use crate::ApiError;
-use crate::auth::Rights;
 use crate::context::{RequestContext, denied, only};
 use crate::wire::ListQuery;
 
@@ -18,10 +17,6 @@ use crate::wire::ListQuery;
 const BATCH_MAX: usize = 1_000;
 
 impl RequestContext {
-    pub(super) fn rights_in(&self, application: Id) -> Rights {
-        self.state.tenant_of(application).map_or(Rights::default(), |id| self.rights(id))
-    }
-
     fn need_device_admin(&self, application: Id) -> Result<(), ApiError> {
         self.rights_in(application)
             .devices
@@ -92,8 +87,7 @@ impl RequestContext {
             text => Some(self.tenant(text)?.id),
         };
         let tenants = state.tenants().filter(|one| tenant.is_none_or(|id| id == one.id));
-        let tenants = tenants.filter(|one| self.rights(one.id).read);
-        let all = tenants.flat_map(|one| state.applications_of(one.id)).map(|one| (one.id, one));
+        let all = tenants.flat_map(|one| self.applications_of(one.id)).map(|one| (one.id, one));
         Ok(all.filter(|(id, _)| application.is_none_or(|of| of == *id)).collect())
     }
 

@@ -9,8 +9,10 @@
 //! Fields, paths and roles are the same as in ChirpStack's REST API. Fields that ChirpStack's API
 //! lacks are identified as such in their comments.
 
+mod audit_trail;
 mod auth;
 mod call;
+mod common_passwords;
 mod context;
 mod dev_addr;
 mod dispatch;
@@ -18,6 +20,7 @@ mod endpoint;
 mod event_pages;
 pub mod frequency_plan;
 mod gateway_setup;
+mod grants;
 mod group_lookup;
 mod history_queries;
 pub mod http;
@@ -27,9 +30,12 @@ mod memory;
 pub mod ops;
 mod passwords;
 mod process;
+mod rate_limits;
 mod recent_traffic;
 mod rx_windows;
 mod search;
+mod second_factor;
+mod secret_variables;
 #[cfg(test)]
 mod tests;
 pub mod wire;
@@ -41,4 +47,5 @@ pub use endpoint::{Access, Endpoint, Kind};
 pub use history_queries::graph::{GraphQuery, TimeRange};
 pub use login::LOGIN_LIFETIME;
 pub use ops::{Operation, Outcome};
-pub use process::Process;
+pub use process::{CodeGrant, IdentityProvider, Process};
+pub use store::audit::Channel;

@@ -35,10 +35,10 @@ pub(super) type ClientIp = Option<IpAddr>;
 pub(super) fn source_of(credentials: &Credentials) -> ClientIp {
     let address = match credentials {
         Credentials::Local => return None,
-        Credentials::AnonymousFrom(address) | Credentials::Password { from: address, .. } => {
-            address.to_canonical()
+        Credentials::Via(_, address, _) => *address,
+        Credentials::Anonymous | Credentials::Bearer(_) | Credentials::Password { .. } => {
+            Ipv6Addr::UNSPECIFIED.into()
         }
-        Credentials::Anonymous | Credentials::Bearer(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     Some(match address {
         IpAddr::V6(address) => {
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     fn key(text: &str) -> ClientIp {
-        source_of(&Credentials::AnonymousFrom(text.parse().unwrap()))
+        source_of(&Credentials::Anonymous.via(crate::Channel::Rest, text.parse().unwrap()))
     }
 
     fn attempt(address: &str, name: &str) -> LoginAttempt {

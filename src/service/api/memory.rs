@@ -11,6 +11,7 @@ use store::Id;
 use crate::login::{IssuedLogins, RevokedLogins};
 use crate::login_throttle::LoginLimiter;
 use crate::passwords::PasswordQueue;
+use crate::rate_limits::RateLimits;
 
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
@@ -21,12 +22,17 @@ pub(crate) struct Memory {
     findings: Mutex<Option<(Instant, Findings)>>,
     /// When each tenant has last sent a test mail.
     tenant_tests: Mutex<BTreeMap<Id, Instant>>,
+    rate_limits: Mutex<RateLimits>,
     pub(crate) passwords: PasswordQueue,
     /// Up to which line a caller of EliasDB's API has cleared the log.
     pub(crate) log_cleared: AtomicU64,
 }
 
 impl Memory {
+    pub(crate) fn rate_limits(&self) -> MutexGuard<'_, RateLimits> {
+        self.rate_limits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn findings(&self) -> MutexGuard<'_, Option<(Instant, Findings)>> {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -13,6 +13,7 @@ use super::wire::{self, ListQuery};
 use super::*;
 
 mod access;
+mod audit;
 mod channel_plans;
 mod devices;
 mod feeds;
@@ -23,6 +24,8 @@ mod import;
 mod integrations;
 mod lorawan_1_1;
 mod multicast;
+mod quotas;
+mod rights;
 mod roles;
 mod rx_windows;
 mod updates;
@@ -57,6 +60,7 @@ fn config(feature_level: u32, vault: Vault) -> Config {
         is_active: true,
         password: PasswordHash::Sha256(auth::digest(ADMIN_PASSWORD.as_bytes())),
         generation: 0,
+        auth: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
     };
@@ -221,7 +225,7 @@ impl Fixture {
         password: &str,
     ) -> Result<Credentials, ApiError> {
         let password = Secret::new(password.into());
-        let login = ops::Login { email: email.into(), password };
+        let login = ops::Login { email: email.into(), password, code: Secret::new(String::new()) };
         let outcome = self.call(from, login)?;
         let Outcome::Login(login) = outcome else { panic!("{outcome:?}") };
         Ok(Credentials::Bearer(Secret::new(login.jwt)))

@@ -45,9 +45,10 @@ pub fn endpoint(
 }
 
 fn expand(declaration: Declaration, handler: Handler) -> Result<TokenStream> {
-    let Declaration { access, kind, routes, overrides } = declaration;
+    let Declaration { access, kind, routes, overrides, changes } = declaration;
     let Handler { attributes, signature, body } = handler;
     let name = camel_case(&signature.ident);
+    let action = signature.ident.to_string();
     let Signature { asyncness, inputs, output, .. } = &signature;
     let (Some(context), Some(response)) = (inputs.first(), response_type(output)) else {
         let message = "expected `async fn NAME(cx: RequestContext, ..) -> ApiResult<..>`";
@@ -70,6 +71,8 @@ fn expand(declaration: Declaration, handler: Handler) -> Result<TokenStream> {
 
         impl crate::Endpoint for #name {
             type Response = #response;
+            const NAME: &str = #action;
+            const CHANGES: bool = #changes;
             const KIND: crate::Kind = crate::Kind::#kind;
             const ACCESS: crate::Access = crate::Access::#access;
 
@@ -126,6 +129,8 @@ struct Declaration {
     kind: Ident,
     routes: Vec<TokenStream>,
     overrides: Vec<TokenStream>,
+    /// Whether a route has another method than GET.
+    changes: bool,
 }
 
 impl Parse for Declaration {
@@ -135,14 +140,16 @@ impl Parse for Declaration {
         let kind = input.parse()?;
         let mut routes = Vec::new();
         let mut overrides = Vec::new();
+        let mut changes = false;
         while input.parse::<Option<Token![,]>>()?.is_some() && !input.is_empty() {
             if input.peek2(Token![=]) {
                 overrides.push(parse_override(input)?);
             } else {
+                changes |= input.fork().parse::<Ident>()? != "GET";
                 routes.push(parse_route(input)?);
             }
         }
-        Ok(Self { access, kind, routes, overrides })
+        Ok(Self { access, kind, routes, overrides, changes })
     }
 }
 

@@ -37,6 +37,10 @@ pub enum ApiError {
     /// The call would exceed a limit, for example the maximum number of devices of a tenant.
     #[error("{0}")]
     ResourceExhausted(String),
+    /// The caller has used up a quota, or has failed too often. It may try again after so many
+    /// seconds.
+    #[error("{0}: try again in {1} s")]
+    Throttled(String, u32),
     /// The request uses a ChirpStack API feature that Tern does not implement yet.
     #[error("{0}")]
     Unimplemented(String),
@@ -124,7 +128,7 @@ impl ApiError {
             Self::PermissionDenied(_) => 403,
             Self::NotFound(_) => 404,
             Self::AlreadyExists(_) | Self::Conflict(_) => 409,
-            Self::ResourceExhausted(_) => 429,
+            Self::ResourceExhausted(_) | Self::Throttled(..) => 429,
             Self::Unimplemented(_) => 501,
             Self::Unavailable(_) | Self::UnknownOutcome => 503,
         }
@@ -138,7 +142,7 @@ impl ApiError {
             Self::NotFound(_) => 5,
             Self::AlreadyExists(_) => 6,
             Self::PermissionDenied(_) => 7,
-            Self::ResourceExhausted(_) => 8,
+            Self::ResourceExhausted(_) | Self::Throttled(..) => 8,
             Self::Conflict(_) => 10,
             Self::Unimplemented(_) => 12,
             Self::Unavailable(_) => 14,
@@ -156,7 +160,7 @@ impl ApiError {
             Self::NotFound(_) => "not_found",
             Self::AlreadyExists(_) => "already_exists",
             Self::Conflict(_) => "conflict",
-            Self::ResourceExhausted(_) => "resource_exhausted",
+            Self::ResourceExhausted(_) | Self::Throttled(..) => "resource_exhausted",
             Self::Unimplemented(_) => "unimplemented",
             Self::Unavailable(_) => "unavailable",
             Self::UnknownOutcome => "unknown_outcome",

@@ -16,6 +16,7 @@ use futures_channel::oneshot::{self, Receiver};
 use node::Node;
 use reports::{Health, Metric};
 use secrets::Secret;
+use store::audit::Caller;
 use store::{Command, EventRecord, Reply};
 
 pub use self::bare::{BareBackend, poll_once};
@@ -120,8 +121,8 @@ impl dyn Backend + '_ {
     }
 
     /// Has the cluster commit these commands in order, and returns the reply to the last one.
-    pub async fn propose(&self, commands: Vec<Command>) -> Result<Reply, ApiError> {
-        let written = self.with_node(move |node, now| node.propose_all(now, commands)).await?;
+    pub async fn propose(&self, commands: Vec<Command>, caller: Caller) -> Result<Reply, ApiError> {
+        let written = self.with_node(|node, now| node.propose_all(now, commands, caller)).await?;
         Ok(written.await.map_err(|_| ApiError::UnknownOutcome)??)
     }
 }

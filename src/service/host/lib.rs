@@ -19,6 +19,7 @@
 //! The folders use each other, but their modules form no import cycle: `cargo tidy` checks that.
 
 pub mod alerts;
+mod audit;
 mod calls;
 pub mod env;
 pub mod event_loop;

@@ -135,16 +135,11 @@ pub(crate) fn in_use(message: &str, name: &str) -> CliError {
 
 /// Describes the side effects of deleting a user, such as ending the user's login sessions.
 pub(crate) fn with_user(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
-    let user = client.call(ops::GetUser(name.into()))?.body.user;
-    let users = client.call(ops::ListUsers(first_page()))?.body.result;
-    let mut admins = users.iter().filter(|other| other.is_admin && other.is_active);
-    let mut lines = vec!["every login under this name".to_owned()];
-    if user.is_admin && admins.all(|admin| admin.id == user.id) {
-        let text = "the last administrator: afterwards only this command on the server's own host \
-                    can change users";
-        lines.push(text.to_owned());
-    }
-    Ok(lines)
+    client.call(ops::GetUser(name.into()))?;
+    // An older server knows no makers.
+    let keys = client.call(ops::ListKeysOfUser(name.into())).map(|reply| reply.body.api_keys);
+    let kept = keys.into_iter().flatten().map(|key| format!("not its API key {}", key.name));
+    Ok(["every login under this name".to_owned()].into_iter().chain(kept).collect())
 }
 
 fn first_page() -> ListQuery {

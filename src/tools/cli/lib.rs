@@ -36,7 +36,7 @@ use crate::cluster::{backup, cookie, db, discovery};
 use crate::device::{fleet, profile, simulated};
 use crate::downlink::{fuota, multicast, queue};
 use crate::gateway::channel_plan;
-use crate::monitor::{alert, events, history, problems, traffic};
+use crate::monitor::{alert, audit, events, history, problems, traffic};
 use crate::node::{bench, doctor, install, names, reset, serve, signals};
 use crate::print::Printer;
 
@@ -122,6 +122,17 @@ enum Command {
     Login(login::LoginArgs),
     /// Log out.
     Logout,
+    /// Change your own password.
+    Password,
+    /// Add or remove a second factor: the codes of an authenticator app.
+    #[command(subcommand)]
+    SecondFactor(account::own::SecondFactorCommand),
+    /// Set up single sign-on, and demand a second factor.
+    #[command(subcommand)]
+    LoginSettings(account::settings::SettingsCommand),
+    /// Show who has done what.
+    #[command(subcommand)]
+    Audit(audit::AuditCommand),
     /// List what is wrong now, as the overview of the web page does.
     Problems {
         /// Only this tenant.
@@ -315,6 +326,10 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
             return reset::run(args, &common, &out).map(|()| ok());
         }
         Command::Watch(_)
+        | Command::Password
+        | Command::SecondFactor(_)
+        | Command::LoginSettings(_)
+        | Command::Audit(_)
         | Command::Problems { .. }
         | Command::SimulatedDevice(_)
         | Command::Summary(_)
@@ -367,6 +382,10 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
 fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitCode, CliError> {
     match command {
         Command::Watch(args) => events::watch(&args, &client, &out),
+        Command::Password => account::own::password(&client, &out),
+        Command::SecondFactor(command) => account::own::second_factor(command, &client, &out),
+        Command::LoginSettings(command) => account::settings::run(command, &client, &out),
+        Command::Audit(command) => audit::run(command, &client, &out),
         Command::Problems { tenant } => problems::run(tenant, &client, &out),
         Command::SimulatedDevice(command) => simulated::run(command, &client, &out),
         Command::Summary(args) => fleet::summary(args, &client, &out),

@@ -3,7 +3,7 @@
 use store::model::{ApiKey, MqttAccount, MqttScope, PasswordHash, Tenant, TenantUser, User};
 use store::{Id, Put};
 
-use super::{DONE, Decision, Model, already_exists, expect, need, not_found};
+use super::{DONE, Decision, Model, already_exists, expect, in_use, need, not_found};
 
 impl Model {
     pub(super) fn put_tenant(&mut self, put: &Put<Tenant>) -> Decision {
@@ -62,6 +62,7 @@ impl Model {
         need(others.all(|other| other.email != value.email), already_exists())?;
         let mut user = User { created_at: self.now, updated_at: self.now, ..value.clone() };
         if let Some(old) = old {
+            need(user.is_admin && user.is_active || !self.is_last_admin(old.id), in_use())?;
             user.created_at = old.created_at;
             user.updated_at = self.version_after(Some(old.updated_at));
             user.password = old.password.clone();
@@ -69,6 +70,11 @@ impl Model {
         }
         self.users.insert(user.id, user);
         DONE
+    }
+
+    fn is_last_admin(&self, id: Id) -> bool {
+        let admins = self.users.values().filter(|one| one.is_admin && one.is_active);
+        store::Feature::AccessControl.is_in(self.level) && admins.map(|one| one.id).eq([id])
     }
 
     pub(super) fn set_password(&mut self, id: Id, password: &PasswordHash) -> Decision {
@@ -81,6 +87,7 @@ impl Model {
     }
 
     pub(super) fn delete_user(&mut self, id: Id) -> Decision {
+        need(!self.is_last_admin(id), in_use())?;
         need(self.users.remove(&id).is_some(), not_found())?;
         self.rights.retain(|(_, user), _| *user != id);
         DONE

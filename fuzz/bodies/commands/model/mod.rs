@@ -155,7 +155,7 @@ impl Model {
     ///   `PlanDownlink` lists the MAC commands to send. The reference model cannot predict MAC
     ///   commands, so it copies them from the real state machine's reply.
     pub(crate) fn decide(&mut self, proposal: &Proposal, given: &Reply) -> Reply {
-        let Proposal { request, command } = proposal;
+        let Proposal { request, command, .. } = proposal;
         match command {
             Command::AcceptUplink(uplink) => return self.accept_uplink(*request, uplink, given),
             Command::AcceptJoin(join) => return self.accept_join(*request, join, given),
@@ -213,7 +213,7 @@ impl Model {
             Command::PutTenant(put) => self.put_tenant(put),
             Command::DeleteTenant(id) => self.delete_tenant(*id),
             Command::SetTenantUser { tenant_id, user_id, rights } => {
-                self.set_rights(*tenant_id, *user_id, *rights)
+                self.set_rights(*tenant_id, *user_id, rights.clone())
             }
             Command::PutUser(put) => self.put_user(put),
             Command::SetPassword { user_id, password } => self.set_password(*user_id, password),

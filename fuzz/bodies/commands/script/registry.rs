@@ -174,6 +174,10 @@ impl Script<'_> {
     fn create_api_key(&mut self) -> Command {
         let (number, owner) = (self.pick(2), self.pick(3));
         Command::CreateApiKey(ApiKey {
+            maker: None,
+            expires_at: None,
+            grants: None,
+            last_used_at: None,
             id: api_key(number),
             name: text("key", number),
             is_admin: owner == 2,
@@ -282,6 +286,7 @@ fn new_tenant(number: u8, name: u8) -> Tenant {
 
 fn new_user(number: u8, flags: u8) -> User {
     User {
+        auth: None,
         id: user(number),
         email: text("user", if bit(flags, 2) { 0 } else { number }),
         note: text("note", flags),

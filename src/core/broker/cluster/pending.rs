@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant};
 use mqtt::{Packet, PacketId, Qos};
+use store::audit::Caller;
 use store::{Command, Proposal, Qos2Ack, RequestId};
 
 use crate::StreamId;
@@ -67,6 +68,8 @@ pub(crate) fn is_resent(qos: Qos, command: &Command) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct PendingProposals {
     waiting: BTreeMap<RequestId, (Waiter, Command)>,
+    /// Who has asked for downlinks. An entry outlasts [`Self::finish`], which a retry may follow.
+    callers: BTreeMap<RequestId, Caller>,
     /// The proposals that postponed packets wait for, with the client that sent the packets.
     awaited: BTreeMap<RequestId, StreamId>,
     /// The proposals that are waiting to be retried. While any retry is pending, new proposals are
@@ -83,13 +86,22 @@ impl PendingProposals {
         request: RequestId,
         waiter: Waiter,
         command: Command,
+        caller: Option<Caller>,
     ) -> Option<Proposal> {
+        if self.callers.len() > 2 * self.waiting.len() {
+            self.callers.retain(|request, _| self.waiting.contains_key(request));
+        }
+        self.callers.extend(caller.map(|caller| (request, caller)));
         self.waiting.insert(request, (waiter, command.clone()));
         if self.is_retrying() {
             self.retries.push(request);
             return None;
         }
-        Some(Proposal { request, command })
+        Some(self.proposal(request, command))
+    }
+
+    fn proposal(&self, request: RequestId, command: Command) -> Proposal {
+        Proposal { request, command, caller: self.callers.get(&request).cloned().map(Box::new) }
     }
 
     /// Removes a proposal that has succeeded or failed.
@@ -121,8 +133,7 @@ impl PendingProposals {
         }
         let retries = core::mem::take(&mut self.retries);
         // Retry a proposal only if it has not been committed in the meantime.
-        let proposal =
-            |request| Some(Proposal { request, command: self.command(request)?.clone() });
+        let proposal = |request| Some(self.proposal(request, self.command(request)?.clone()));
         retries.into_iter().filter_map(proposal).collect()
     }
 

@@ -7,9 +7,11 @@
 
 use mqtt::{PacketId, ReasonCode, Version};
 use rand_chacha::rand_core::Rng;
+use store::audit::Caller;
 use store::{Command, ProposalError, Refusal, Reply, RequestId};
 
 use crate::cluster::pending::{Waiter, is_resent};
+use crate::connection::client::Identity;
 use crate::inbound::publish::reason_of;
 use crate::{Broker, BrokerView, Effect, Incident, StreamId};
 
@@ -18,6 +20,12 @@ use crate::{Broker, BrokerView, Effect, Incident, StreamId};
 /// newer retained message on the same topic.
 fn is_lossy(command: &Command) -> bool {
     matches!(command, Command::PublishMessage(message) if message.qos == 0)
+}
+
+/// Returns whether the audit log records `command`, and therefore needs its caller.
+fn has_downlink(command: &Command) -> bool {
+    matches!(command, Command::Enqueue { .. })
+        || matches!(command, Command::PublishQos2(publish) if publish.downlink.is_some())
 }
 
 impl Broker {
@@ -218,7 +226,13 @@ impl Broker {
     /// example, the cluster must close a client's old connection before it records the client's new
     /// connection.
     pub(crate) fn propose(&mut self, waiting: Waiter, command: Command) {
-        self.submit(waiting, command);
+        self.submit(waiting, command, None);
+    }
+
+    /// Like [`Self::propose`], for a client that may be gone.
+    pub(crate) fn propose_as(&mut self, identity: &Identity, waiting: Waiter, command: Command) {
+        let caller = has_downlink(&command).then(|| identity.caller());
+        self.submit_as(waiting, command, caller);
     }
 
     /// Proposes a command that must take effect before the client's next SUBSCRIBE or UNSUBSCRIBE.
@@ -228,18 +242,36 @@ impl Broker {
         waiting: Waiter,
         command: Command,
     ) {
-        let request = self.submit(waiting, command);
+        let request = self.submit(waiting, command, Some(stream));
         if let Some(client) = self.clients.get_mut(&stream) {
             client.ordering.awaits = Some(request);
         }
     }
 
-    fn submit(&mut self, waiting: Waiter, command: Command) -> RequestId {
+    /// * `from`: the client that has asked for it.
+    pub(crate) fn submit(
+        &mut self,
+        waiting: Waiter,
+        command: Command,
+        from: Option<StreamId>,
+    ) -> RequestId {
+        let client = from.filter(|_| has_downlink(&command)).and_then(|it| self.clients.get(&it));
+        let caller = client.and_then(|client| Some(client.identity.as_ref()?.caller()));
+        self.submit_as(waiting, command, caller)
+    }
+
+    fn submit_as(
+        &mut self,
+        waiting: Waiter,
+        command: Command,
+        caller: Option<Caller>,
+    ) -> RequestId {
         let mut name = [0; 16];
         self.rng.fill_bytes(&mut name);
         let request = RequestId(name);
         self.retained.proposed(request, &command);
-        self.effects.extend(self.proposals.add(request, waiting, command).map(Effect::Propose));
+        self.effects
+            .extend(self.proposals.add(request, waiting, command, caller).map(Effect::Propose));
         request
     }
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use clock::{Instant, WallTime};
 use mqtt::{Connect, Connection, PacketId, Qos, Session, SubscribeOptions, TopicFilter};
+use store::audit::{ActorKind, Caller, Channel};
 use store::model::MqttAccount;
 use store::{MqttAction, Stamp, State, client_id_in};
 
-use crate::Origin;
 use crate::cluster::delayed_acks::PendingAck;
 use crate::connection::order::{PacketOrder, Unacknowledged};
 use crate::delivery::retained_delivery::PendingRetained;
@@ -17,6 +17,7 @@ use crate::message::QueuedMessage;
 use crate::relay::Tickets;
 use crate::session::qos2::Uncommitted;
 use crate::session::wills::LastWill;
+use crate::{Incident, Origin};
 
 /// Limit on the unsent bytes in a client's socket write buffer. At this limit, the broker stops
 /// passing more data to the I/O layer.
@@ -27,6 +28,8 @@ pub(crate) const UNSENT_BYTES_MAX: usize = 64 * 1024;
 pub(crate) enum LoginPhase {
     /// The client has not sent its CONNECT yet.
     Silent,
+    /// After wrong passwords, the client waits until this time for its own to be looked at.
+    Waiting(Box<Connect>, Instant),
     /// The client's password is being verified.
     Checking(Box<Connect>),
     /// The CONNACK is delayed until the cluster commits the client's persistent session or will
@@ -45,6 +48,7 @@ pub(crate) struct Identity {
     /// Name of the session. The session name combines the account name and the client ID, so that a
     /// client cannot take over another account's session.
     pub(crate) name: String,
+    pub(crate) peer: SocketAddr,
     pub(crate) stamp: Stamp,
     /// The gateway that has logged in, and the SHA-256 of its token.
     pub(crate) gateway: Option<(lorawan::GatewayEui, [u8; 32])>,
@@ -54,6 +58,24 @@ impl Identity {
     /// Returns the client ID from the CONNECT packet.
     pub(crate) fn client_id(&self) -> &str {
         client_id_in(&self.name, &self.account.name)
+    }
+
+    /// Returns the client as the audit log names it.
+    pub(crate) fn caller(&self) -> Caller {
+        let origin = store::audit::Origin {
+            kind: ActorKind::MqttAccount,
+            name: self.account.name.clone(),
+            channel: Channel::Mqtt,
+            address: self.peer.ip().to_canonical().to_string(),
+            ..Default::default()
+        };
+        Caller { origin, sealed_fields: Vec::new() }
+    }
+
+    /// Returns the incident for an action on a topic that the client has no right to.
+    pub(crate) fn denied(&self, action: &'static str, topic: &str) -> Incident {
+        let (account, topic) = (self.account.name.clone(), Some(topic.to_owned()));
+        Incident::Denied { peer: self.peer, account, action, topic }
     }
 
     /// Returns whether the client is allowed to receive messages on this topic.
@@ -232,6 +254,7 @@ impl Client {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let connection = self.connection.poll_timeout().map(|(at, _)| at);
         let pending = self.pending_acks.iter().find_map(|pending| pending.until);
-        [connection, self.dequeue_at, pending, self.closes_at].into_iter().flatten().min()
+        let turn = if let LoginPhase::Waiting(_, at) = self.phase { Some(at) } else { None };
+        [connection, self.dequeue_at, pending, self.closes_at, turn].into_iter().flatten().min()
     }
 }

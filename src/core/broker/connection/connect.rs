@@ -16,6 +16,7 @@ use store::{ANONYMOUS, Command, Refusal, Reply, State, is_shared};
 
 use crate::cluster::pending::Waiter;
 use crate::connection::client::{Client, Identity, LoginPhase};
+use crate::connection::throttle::{Attempt, Turn};
 use crate::inbound::gateways;
 use crate::session::wills::LastWill;
 use crate::{Broker, BrokerView, Effect, Incident, StreamId, Token};
@@ -43,19 +44,46 @@ impl Broker {
         {
             return self.log_in(view, stream, account, None, connect);
         }
-        let password = connect.password.as_ref().map_or(&[][..], |password| &password.0);
+        // A password that the server has drawn cannot be guessed, so the right one never waits.
+        let turn = match has_drawn_password(view.state, &connect) {
+            true => Turn::Now,
+            false => {
+                self.throttle.take_turn(view.now.instant, Attempt::new(client.peer.ip(), &connect))
+            }
+        };
+        match (turn, self.clients.get_mut(&stream)) {
+            (Turn::Now, _) => self.authenticate(view, stream, connect),
+            (Turn::At(at), Some(client)) => client.phase = LoginPhase::Waiting(connect, at),
+            (Turn::At(_) | Turn::Never, _) => self.refuse(view, stream, ReasonCode::ServerBusy),
+        }
+    }
+
+    /// Goes on with a login whose turn has come.
+    pub(crate) fn authenticate_if_due(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        if matches!(client.phase, LoginPhase::Waiting(_, at) if at <= view.now.instant)
+            && let LoginPhase::Waiting(connect, _) =
+                core::mem::replace(&mut client.phase, LoginPhase::Silent)
+        {
+            self.authenticate(view, stream, connect);
+        }
+    }
+
+    fn authenticate(&mut self, view: BrokerView<'_>, stream: StreamId, connect: Box<Connect>) {
+        let name = connect.username.as_deref().unwrap_or_default();
+        let password = password_of(&connect);
         let digest = digest(password);
-        let Some(account) = named(name) else {
+        let Some(account) = view.state.shared_mqtt_account(name).filter(|_| name != ANONYMOUS)
+        else {
             return self.connect_gateway(view, stream, digest, connect);
         };
         match &account.password {
             PasswordHash::Sha256(wanted) if *wanted == digest => {
                 self.log_in(view, stream, account, None, connect);
             }
-            PasswordHash::Sha256(_) => {
-                self.refuse(view, stream, ReasonCode::BadUserNameOrPassword);
-            }
+            PasswordHash::Sha256(_) => self.refuse_password(view, stream, &connect),
             PasswordHash::Phc(phc) if self.passwords.is_cached(name, phc, &digest) => {
+                self.note_right_password(stream, &connect);
                 self.log_in(view, stream, account, None, connect);
             }
             PasswordHash::Phc(phc) => {
@@ -63,6 +91,21 @@ impl Broker {
                 self.check_password(view, stream, phc.clone(), password, connect);
             }
         }
+    }
+
+    fn note_right_password(&mut self, stream: StreamId, connect: &Connect) {
+        if let Some(client) = self.clients.get(&stream) {
+            self.throttle.succeeded(Attempt::new(client.peer.ip(), connect));
+        }
+    }
+
+    fn refuse_password(&mut self, view: BrokerView<'_>, stream: StreamId, connect: &Connect) {
+        if let Some(&Client { peer, .. }) = self.clients.get(&stream).map(|client| &**client) {
+            self.throttle.failed(view.now.instant, Attempt::new(peer.ip(), connect));
+            let account = connect.username.clone().unwrap_or_default();
+            self.incidents.push(Incident::Denied { peer, account, action: "log_in", topic: None });
+        }
+        self.refuse(view, stream, ReasonCode::BadUserNameOrPassword);
     }
 
     /// Lets in a gateway whose user name is its EUI, and whose password is its token.
@@ -84,7 +127,7 @@ impl Broker {
             }
             self.tell_gateway(stream, id, gateways::GatewayNews::Refused(check));
         }
-        self.refuse(view, stream, ReasonCode::BadUserNameOrPassword);
+        self.refuse_password(view, stream, &connect);
     }
 
     fn check_password(
@@ -124,12 +167,12 @@ impl Broker {
         match view.state.shared_mqtt_account(&name) {
             Some(account) if fits => {
                 if let PasswordHash::Phc(phc) = &account.password {
-                    let password = connect.password.as_ref().map_or(&[][..], |p| &p.0);
-                    self.passwords.remember(name, phc, &digest(password));
+                    self.passwords.remember(name, phc, &digest(password_of(&connect)));
                 }
+                self.note_right_password(stream, &connect);
                 self.log_in(view, stream, account, None, connect);
             }
-            Some(_) | None => self.refuse(view, stream, ReasonCode::BadUserNameOrPassword),
+            Some(_) | None => self.refuse_password(view, stream, &connect),
         }
         self.settle(view, stream);
         true
@@ -149,7 +192,8 @@ impl Broker {
         }
         let name = format!("{}/{}", account.name, connect.client_id);
         let stamp = self.stamp(view, &name);
-        let identity = Arc::new(Identity { account, name: name.clone(), stamp, gateway });
+        let Some(peer) = self.clients.get(&stream).map(|client| client.peer) else { return };
+        let identity = Arc::new(Identity { account, name: name.clone(), peer, stamp, gateway });
         if let Some(Will { topic, .. }) = &connect.will
             && (gateways::is_of_gateway(view.state, topic.as_str())
                 || !self.authorize(view, &identity, topic))
@@ -426,6 +470,22 @@ pub(crate) fn anonymous_account(state: &State) -> Arc<MqttAccount> {
     state
         .shared_mqtt_account(ANONYMOUS)
         .unwrap_or_else(|| gateways::account_without_rights(ANONYMOUS.to_owned()))
+}
+
+/// Returns whether a client shows the password that the server has drawn for its account or
+/// gateway.
+fn has_drawn_password(state: &State, connect: &Connect) -> bool {
+    let name = connect.username.as_deref().unwrap_or_default();
+    let digest = digest(password_of(connect));
+    match state.mqtt_account(name) {
+        Some(account) => account.password == PasswordHash::Sha256(digest),
+        None => (name.parse().ok().and_then(|id| state.gateway(id)))
+            .is_some_and(|gateway| gateway.check(Some(digest), None) == CredentialCheck::Current),
+    }
+}
+
+fn password_of(connect: &Connect) -> &[u8] {
+    connect.password.as_ref().map_or(&[][..], |password| &password.0)
 }
 
 fn digest(password: &[u8]) -> [u8; 32] {

@@ -53,7 +53,7 @@ impl Broker {
                 LoginPhase::Silent | LoginPhase::Open => {
                     self.end(view, stream, ReasonCode::ServerShuttingDown);
                 }
-                LoginPhase::Checking(_) | LoginPhase::Opening(_) => {
+                LoginPhase::Waiting(..) | LoginPhase::Checking(_) | LoginPhase::Opening(_) => {
                     self.refuse(view, stream, ReasonCode::ServerUnavailable);
                 }
             }

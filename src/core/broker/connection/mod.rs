@@ -7,4 +7,5 @@ pub(crate) mod drain;
 pub(crate) mod order;
 pub(crate) mod passwords;
 pub(crate) mod stream;
+pub(crate) mod throttle;
 pub(crate) mod timers;

@@ -157,7 +157,7 @@ impl Broker {
         };
         let stored = self.fan_out(view, message, None);
         for command in stored.into_iter().chain(downlink) {
-            self.propose(Waiter::Nobody, command);
+            self.propose_as(identity, Waiter::Nobody, command);
         }
     }
 
@@ -228,6 +228,7 @@ impl Broker {
         };
         if !view.state.mqtt_account(&identity.account.name).is_some_and(may_publish) {
             let (name, topic) = (identity.name.clone(), topic.as_str().to_owned());
+            self.incidents.push(identity.denied("publish", &topic));
             self.incidents.push(Incident::NotAllowed { name, topic });
             return false;
         }
@@ -300,7 +301,7 @@ impl Broker {
         if delivered_at_commit(&command).is_some() {
             self.propose_before_subscribe(stream, waiting, command);
         } else {
-            self.propose(waiting, command);
+            self.submit(waiting, command, Some(stream));
         }
     }
 }

@@ -42,8 +42,11 @@ impl Broker {
             reasons.push(match &granted {
                 Ok(_) => options.qos.granted(),
                 Err(reason) => {
-                    let name = self.clients.get(&stream).map_or("", |client| client.name());
-                    let (name, reason) = (name.to_owned(), *reason);
+                    let identity = self.clients.get(&stream).and_then(|it| it.identity.as_ref());
+                    let denied = identity.filter(|_| *reason == ReasonCode::NotAuthorized);
+                    self.incidents.extend(denied.map(|it| it.denied("subscribe", &text)));
+                    let name = identity.map(|it| it.name.clone()).unwrap_or_default();
+                    let reason = *reason;
                     self.incidents.push(Incident::NotGranted {
                         name,
                         wanted: text.clone(),

@@ -18,7 +18,7 @@ fn queued_and_retained_messages_outlast_a_clock_step_but_not_their_interval() {
         let to = WallTime::from_unix_secs(1_800_000_000);
         let step = store::ClockStep { from: bench.wall, to, led_micros: 1 };
         let command = Command::SetTimeForward(step);
-        bench.apply(vec![Proposal { request: RequestId([77; 16]), command }]);
+        bench.apply(vec![Proposal::new(RequestId([77; 16]), command)]);
         bench.wall = WallTime::from_unix_secs(1_800_000_000 + later_s);
         assert!(bench.connect(3, lasting("away")));
         bench.subscribe(2, "plant/a");

@@ -157,7 +157,7 @@ fn uplink(f_cnt: u32) -> Command {
 fn commit(state: &mut State, index: u64, command: Command) -> Vec<EventRecord> {
     let mut name = [9; 16];
     name[..8].copy_from_slice(&index.to_be_bytes());
-    let proposals = vec![Proposal { request: RequestId(name), command }];
+    let proposals = vec![Proposal::new(RequestId(name), command)];
     let entry = Entry { wall: WallTime::UNIX_EPOCH, elapsed_micros: 0, proposals };
     let applied = state.apply(index, &entry).unwrap();
     let refused = applied.replies.iter().any(|(_, reply)| matches!(reply, Reply::Refused(_)));

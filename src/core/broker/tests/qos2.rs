@@ -121,7 +121,7 @@ fn an_exchange_that_began_before_the_upgrade_ends_on_its_node() {
     let feature_level = Feature::ReplicatedQos2.level();
     let boot = Command::Boot { node: NODE, boot: 1, feature_level, identity: None };
     for (number, command) in [(98, boot), (99, Command::RaiseFeatureLevel(feature_level))] {
-        bench.apply(vec![Proposal { request: RequestId([number; 16]), command }]);
+        bench.apply(vec![Proposal::new(RequestId([number; 16]), command)]);
     }
     assert_eq!(bench.state.feature_level(), Feature::ReplicatedQos2.level());
     bench.send(1, &["publish pay m1 2 7", "pubrel 7", "pubcomp 32769"]);

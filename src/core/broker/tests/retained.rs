@@ -46,7 +46,7 @@ fn what_another_node_had_retained_reaches_those_connected_here() {
     let mut message = bench.state.retained("plant/a").unwrap().message.clone();
     (message.payload, message.fence) = ("elsewhere".into(), None);
     let command = Command::PublishMessage(message);
-    bench.apply(vec![Proposal { request: RequestId([77; 16]), command }]);
+    bench.apply(vec![Proposal::new(RequestId([77; 16]), command)]);
     assert_eq!(bench.received(1), ["elsewhere"]);
 }
 
@@ -124,10 +124,8 @@ fn a_jump_of_the_state_brings_what_was_retained_meanwhile() {
     for (number, topic, payload) in [(1, "plant/a", "new"), (2, "plant/gone", "")] {
         let (topic, payload) = (topic.to_owned(), payload.into());
         let message = store::MqttMessage { topic, payload, fence: None, ..kept.clone() };
-        let proposals = vec![Proposal {
-            request: RequestId([80 + number; 16]),
-            command: Command::PublishMessage(message),
-        }];
+        let proposals =
+            vec![Proposal::new(RequestId([80 + number; 16]), Command::PublishMessage(message))];
         bench.index += 1;
         let entry = Entry { wall: bench.now().wall, elapsed_micros: 0, proposals };
         bench.state.apply(bench.index, &entry).unwrap();

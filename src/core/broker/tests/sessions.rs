@@ -62,7 +62,7 @@ fn one_session_too_many_is_told_so_and_the_operator_too() {
     };
     let proposal = |number: usize| {
         let name = u128::try_from(1_000 + number).unwrap().to_le_bytes();
-        Proposal { request: RequestId(name), command: open(number) }
+        Proposal::new(RequestId(name), open(number))
     };
     bench.apply((0..CLIENT_SESSIONS_MAX).map(proposal).collect());
     for (stream, version, expected) in [
@@ -96,7 +96,7 @@ fn identifiers_and_the_retain_flag_as_published_come_through_a_persistent_sessio
     }];
     let fence = bench.state.client_session(&client_id).unwrap().fence;
     let command = Command::Subscribe { client_id, fence, add, remove: vec![] };
-    bench.apply(vec![Proposal { request: RequestId([50; 16]), command }]);
+    bench.apply(vec![Proposal::new(RequestId([50; 16]), command)]);
     bench.act(1, Peer::disconnect);
     bench.commit();
     bench.connect(2, config(Version::V5, "publisher"));

@@ -17,10 +17,8 @@ impl Fixture {
     fn store(&mut self, commands: impl Iterator<Item = Command>) {
         self.index += 1;
         let first = u128::from(self.index) << 64;
-        let named = |(name, command): (u128, _)| Proposal {
-            request: RequestId(name.to_be_bytes()),
-            command,
-        };
+        let named =
+            |(name, command): (u128, _)| Proposal::new(RequestId(name.to_be_bytes()), command);
         let proposals = (first..).zip(commands).map(named).collect();
         let entry = Entry { wall: self.now().wall, elapsed_micros: 0, proposals };
         self.state.apply(self.index, &entry).unwrap();
@@ -126,7 +124,7 @@ fn what_a_snapshot_changed_is_sent_in_slices_and_never_after_a_newer_message() {
     let before = bench.state.clone();
     bench.store((0..1_500).map(|number| retain(number, "snapshot")));
     bench.with(|broker, view| broker.handle_retained_since(view, &before));
-    bench.apply(vec![Proposal { request: RequestId([77; 16]), command: retain(1_499, "newer") }]);
+    bench.apply(vec![Proposal::new(RequestId([77; 16]), retain(1_499, "newer"))]);
     let slices = bench.received_by_slice(1);
     assert!(slices.iter().all(|slice| slice.len() <= SLICE_STEPS));
     let received = slices.concat();

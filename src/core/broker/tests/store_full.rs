@@ -30,7 +30,7 @@ fn full() -> Fixture {
     };
     let proposal = |number: usize| {
         let name = u128::try_from(1_000 + number).unwrap().to_le_bytes();
-        Proposal { request: RequestId(name), command: Command::PublishMessage(message(number)) }
+        Proposal::new(RequestId(name), Command::PublishMessage(message(number)))
     };
     bench.limit(store::MqttLimit::RetainedMessages, 10);
     bench.apply((0..10).map(proposal).collect());

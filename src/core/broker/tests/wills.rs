@@ -34,7 +34,7 @@ fn a_will_that_its_account_may_not_publish_is_left_out() {
     let (id, tenant_id) = (APPLICATION, Id([2; 16]));
     let value = Application { id, tenant_id, name: "office".into(), ..Application::default() };
     let command = Command::PutApplication(Put { must_exist: None, value });
-    bench.apply(vec![Proposal { request: RequestId([99; 16]), command }]);
+    bench.apply(vec![Proposal::new(RequestId([99; 16]), command)]);
     bench.account("reader", MqttScope::All, false);
     bench.account("office", MqttScope::Application(APPLICATION), true);
     let refused = [
@@ -122,7 +122,7 @@ fn a_node_without_a_quorum_does_not_repeat_a_will_that_the_majority_has_publishe
     let client_id = format!("{ACCOUNT}/device");
     let stamp = bench.state.will(&client_id).unwrap().stamp;
     let command = Command::EndWill { client_id, stamp, publish: true };
-    bench.apply(vec![Proposal { request: RequestId([99; 16]), command }]);
+    bench.apply(vec![Proposal::new(RequestId([99; 16]), command)]);
     bench.commit();
     assert_eq!(bench.received(1), ["lost"]);
 }

@@ -26,7 +26,14 @@ fn start() -> WallTime {
 
 fn everything() -> FrameQuery {
     let range = (start(), later(start(), 86_400));
-    FrameQuery { tenants: None, owner: None, range, filter: FrameFilter::default(), limit: 100 }
+    FrameQuery {
+        applications: Vec::new(),
+        tenants: None,
+        owner: None,
+        range,
+        filter: FrameFilter::default(),
+        limit: 100,
+    }
 }
 
 fn find(members: &mut Members, query: &FrameQuery) -> Vec<Record> {

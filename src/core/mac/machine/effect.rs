@@ -116,6 +116,13 @@ pub enum Effect {
     /// Show the outcome of processing a frame in `tern watch`, and count the outcome in the
     /// metrics.
     Report(FrameReport),
+    /// Count a downlink that a gateway has sent, of any class.
+    Transmitted {
+        /// Its device.
+        dev_eui: DevEui,
+        /// Its time on the air.
+        airtime: Duration,
+    },
     /// Keep the record of a frame that is done, for operators who look at it later.
     Trace(Box<FrameTrace>),
     /// Record in the metrics how long it took to accept or answer a frame.

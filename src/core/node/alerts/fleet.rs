@@ -102,6 +102,7 @@ impl Fleet {
         search.integrations();
         search.set_aside();
         search.codecs();
+        search.quotas();
         search.finish();
     }
 }

@@ -135,6 +135,9 @@ impl Findings {
 
     /// Every member counts what the replicated state drops, so they share one alert.
     fn add_drops(&mut self, view: &View, members: &[MemberDetails]) {
+        if let Some(detail) = super::access::audit_delay(&view.state) {
+            self.add(about_cluster(AlertKind::AuditBehind), cluster_name(view), detail);
+        }
         let mut reports =
             members.iter().filter_map(|one| Some((&one.info.name, one.report.as_ref()?)));
         if let Some((name, report)) = reports.find(|(_, it)| !it.recent_drops.is_empty()) {

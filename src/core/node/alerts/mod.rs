@@ -9,6 +9,7 @@
 //! * An [`Outbox`] for each channel turns the changes that were not sent into a [`Notification`].
 //! * `local` is what the node itself keeps and does: it tells its MQTT clients of each change.
 
+mod access;
 mod airtime;
 mod fleet;
 mod integrations;

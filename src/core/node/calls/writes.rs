@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use futures_channel::oneshot::{self, Receiver, Sender};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use store::audit::Caller;
 use store::{Command, Proposal, ProposalError, Refusal, Reply, RequestId};
 
 /// Maximum number of calls that wait for a commit.
@@ -33,6 +34,7 @@ pub type WriteResult = Result<Reply, WriteError>;
 struct Write {
     rest: VecDeque<Command>,
     done: usize,
+    asked_by: Box<Caller>,
     caller: Sender<WriteResult>,
 }
 
@@ -64,12 +66,17 @@ impl Writes {
         self.proposals.pop_front()
     }
 
-    pub(crate) fn begin(&mut self, commands: Vec<Command>) -> Receiver<WriteResult> {
+    pub(crate) fn begin(
+        &mut self,
+        commands: Vec<Command>,
+        asked_by: Caller,
+    ) -> Receiver<WriteResult> {
         let (caller, result) = oneshot::channel();
         if self.by_request.len() >= WRITES_MAX {
             caller.send(Err(WriteError::Busy)).ok();
         } else {
-            self.advance(Write { rest: commands.into(), done: 0, caller }, &Reply::Done);
+            let asked_by = Box::new(asked_by);
+            self.advance(Write { rest: commands.into(), done: 0, asked_by, caller }, &Reply::Done);
         }
         result
     }
@@ -99,7 +106,11 @@ impl Writes {
             return;
         };
         let request = RequestId(self.random_bytes());
+        self.proposals.push_back(Proposal {
+            request,
+            command,
+            caller: Some(write.asked_by.clone()),
+        });
         self.by_request.insert(request, write);
-        self.proposals.push_back(Proposal { request, command });
     }
 }

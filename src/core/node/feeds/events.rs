@@ -27,7 +27,9 @@ impl EventSelection {
         self.application.is_none_or(|id| id == record.device.application_id)
             && self.device.is_none_or(|dev_eui| dev_eui == record.device.dev_eui)
             && self.kind.is_none_or(|kind| kind == event_json::kind(&record.event))
-            && self.scope.covers(Some(record.device.tenant_id))
+            && self
+                .scope
+                .covers_in(Some(record.device.tenant_id), Some(record.device.application_id))
     }
 }
 

@@ -7,7 +7,7 @@ use futures_channel::oneshot::Receiver;
 use lorawan::{DevEui, GatewayEui};
 use reports::question::{Position, Selection, Slice, TenantScope};
 use reports::{WatchItem, WatchLine, WatchPage};
-use store::State;
+use store::{Id, State};
 
 use super::rate_limit::RateLimit;
 use super::waiters::{Waiters, ready};
@@ -28,28 +28,40 @@ pub struct LineSelection {
     pub gateway: Option<GatewayEui>,
 }
 
-impl LineSelection {
-    fn matches(&self, state: &State, line: &WatchLine) -> bool {
-        if self.device.is_some_and(|dev_eui| line.dev_eui != Some(dev_eui))
-            || self.gateway.is_some_and(|id| line.gateway_id != Some(id))
-        {
-            return false;
-        }
-        // A line about a device belongs to the device's tenant, whoever owns the gateway.
-        let tenant = match line.dev_eui {
-            Some(dev_eui) => {
-                state.device(dev_eui).and_then(|device| state.tenant_of(device.application_id))
-            }
-            None => line.gateway_id.and_then(|id| Some(state.gateway(id)?.tenant_id)),
+/// A line, and whose it was when it was written. Whoever registers its EUI later does not see it.
+#[derive(Debug)]
+struct OwnedLine {
+    item: WatchItem,
+    tenant: Option<Id>,
+    application: Option<Id>,
+}
+
+impl OwnedLine {
+    /// A line about a device belongs to the device's tenant, whoever owns the gateway.
+    fn new(state: &State, item: WatchItem) -> Self {
+        let WatchLine { dev_eui, gateway_id, .. } = item.line;
+        let application = dev_eui.and_then(|id| state.device(id)).map(|one| one.application_id);
+        let tenant = match dev_eui {
+            Some(_) => application.and_then(|id| state.tenant_of(id)),
+            None => gateway_id.and_then(|id| Some(state.gateway(id)?.tenant_id)),
         };
-        self.scope.covers(tenant)
+        Self { item, tenant, application }
+    }
+}
+
+impl LineSelection {
+    fn matches(&self, owned: &OwnedLine) -> bool {
+        let line = &owned.item.line;
+        self.device.is_none_or(|dev_eui| line.dev_eui == Some(dev_eui))
+            && self.gateway.is_none_or(|id| line.gateway_id == Some(id))
+            && self.scope.covers_in(owned.tenant, owned.application)
     }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct LineFeed {
     rate_limit: RateLimit,
-    ring: VecDeque<WatchItem>,
+    ring: VecDeque<OwnedLine>,
     /// The sequence number of the newest line.
     newest: u64,
     watchers: Waiters<LineSelection, WatchPage>,
@@ -65,33 +77,33 @@ impl LineFeed {
 
     pub(crate) fn add(&mut self, state: &State, line: WatchLine) {
         self.newest += 1;
-        let item = WatchItem { sequence: self.newest, line };
+        let owned = OwnedLine::new(state, WatchItem { sequence: self.newest, line });
+        let item = &owned.item;
         self.watchers.answer(|selection| {
             let page = || WatchPage { lines: vec![item.clone()], next: item.sequence, missed: 0 };
-            selection.matches(state, &item.line).then(page)
+            selection.matches(&owned).then(page)
         });
         if self.ring.len() >= RING_LINES {
             self.ring.pop_front();
         }
-        self.ring.push_back(item);
+        self.ring.push_back(owned);
     }
 
     pub(crate) fn watch(
         &mut self,
-        state: &State,
         selection: LineSelection,
         after: Option<u64>,
         wait: bool,
     ) -> Receiver<WatchPage> {
         let newest = self.newest;
         let after = after.unwrap_or(newest).min(newest);
-        let newer = self.ring.iter().filter(|item| item.sequence > after);
-        let wanted = newer.filter(|item| selection.matches(state, &item.line));
+        let newer = self.ring.iter().filter(|owned| owned.item.sequence > after);
+        let wanted = newer.filter(|owned| selection.matches(owned)).map(|owned| &owned.item);
         let lines: Vec<_> = wanted.take(PAGE_LINES).cloned().collect();
         if lines.is_empty() && wait {
             return self.watchers.add(selection, |_| WatchPage { lines, next: newest, missed: 0 });
         }
-        let forgotten = self.ring.front().map_or(newest, |item| item.sequence - 1);
+        let forgotten = self.ring.front().map_or(newest, |owned| owned.item.sequence - 1);
         let next = lines.get(PAGE_LINES - 1).map_or(newest, |item| item.sequence);
         ready(WatchPage { lines, next, missed: forgotten.saturating_sub(after) })
     }
@@ -99,7 +111,6 @@ impl LineFeed {
     /// Returns this node's lines for a caller who watches the whole cluster.
     pub(crate) fn select(
         &self,
-        state: &State,
         node: u64,
         boot: u64,
         scope: &TenantScope,
@@ -108,7 +119,7 @@ impl LineFeed {
         let Selection { device, gateway, .. } = *selection;
         let wanted = LineSelection { scope: scope.clone(), device, gateway };
         let newest = (node, Position { boot, sequence: self.newest });
-        let slice = selection.slice(newest, &self.ring, |item| wanted.matches(state, &item.line));
-        slice.map(|(_, item)| item.clone())
+        let slice = selection.slice(newest, &self.ring, |owned| wanted.matches(owned));
+        slice.map(|(_, owned)| owned.item.clone())
     }
 }

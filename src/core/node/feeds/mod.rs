@@ -7,6 +7,7 @@ mod events;
 mod lines;
 mod members;
 mod rate_limit;
+mod rights;
 mod waiters;
 
 pub(crate) use self::events::EventFeed;
@@ -14,3 +15,4 @@ pub use self::events::{AwaitedEvent, EventLogRange, EventSelection};
 pub(crate) use self::lines::LineFeed;
 pub use self::lines::LineSelection;
 pub(crate) use self::members::MemberFeed;
+pub(crate) use self::rights::RightsFeed;

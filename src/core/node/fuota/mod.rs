@@ -81,7 +81,7 @@ impl Fuota {
         let command =
             Command::Fuota(Box::new(FuotaCommand::Step { id, revision: run.revision, step }));
         let request = RequestId(cx.random_id().0);
-        cx.effects.push_back(Effect::Propose(Proposal { request, command }));
+        cx.effects.push_back(Effect::Propose(Proposal::new(request, command)));
         self.deadlines.insert(id, now.instant + STEP_TIMEOUT);
     }
 }

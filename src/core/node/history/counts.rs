@@ -10,7 +10,7 @@ use clock::{Duration, Instant};
 use eventual_store::Counts;
 use gateway::Output;
 use history::{Owner, field};
-use lorawan::{Direction, GatewayEui, Modulation, Region, TxStatus};
+use lorawan::{DevEui, Direction, GatewayEui, Modulation, Region, TxStatus};
 use mac::AnswerTrace;
 use reports::{FrameKind, FrameResult};
 use store::State;
@@ -18,6 +18,8 @@ use store::State;
 use super::History;
 use crate::records::Record;
 
+/// MHDR, FHDR without options, and MIC (LoRaWAN 1.0.4 §4).
+const HEADER_BYTES: usize = 12;
 /// Maximum number of downlinks whose round trip is being measured.
 const IN_FLIGHT_MAX: usize = 4_096;
 /// A downlink that has no TX_ACK after this time has no round trip.
@@ -125,6 +127,16 @@ impl Counters {
                 self.others.entry(owner).or_default().add(field, 1);
             }
         }
+        if let (FrameResult::Accepted, Some(tenant), Some(best)) =
+            (record.result, record.tenant, record.trace.receptions.first())
+        {
+            // A buffered uplink has lost its frame. The smallest header stands in for its own.
+            let data = record.trace.content.as_ref().map_or(0, |one| HEADER_BYTES + one.data.len());
+            let length = u8::try_from(record.trace.phy_payload.len().max(data)).unwrap_or(u8::MAX);
+            let airtime = micros(lorawan::airtime(best.modulation, length, true));
+            let counts = self.others.entry(Owner::Tenant(tenant.0)).or_default();
+            counts.add(field::RECEIVED_AIRTIME_US, airtime);
+        }
         // The event of a join does not name its gateways.
         if let Some(field) = verdict.filter(|field| *field != field::UPLINKS) {
             for one in &record.trace.receptions {
@@ -135,6 +147,14 @@ impl Counters {
         }
         if let Some(answer) = answer {
             self.count_attempts(state, region_of(state, record), answer);
+        }
+    }
+
+    pub(super) fn count_transmitted(&mut self, state: &State, dev_eui: DevEui, airtime: Duration) {
+        let tenant = state.device(dev_eui).and_then(|one| state.tenant_of(one.application_id));
+        if let Some(tenant) = tenant {
+            let counts = self.others.entry(Owner::Tenant(tenant.0)).or_default();
+            counts.extend([(field::TRANSMITTED, 1), (field::SENT_AIRTIME_US, micros(airtime))]);
         }
     }
 

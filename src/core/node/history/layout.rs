@@ -23,7 +23,7 @@ impl History {
         for update in [role, factor, expired].into_iter().flatten() {
             let request = self.next_request(cx);
             let command = Command::UpdateLayout(update);
-            cx.effects.push_back(Effect::Propose(Proposal { request, command }));
+            cx.effects.push_back(Effect::Propose(Proposal::new(request, command)));
         }
     }
 

@@ -160,6 +160,18 @@ impl History {
         }
     }
 
+    /// Counts a downlink for the usage of its tenant.
+    pub(crate) fn count_transmitted(
+        &mut self,
+        state: &store::State,
+        dev_eui: lorawan::DevEui,
+        airtime: Duration,
+    ) {
+        if self.has_begun() {
+            self.counters.count_transmitted(state, dev_eui, airtime);
+        }
+    }
+
     /// Reports the members that can be reached now and could not before, and the reverse.
     pub(crate) fn report_links(&mut self, cx: &mut Context, liveness: &Liveness) {
         if !self.has_begun() {

@@ -11,6 +11,7 @@ use lorawan::DevEui;
 use reports::question::Question;
 use reports::{MemberEventPage, WatchLine, WatchPage};
 use store::alerts::{AlertChannel, AlertStep};
+use store::audit::{Caller, Record};
 use store::model::QueueItem;
 use store::{Command, Id, LogCode};
 
@@ -61,10 +62,58 @@ impl Node {
     }
 
     /// Proposes commands, each when the one before is committed. The first failure ends the series.
-    pub fn propose_all(&mut self, now: Now, commands: Vec<Command>) -> Receiver<WriteResult> {
-        let result = self.writes.begin(commands);
+    pub fn propose_all(
+        &mut self,
+        now: Now,
+        commands: Vec<Command>,
+        caller: Caller,
+    ) -> Receiver<WriteResult> {
+        let result = self.writes.begin(commands, caller);
         self.settle(now);
         result
+    }
+
+    /// Adds a record to the audit log, for something that has no command.
+    pub fn note(&mut self, now: Now, record: Record) {
+        self.cx.note(now, record);
+        self.settle(now);
+    }
+
+    /// Returns the notes that wait for the Raft log, and that the history lacks.
+    pub fn unstored_notes(&self) -> Vec<Record> {
+        self.cx.audit_notes.unstored()
+    }
+
+    /// Notes that the history has all notes up to the one with this id.
+    pub fn handle_notes_stored(&mut self, last: [u8; 16]) {
+        self.cx.audit_notes.handle_stored(last);
+    }
+
+    /// Returns whether this node is part of a majority.
+    pub const fn has_quorum(&self) -> bool {
+        self.cx.quorum
+    }
+
+    /// Returns whether this node leads a majority.
+    pub fn leads(&self) -> bool {
+        self.cx.quorum && self.cx.is_leader()
+    }
+
+    /// Returns what seals and opens keys.
+    pub const fn vault(&self) -> &secrets::Vault {
+        &self.cx.vault
+    }
+
+    /// Counts a call that was refused for its tenant's quota.
+    pub fn count_call_over_quota(&mut self, tenant: Id) {
+        let counts = &mut self.cx.metrics.calls_over_quota;
+        counts.retain(|id, _| self.cx.state.tenant(*id).is_some());
+        *counts.entry(tenant).or_default() += 1;
+    }
+
+    /// Waits until anybody's rights may have changed. The answer is `false` if too many wait.
+    pub fn await_rights_change(&mut self) -> Receiver<bool> {
+        self.rights_feed.wait()
     }
 
     /// Puts an operator's query to the brokers of the cluster.
@@ -155,7 +204,7 @@ impl Node {
         after: Option<u64>,
         wait: bool,
     ) -> Receiver<WatchPage> {
-        self.line_feed.watch(&self.cx.state, selection, after, wait)
+        self.line_feed.watch(selection, after, wait)
     }
 
     /// Adds a line to the live view. The caller limits the rate of such lines.

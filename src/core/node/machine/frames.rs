@@ -256,10 +256,13 @@ impl Node {
             }
             mac::Effect::Report(verdict) => return self.report_outcome(now, &verdict),
             mac::Effect::Trace(trace) => return self.records.add(now, &self.cx.state, *trace),
+            mac::Effect::Transmitted { dev_eui, airtime } => {
+                return self.history.count_transmitted(&self.cx.state, dev_eui, airtime);
+            }
             mac::Effect::Reached { step, after } => return self.cx.metrics.reached(step, after),
             mac::Effect::Log(event) => return notices::publish_log(&mut self.cx, now, event),
         };
-        self.cx.effects.push_back(Effect::Propose(Proposal { request, command }));
+        self.cx.effects.push_back(Effect::Propose(Proposal::new(request, command)));
     }
 
     /// Counts what became of a frame, and shows it.

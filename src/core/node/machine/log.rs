@@ -69,6 +69,7 @@ impl Node {
         class_b_c::follow(&mut self.cx, now, advance);
         self.multicast.follow(&self.cx, now, advance);
         self.fuota.follow(&self.cx, now, advance);
+        self.rights_feed.follow(advance);
         self.held.wake(now.instant, &self.cx.state);
         self.stations.follow(&mut self.cx, now, advance);
         // Subscribers get an entry before the news of members, and a snapshot after them.
@@ -122,6 +123,7 @@ impl Node {
             | Reply::Refused(_) => {
                 self.multicast.handle_reply(&mut self.cx, now, request, reply == Reply::Done);
                 self.held.handle_outcome(now.instant, request, true);
+                self.cx.audit_notes.handle_outcome(now.instant, request, true);
                 self.cx.mac.handle_recorded(request);
                 let view = BrokerView { now, state: &self.cx.state };
                 let taken = self.cx.broker.handle_reply(view, request, &reply)
@@ -140,6 +142,7 @@ impl Node {
         self.local_joins.handle_failure(now.instant, request);
         self.multicast.handle_reply(&mut self.cx, now, request, false);
         self.held.handle_outcome(now.instant, request, false);
+        self.cx.audit_notes.handle_outcome(now.instant, request, false);
         let view = BrokerView { now, state: &self.cx.state };
         let taken = self.cx.broker.handle_proposal_failed(view, request, why)
             || self.writes.handle_failure(request, why);

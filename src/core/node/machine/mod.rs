@@ -28,17 +28,19 @@ use codec::Report;
 use gateway::{Acknowledging, Connections, Gateways};
 use lorawan::GatewayEui;
 use mac::Mac;
+use planted_bugs::Bug;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use reports::{NodeInfo, WatchLine};
 use store::{MissingEvents, NodeId, State};
 
 use crate::alerts::LocalAlerts;
+use crate::audit_notes::AuditNotes;
 use crate::calls::{BrokerQueries, Writes};
 use crate::config::Config;
 use crate::context::{Context, Phase};
 use crate::effect::Effect;
-use crate::feeds::{EventFeed, LineFeed};
+use crate::feeds::{EventFeed, LineFeed, RightsFeed};
 use crate::frames::codecs;
 use crate::frames::connections::{self, Stations};
 use crate::frames::gateway_reports::ProposedReports;
@@ -88,6 +90,7 @@ pub struct Node {
     leader_checks: LeaderChecks,
     info: NodeInfo,
     event_feed: EventFeed,
+    rights_feed: RightsFeed,
     line_feed: LineFeed,
     records: Records,
     questions: Questions,
@@ -152,6 +155,7 @@ impl Node {
             peers: Peers::new(config.node),
             metrics: Metrics::default(),
             rng,
+            audit_notes: AuditNotes::default(),
             effects: VecDeque::new(),
         };
         Self {
@@ -177,6 +181,7 @@ impl Node {
             leader_checks: LeaderChecks::default(),
             info: config.info,
             event_feed: EventFeed::default(),
+            rights_feed: RightsFeed::default(),
             line_feed: LineFeed::default(),
             records: Records::default(),
             questions: Questions::default(),
@@ -197,6 +202,13 @@ impl Node {
         let mut effect = self.cx.effects.pop_front();
         if let Some(Effect::Propose(proposal)) = &mut effect {
             proposal.command.keep_to_level(self.cx.state.feature_level());
+            let is_forgotten = planted_bugs::planted(Bug::CallerForgotten);
+            proposal
+                .caller
+                .take_if(|_| is_forgotten || !self.cx.state.supports(store::Feature::AuditLog));
+            if let Some(caller) = &mut proposal.caller {
+                caller.origin.node.clone_from(&self.cx.identity.name);
+            }
         }
         effect
     }
@@ -219,6 +231,7 @@ impl Node {
             self.quorum_loss.poll_timeout(),
             self.local_joins.poll_timeout(),
             self.intake.poll_timeout(),
+            self.cx.audit_notes.poll_timeout(),
             self.hand_over.poll_timeout(),
             self.range_claims.poll_timeout(),
             self.leader_checks.poll_timeout(),
@@ -369,6 +382,7 @@ impl Node {
         self.local_joins.propose(&mut self.cx, &self.local_records, now.instant);
         self.hand_over.freeze(&mut self.cx, &self.local_records, &self.intake, now);
         self.send_path_updates(now);
+        self.cx.propose_notes(now);
         while let Some(proposal) = self.writes.poll_proposal() {
             self.intake.submit(&mut self.cx, now.instant, proposal);
         }

@@ -93,6 +93,10 @@ impl Node {
         metrics.extend(crate::fuota::metrics::export(&self.cx.state));
         metrics.push(integrations::lag_metric(&self.cx, now.wall));
         metrics.push(integrations::set_aside_metric(&self.cx.state));
+        let state = &self.cx.state;
+        let undelivered = state.audit_target().map_or(0, |it| state.next_audit_record() - it.next);
+        metrics.push(catalog::AUDIT_UNDELIVERED.export([([], number(undelivered))]));
+        metrics.push(catalog::AUDIT_NOTES.export(self.cx.audit_notes.counts.samples()));
         let held = number(self.cx.state.held_event_count() as u64);
         metrics.push(catalog::HELD_EVENTS.export([([], held)]));
         metrics.extend(self.cx.metrics.export_times());

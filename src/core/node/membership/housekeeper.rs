@@ -160,7 +160,7 @@ impl Housekeeper {
             Some(Housekeeping::Site) => Command::SetMemberSite(cx.node, cx.rules.site),
             None => return,
         };
-        cx.effects.push_back(Effect::Propose(Proposal { request, command }));
+        cx.effects.push_back(Effect::Propose(Proposal::new(request, command)));
     }
 
     /// Handles the result of one of this node's housekeeping proposals.

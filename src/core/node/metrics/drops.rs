@@ -79,6 +79,7 @@ pub(crate) enum DropReason {
     EventNotFound,
     HistoryFrameLimit,
     HistoryOverload,
+    AuditRecord,
 }
 
 impl DropReason {
@@ -164,6 +165,11 @@ impl DropReason {
                 "retained_full",
                 "MQTT messages that the cluster had no room to retain",
                 "clear retained messages, or raise their limit with `tern cluster set`",
+            ),
+            Self::AuditRecord => (
+                "audit_record",
+                "records of the audit log that could not be stored or delivered in time",
+                "mend the audit log's target, or the history",
             ),
             Self::WillNotStored => (
                 "will_not_stored",
@@ -299,6 +305,7 @@ pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
             Dropped::MulticastFCnt => {
                 (DropReason::MulticastFCntForgotten, 1, &"a deleted group".to_owned())
             }
+            Dropped::AuditRecord => (DropReason::AuditRecord, 1, &String::new()),
             Dropped::NotRetained { topic } => (DropReason::RetainedFull, 1, topic),
             Dropped::Will { client_id } => (DropReason::WillNotStored, 1, client_id),
         };
@@ -391,6 +398,7 @@ pub(crate) fn count_broker_drops(cx: &mut Context, now: Now) -> Vec<WatchLine> {
     let mut lines = Vec::new();
     for note in cx.broker.take_incidents() {
         cx.metrics.count_incident(&note);
+        cx.note_incident(now, &note);
         if let Incident::NotEncoded { dev_eui, why } = &note {
             notices::publish_error(cx, now, *dev_eui, store::LogCode::DownlinkCodec, why);
         }

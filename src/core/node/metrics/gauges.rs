@@ -142,7 +142,11 @@ mod tests {
                 site: None,
             };
             let create = Command::PutGateway(Box::new(Put { must_exist: Some(false), value }));
-            drop(alone.node.propose_all(alone.now(), vec![create]));
+            drop(alone.node.propose_all(
+                alone.now(),
+                vec![create],
+                store::audit::Caller::default(),
+            ));
         }
         alone.handle(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
         let head = Header { version: Version::V2, token: 1, gateway: gateways[0] };

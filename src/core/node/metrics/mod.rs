@@ -44,6 +44,7 @@ pub(crate) struct Metrics {
     pub(crate) proposals_failed: ReasonCounts,
     pub(crate) uplinks: ReasonCounts,
     pub(crate) uplinks_refused: ReasonCounts,
+    pub(crate) calls_over_quota: std::collections::BTreeMap<store::Id, u64>,
     pub(crate) drops: Drops,
     accepted: Histogram,
     responded: Histogram,
@@ -65,6 +66,7 @@ impl Default for Metrics {
             proposals_failed: ReasonCounts::default(),
             uplinks: ReasonCounts::default(),
             uplinks_refused: ReasonCounts::default(),
+            calls_over_quota: std::collections::BTreeMap::new(),
             drops: Drops::default(),
             accepted: Histogram::new(&FRAME_MS),
             responded: Histogram::new(&FRAME_MS),
@@ -115,7 +117,7 @@ impl Metrics {
             Incident::NotReading { .. } => refused.count("slow_reader"),
             Incident::NoSession { .. } => refused.count("no_session"),
             Incident::QuotaExceeded { .. } => refused.count("refused_by_log"),
-            Incident::NotEncoded { .. } => {}
+            Incident::NotEncoded { .. } | Incident::Denied { .. } => {}
             Incident::BadCommand { .. } => refused.count("bad_command"),
         }
     }
@@ -128,6 +130,7 @@ impl Metrics {
             mac_requests,
             decodes,
             integration_events,
+            calls_over_quota,
             gateway_refused,
             mqtt_closed,
             mqtt_refused,
@@ -146,6 +149,8 @@ impl Metrics {
             catalog::MAC_REQUESTS.export(mac_requests.samples()),
             catalog::DECODES.export(decodes.samples()),
             catalog::INTEGRATION_EVENTS.export(integration_events.samples()),
+            catalog::CALLS_OVER_QUOTA
+                .export(calls_over_quota.iter().map(|(id, count)| ([id.to_string()], *count))),
             catalog::GATEWAY_REFUSED.export(gateway_refused.samples()),
             catalog::MQTT_CLOSED.export(mqtt_closed.samples()),
             catalog::MQTT_REFUSED.export(mqtt_refused.samples()),

@@ -21,6 +21,9 @@ pub(super) fn describe(cx: &Context, scope: &TenantScope, sequence: u64, record:
     let on_air = parsed.as_ref().and_then(data_of);
     let content = trace.content.as_ref();
     let airtime = |best: &ReceptionTrace| airtime_ms(best.modulation, &trace.phy_payload);
+    let device_name = device_name(&cx.state, trace.dev_eui, record.tenant);
+    // The device's profile names the values, unless another tenant has the DevEUI by now.
+    let own = trace.dev_eui.filter(|_| device_name.is_some());
     let frame = Frame {
         id: Position { boot: cx.boot, sequence }.id(cx.node.0),
         time: trace.received_at,
@@ -33,14 +36,14 @@ pub(super) fn describe(cx: &Context, scope: &TenantScope, sequence: u64, record:
         remedy: live_view::assess(&trace.outcome).2,
         decided_after_ms: trace.decided_after.map(millis),
         dev_eui: trace.dev_eui,
-        device_name: device_name(&cx.state, trace.dev_eui, record.tenant),
+        device_name,
         application_id: record.application.map(|id| id.to_string()),
         dev_addr: record.dev_addr,
         gateway_id: record.gateway(),
         f_cnt: content.map(|content| content.f_cnt).or(on_air.map(|data| u32::from(data.fcnt))),
         f_port: on_air.map_or(content.and_then(|content| content.f_port), |data| data.f_port),
         data: content.map(|content| STANDARD.encode(&content.data)),
-        values: values(&cx.state, trace.dev_eui, record.values.iter().map(|it| (&*it.key, it))),
+        values: values(&cx.state, own, record.values.iter().map(|it| (&*it.key, it))),
         phy_payload: STANDARD.encode(&trace.phy_payload),
         fields: parsed
             .as_ref()

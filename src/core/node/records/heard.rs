@@ -90,7 +90,8 @@ impl HeardDevices {
     pub(super) fn list(&self, now: WallTime, state: &State, scope: &TenantScope) -> UnknownDevices {
         let list = |devices: &Devices, is_open: &dyn Fn(&Key, &Refusals) -> bool| -> Vec<_> {
             let recent = devices.iter().filter(|(_, one)| now.since(one.last_at) < SHOWN_FOR);
-            let visible = recent.filter(|(key, one)| scope.covers(key.tenant) && is_open(key, one));
+            let visible =
+                recent.filter(|(key, one)| is_seen(state, scope, key) && is_open(key, one));
             let mut visible: Vec<_> = visible.collect();
             visible.sort_by_key(|(_, one)| Reverse(one.last_at));
             visible
@@ -110,6 +111,13 @@ impl HeardDevices {
             unreachable: Vec::new(),
         }
     }
+}
+
+/// A DevEUI with its bytes reversed also tells of the registered device.
+fn is_seen(state: &State, scope: &TenantScope, key: &Key) -> bool {
+    let device =
+        key.dev_eui.and_then(|id| state.device(id).or_else(|| state.device(id.reversed())));
+    scope.covers_in(key.tenant, device.map(|one| one.application_id))
 }
 
 fn describe(state: &State, key: &Key, one: &Refusals) -> HeardDevice {

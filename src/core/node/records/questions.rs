@@ -170,7 +170,7 @@ impl Records {
         match &question.subject {
             Subject::Frames(selection) => {
                 let slice = selection.slice((cx.node.0, newest), &self.ring, |record| {
-                    scope.covers(record.tenant) && record.matches(selection)
+                    scope.covers_in(record.tenant, record.application) && record.matches(selection)
                 });
                 let slice = slice.map(|(sequence, record)| describe(cx, scope, sequence, record));
                 self.counts.add("missed", slice.missed);
@@ -182,7 +182,7 @@ impl Records {
                 Part::Frames(Slice { items, end: newest, missed: 0 })
             }
             Subject::Lines(selection) => {
-                let slice = line_feed.select(&cx.state, cx.node.0, cx.boot, scope, selection);
+                let slice = line_feed.select(cx.node.0, cx.boot, scope, selection);
                 Part::Lines(slice.map(|WatchItem { sequence, line }| ClusterWatchItem {
                     node: cx.identity.name.clone(),
                     sequence,
@@ -207,7 +207,8 @@ impl Records {
         let Position { boot, sequence } = position;
         let newer = usize::try_from(self.written.checked_sub(sequence)?).ok()?;
         let record = self.ring.iter().nth_back(newer)?;
-        let is_visible = boot == cx.boot && question.scope.covers(record.tenant);
+        let is_visible =
+            boot == cx.boot && question.scope.covers_in(record.tenant, record.application);
         is_visible.then(|| describe(cx, &question.scope, sequence, record))
     }
 }

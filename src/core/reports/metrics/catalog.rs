@@ -29,6 +29,13 @@ metrics! {
         "Age of the oldest event that waits for an integration, by the integration's id.";
     INTEGRATION_SET_ASIDE: Gauge<1> = "tern_integration_set_aside_events" ["integration"]
         "Events that an integration has set aside, and that can be sent again, by its id.";
+    AUDIT_NOTES: Counter<1> = "tern_audit_notes_total" ["result"]
+        "Records that this node has made of what changes nothing, like reads of keys: done, \
+         refused, or left_out if refusals came too fast or too many records waited.";
+    AUDIT_UNDELIVERED: Gauge<0> = "tern_audit_undelivered_records" []
+        "Records of the audit log that wait for its target.";
+    CALLS_OVER_QUOTA: Counter<1> = "tern_calls_over_quota_total" ["tenant"]
+        "Calls of the API that this node has refused for a quota, by the tenant's id.";
     FUOTA_DEVICES: Gauge<1> = "tern_fuota_devices" ["state"]
         "Devices of the running firmware updates, by state.";
     FUOTA_FRAGMENTS_LEFT: Gauge<1> = "tern_fuota_fragments_left" ["deployment"]

@@ -19,7 +19,7 @@ mod broker;
 mod cluster;
 mod event_writer;
 mod frames;
-mod registry;
+pub(crate) mod registry;
 
 use std::sync::Arc;
 
@@ -34,6 +34,7 @@ use planted_bugs::Bug;
 pub use registry::import::{ImportGuard, ImportedDevice, ImportedKeys};
 
 use crate::limits::{ELAPSED_MICROS_MAX, ELAPSED_MICROS_MAX_LEVEL_2, FEATURE_LEVEL};
+use crate::multicast::MulticastCommand;
 use crate::raft_log::properties::{Class, Properties};
 use crate::{Command, Entry, EventRecord, Feature, MqttMessage, Proposal, Refusal, Reply, State};
 
@@ -90,6 +91,8 @@ pub enum Dropped {
         /// Topic of the message.
         topic: String,
     },
+    /// The oldest record of the audit log made room before it was stored or delivered.
+    AuditRecord,
     /// There was no room to store a will.
     Will {
         /// Name of the will's session.
@@ -196,7 +199,7 @@ impl State {
                 return Err(ApplyError::FeatureLevel { wanted });
             }
         }
-        let mut applied = Applied::default();
+        let (mut applied, level) = (Applied::default(), self.core.feature_level);
         self.core.applied = index;
         self.core.now = self.core.now.max(entry.wall);
         let is_long = self.supports(Feature::LongTicks);
@@ -208,7 +211,7 @@ impl State {
             let reply = self.apply_proposal(proposal, &mut applied);
             applied.replies.push((proposal.request, reply));
         }
-        self.follow_members_in_history(&applied);
+        self.follow_members_in_history(&applied, self.core.feature_level != level);
         applied.drop_below = self.events.trim(self.clocks());
         if planted_bugs::planted(Bug::HashOrder) {
             planted_bugs::as_hashed(&mut applied.changes);
@@ -227,10 +230,15 @@ impl State {
         if !about_frame && let Some(reply) = self.recorded_reply(request) {
             return reply.clone();
         }
+        // A change is described before it is made, while its object is as it was.
+        let record = self.audit_record(proposal);
         let decision = self
             .check_not_dissolved(class)
             .and_then(|()| feature.map_or(Ok(()), |feature| self.require(feature)))
             .and_then(|()| self.apply_command(request, command, applied));
+        if let (Ok(_), Some(record)) = (&decision, record) {
+            self.append_audit_record(record, applied);
+        }
         let reply = decision.unwrap_or_else(Reply::Refused);
         if !about_frame {
             self.record_reply(request, &reply);
@@ -284,11 +292,13 @@ impl State {
             C::PutTenant(put) => self.put_tenant(put, Names::Unique),
             C::DeleteTenant(id) => self.delete_tenant(*id, applied),
             C::SetTenantUser { tenant_id, user_id, rights } => {
-                self.set_tenant_user(*tenant_id, *user_id, *rights)
+                self.set_tenant_user(*tenant_id, *user_id, rights.clone())
             }
             C::PutUser(put) => self.put_user(put),
             C::SetPassword { user_id, password } => self.set_password(*user_id, password),
             C::LogOut { user_id, login, ends } => self.log_out(*user_id, *login, *ends),
+            C::Access(command) => self.apply_access(command),
+            C::Audit(command) => self.apply_audit(command, applied),
             C::DeleteUser(id) => self.delete_user(*id),
             C::CreateApiKey(key) => self.create_api_key(key),
             C::DeleteApiKey(id) => self.delete_api_key(*id),
@@ -304,7 +314,14 @@ impl State {
             C::PutIntegration(put) => self.put_integration(put),
             C::DeleteIntegration(id) => self.delete_integration(*id),
             C::StepDelivery(id, step) => self.step_delivery(*id, step),
-            C::Multicast(command) => self.apply_multicast(command, applied),
+            C::Multicast(command) => {
+                if let MulticastCommand::Enqueue(id, _) = **command {
+                    let application = self.multicast_group(id).map(|one| one.application_id);
+                    let enqueue = |state: &mut Self| state.apply_multicast(command, applied);
+                    return self.within_downlink_quota(application, enqueue);
+                }
+                self.apply_multicast(command, applied)
+            }
             C::Fuota(command) => self.apply_fuota(command, applied),
             C::ForceRejoin(dev_eui, request) => self.force_rejoin(*dev_eui, *request),
             C::PutGateway(put) => self.put_gateway(put),
@@ -330,7 +347,7 @@ impl State {
             C::FlushDevNonces(dev_eui) => self.flush_dev_nonces(*dev_eui),
             C::Activate { dev_eui, session } => self.activate(*dev_eui, session, applied),
             C::Deactivate(dev_eui) => self.deactivate(*dev_eui, applied),
-            C::Enqueue { dev_eui, item } => self.enqueue(*dev_eui, item, applied),
+            C::Enqueue { dev_eui, item } => self.enqueue_for_application(*dev_eui, item, applied),
             C::FlushQueue(dev_eui) => self.flush_queue(*dev_eui, applied),
             C::CancelItem { dev_eui, item_id } => self.cancel_item(*dev_eui, *item_id, applied),
             C::OpenClientSession { client_id, account, clean_start, expiry_s, node } => {

@@ -101,6 +101,12 @@ pub enum AlertKind {
     /// The uplinks of a device are refused.
     #[n(25)]
     UplinksRefused = 25,
+    /// The records of the audit log wait for its target, or for the history.
+    #[n(26)]
+    AuditBehind = 26,
+    /// A tenant has used up a quota.
+    #[n(27)]
+    QuotaReached = 27,
 }
 
 impl AlertKind {
@@ -132,6 +138,8 @@ impl AlertKind {
             | Self::BackupFailed
             | Self::SplitBrain
             | Self::UplinksRefused => Feature::SetupAlerts,
+            Self::AuditBehind => Feature::AuditLog,
+            Self::QuotaReached => Feature::AccessControl,
         }
     }
 }

@@ -79,7 +79,7 @@ impl State {
 }
 
 impl Core {
-    fn inventory(&self) -> [(bool, &'static str); 3] {
+    fn inventory(&self) -> [(bool, &'static str); 5] {
         // No `..` in this pattern: whoever adds a field must decide whether it counts.
         let Self {
             cluster,
@@ -103,11 +103,16 @@ impl Core {
             last_serial: _,
             join_lanes: _,
             backup_schedule,
+            login_settings,
+            last_audit_record: _,
+            audit_target,
         } = self;
         let is_restored = cluster.as_ref().is_some_and(|cluster| cluster.parent.is_some());
         [
             (settings.is_some(), "cluster settings"),
             (backup_schedule.is_some(), "a schedule of backups"),
+            (login_settings.is_some(), "settings of logins"),
+            (audit_target.is_some(), "a target of the audit log"),
             (is_restored, "restored or recovered data"),
         ]
     }

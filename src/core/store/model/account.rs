@@ -60,6 +60,9 @@ pub struct User {
     /// The time of the last change to the user.
     #[n(8)]
     pub updated_at: WallTime,
+    /// Its second factor or its identity provider. Updating a user leaves this unchanged.
+    #[n(9)]
+    pub auth: Option<Box<crate::access::UserAuth>>,
 }
 
 /// A token that a program uses to access the API.
@@ -87,6 +90,18 @@ pub struct ApiKey {
     /// When the key was created.
     #[n(6)]
     pub created_at: WallTime,
+    /// Who has made it. This field and those below need [`crate::Feature::AccessControl`].
+    #[n(7)]
+    pub maker: Option<crate::access::Maker>,
+    /// When it expires.
+    #[n(8)]
+    pub expires_at: Option<WallTime>,
+    /// The only applications that it reaches.
+    #[n(9)]
+    pub grants: Option<crate::access::Grants>,
+    /// About when it was last used.
+    #[n(10)]
+    pub last_used_at: Option<WallTime>,
 }
 
 /// The set of topics that an MQTT account is allowed to access.

@@ -43,11 +43,14 @@ pub struct Tenant {
     /// When the tenant was last changed.
     #[n(10)]
     pub updated_at: WallTime,
+    /// What it may use. Needs [`crate::Feature::AccessControl`].
+    #[n(11)]
+    pub quotas: Option<crate::access::Quotas>,
 }
 
 /// The rights that a user has in one tenant. A user who has none of the admin flags has read-only
 /// access to the tenant.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct TenantUser {
     /// Whether the user is allowed to manage everything within the tenant.
     #[n(0)]
@@ -64,4 +67,24 @@ pub struct TenantUser {
     /// The time of the last change to the user's rights in the tenant.
     #[n(4)]
     pub updated_at: WallTime,
+    /// The only applications that the user reaches, unless it administers the tenant or its
+    /// devices. Needs [`crate::Feature::AccessControl`].
+    #[n(5)]
+    pub grants: Option<crate::access::Grants>,
+    /// `Some(true)` if the rights follow the user's groups at an identity provider.
+    #[n(6)]
+    pub by_provider: Option<bool>,
+}
+
+impl TenantUser {
+    /// See [`Self::by_provider`].
+    pub fn is_from_provider(&self) -> bool {
+        self.by_provider == Some(true)
+    }
+
+    /// Returns whether both allow the same.
+    pub fn has_rights_of(&self, other: &Self) -> bool {
+        (self.is_admin, self.is_device_admin, self.is_gateway_admin, &self.grants)
+            == (other.is_admin, other.is_device_admin, other.is_gateway_admin, &other.grants)
+    }
 }

@@ -583,4 +583,10 @@ pub enum Command {
     /// Set the schedule of backups, or end it.
     #[n(132)]
     SetBackupSchedule(#[n(0)] Option<Box<crate::BackupSchedule>>),
+    /// Change who may log in, and how.
+    #[n(133)]
+    Access(#[n(0)] Box<crate::access::AccessCommand>),
+    /// Add to the audit log, or say how far it is stored and delivered.
+    #[n(134)]
+    Audit(#[n(0)] Box<crate::audit::AuditCommand>),
 }

@@ -32,6 +32,16 @@ pub struct Proposal {
     /// The command to apply.
     #[n(1)]
     pub command: Command,
+    /// Who has asked for it; `None` for the cluster itself. Needs [`crate::Feature::AuditLog`].
+    #[n(2)]
+    pub caller: Option<Box<crate::audit::Caller>>,
+}
+
+impl Proposal {
+    /// Creates a proposal of the cluster itself.
+    pub const fn new(request: RequestId, command: Command) -> Self {
+        Self { request, command, caller: None }
+    }
 }
 
 /// A request to create or update an object, such as a device or a tenant.

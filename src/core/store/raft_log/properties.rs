@@ -5,6 +5,7 @@ use core::slice;
 use planted_bugs::Bug;
 
 use super::work::Work;
+use crate::audit::AuditCommand;
 use crate::integrations::DeliveryStep;
 use crate::{Command, Feature, MemberStatus, State, Update};
 
@@ -121,6 +122,13 @@ impl Command {
             Self::DeleteIntegration(_) | Self::StepDelivery(..) => {
                 (Maintenance, Some(F::Integrations), Single)
             }
+            Self::Access(_) => (Maintenance, Some(F::AccessControl), Single),
+            Self::Audit(command) => match command.as_ref() {
+                AuditCommand::Add(records) => (Write, Some(F::AuditLog), Items(records.len())),
+                AuditCommand::Trim(_)
+                | AuditCommand::SetTarget(_)
+                | AuditCommand::NoteDelivery(..) => (Write, Some(F::AuditLog), Single),
+            },
             Self::LogOut { .. } => (Maintenance, Some(F::Logouts), Single),
             Self::ImportDevices(_) => (Write, Some(F::BulkDevices), Single),
             Self::DeleteDevices { .. } => (Maintenance, Some(F::BulkDevices), Single),
@@ -147,6 +155,22 @@ impl Command {
             }
         };
         Properties { class, feature, work }
+    }
+
+    /// Returns whether it can take a right from a user or an API key.
+    pub const fn concerns_rights(&self) -> bool {
+        matches!(
+            self,
+            Self::PutUser(_)
+                | Self::UpdateIfUnchanged { .. }
+                | Self::DeleteUser(_)
+                | Self::SetPassword { .. }
+                | Self::LogOut { .. }
+                | Self::SetTenantUser { .. }
+                | Self::DeleteTenant(_)
+                | Self::DeleteApiKey(_)
+                | Self::Access(_)
+        )
     }
 
     /// Returns whether this command is accepted even while too many nodes have full disks.

@@ -9,7 +9,7 @@ use crate::limits::ENTRY_BYTES_MAX;
 use crate::{CodecError, decode_entry, decode_event_record, encode_entry, encode_event_record};
 
 pub(super) fn entry(command: Command) -> Entry {
-    let proposals = vec![Proposal { request: RequestId([5; 16]), command }];
+    let proposals = vec![Proposal::new(RequestId([5; 16]), command)];
     Entry { wall: wall(1), elapsed_micros: 2, proposals }
 }
 

@@ -190,6 +190,8 @@ pub(super) fn samples() -> Vec<Command> {
             passphrase: sealed(1),
             passphrase_at: WallTime::UNIX_EPOCH,
         }))),
+        crate::access::AccessCommand::EndLogins(TENANT).into(),
+        crate::audit::AuditCommand::Trim(5).into(),
     ]
 }
 
@@ -434,6 +436,10 @@ const BYTES: &[&str] = &[
     "82188481860102f5f4830158180101010101010101010101010101010101010101010101015850\
      01010101010101010101010101010101010101010101010101010101010101010101010101010101\
      0101010101010101010101010101010101010101010101010101010101010101010101010101010100",
+    // Access
+    "821885818201815001010101010101010101010101010101",
+    // Audit
+    "8218868182018105",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

@@ -219,6 +219,6 @@ fn a_snapshot_keeps_the_layout_and_a_restore_passes_it() {
 fn the_tables_and_their_default_copies_stay_as_they_are() {
     let all = tables::all(&tables::Settings::default());
     let expected = [0, 1].map(|id| (id, CopyKind::Disc)).into_iter();
-    let expected = expected.chain((4..20).map(|id| (id, CopyKind::DiscOnly)));
+    let expected = expected.chain((4..20).chain([2, 3]).map(|id| (id, CopyKind::DiscOnly)));
     assert!(all.iter().map(|table| (table.id, table.default_copy)).eq(expected));
 }

@@ -187,7 +187,7 @@ impl Log {
     }
 
     fn propose_as(&mut self, request: RequestId, command: Command) -> (Reply, Applied) {
-        let applied = self.entry(vec![Proposal { request, command }]);
+        let applied = self.entry(vec![Proposal::new(request, command)]);
         (applied.replies[0].1.clone(), applied)
     }
 
@@ -239,6 +239,7 @@ fn user(id: Id, email: &str) -> User {
         is_active: true,
         password: PasswordHash::Phc("$argon2id$".into()),
         generation: 0,
+        auth: None,
         created_at: WallTime::UNIX_EPOCH,
         updated_at: WallTime::UNIX_EPOCH,
     }

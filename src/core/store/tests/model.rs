@@ -249,10 +249,10 @@ fn entries(steps: &[Step]) -> Vec<Entry> {
         Command::PutApplication(create(application(APPLICATION, TENANT, "app"))),
         Command::PutDeviceProfile(create(profile(PROFILE, Some(TENANT), "profile"))),
     ];
-    let begin = begin.map(|command| Proposal { request: log.request(), command });
+    let begin = begin.map(|command| Proposal::new(log.request(), command));
     entries.push(Entry { wall: wall(0), elapsed_micros: 0, proposals: begin.to_vec() });
     for (at, step) in steps.iter().enumerate() {
-        let fresh = command(step).map(|command| Proposal { request: log.request(), command });
+        let fresh = command(step).map(|command| Proposal::new(log.request(), command));
         let proposals: Vec<_> = fresh.or_else(|| last.clone()).into_iter().collect();
         last = proposals.last().cloned();
         let wall = wall(i64::try_from(at).unwrap());

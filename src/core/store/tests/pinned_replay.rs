@@ -81,7 +81,7 @@ impl Replay {
         }
         command.keep_to_level(log.state.feature_level());
         (log.index, log.now) = (log.index + 1, log.now + i64::from(seconds));
-        let proposals = vec![Proposal { request: log.request(), command }];
+        let proposals = vec![Proposal::new(log.request(), command)];
         let elapsed_micros = u64::from(seconds) * 1_000_000;
         let entry = Entry { wall: wall(log.now), elapsed_micros, proposals };
         self.entries.update(encode_entry(&entry).unwrap());

@@ -38,6 +38,10 @@ pub(super) fn api_key(key: Id, tenant_id: Option<Id>) -> ApiKey {
         tenant_id,
         is_read_only: false,
         secret: PasswordHash::Sha256([0; 32]),
+        maker: None,
+        expires_at: None,
+        grants: None,
+        last_used_at: None,
         created_at: WallTime::UNIX_EPOCH,
     }
 }
@@ -208,7 +212,7 @@ fn a_tenant_takes_everything_with_it() {
     }
     let rights = Some(TenantUser::default());
     for tenant_id in [TENANT, id(20)] {
-        log.done(Command::SetTenantUser { tenant_id, user_id: ADMIN, rights });
+        log.done(Command::SetTenantUser { tenant_id, user_id: ADMIN, rights: rights.clone() });
     }
     let applied = log.done(Command::DeleteTenant(TENANT));
     let state = &log.state;
@@ -315,7 +319,7 @@ fn what_a_newer_log_demands_stops_the_node() {
     let before = log.state.state_hash();
     let level = crate::limits::FEATURE_LEVEL + 1;
     let request = log.request();
-    let proposals = vec![Proposal { request, command: Command::RaiseFeatureLevel(level) }];
+    let proposals = vec![Proposal::new(request, Command::RaiseFeatureLevel(level))];
     let entry = Entry { wall: wall(0), elapsed_micros: 0, proposals };
     let error = log.state.apply(50, &entry).unwrap_err();
     assert!(error.to_string().ends_with("upgrade this node"), "{error}");

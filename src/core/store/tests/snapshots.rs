@@ -46,8 +46,7 @@ fn fleet(count: u64) -> Log {
             Command::AcceptJoin(Box::new(requested)),
             accept(received),
         ];
-        let proposals =
-            commands.map(|command| Proposal { request: log.request(), command }).to_vec();
+        let proposals = commands.map(|command| Proposal::new(log.request(), command)).to_vec();
         let applied = log.entry(proposals);
         assert_eq!(applied.events.len(), 2);
     }

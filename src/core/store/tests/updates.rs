@@ -15,8 +15,8 @@ fn rename(name: &str, read: Option<WallTime>) -> Command {
 fn of_two_changes_to_one_version_in_one_entry_only_the_first_is_made() {
     let mut log = Log::with_device();
     let read = Some(log.device().updated_at);
-    let proposals = ["first", "second"]
-        .map(|name| Proposal { request: log.request(), command: rename(name, read) });
+    let proposals =
+        ["first", "second"].map(|name| Proposal::new(log.request(), rename(name, read)));
     let replies = log.entry(proposals.into()).replies;
     assert_eq!(replies[0].1, Reply::Done);
     assert!(matches!(replies[1].1, Reply::Refused(Refusal::InUse(_))), "{replies:?}");

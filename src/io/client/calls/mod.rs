@@ -16,6 +16,7 @@ macro_rules! calls {
     };
 }
 
+mod access;
 mod cluster;
 mod devices;
 mod downlinks;

@@ -11,6 +11,9 @@ calls! {
     DeleteTenant(id) => request().at(id);
     AddTenantUser(user) => request().at(&user.tenant_id).field("tenantUser", user);
     ListTenantUsers(list) => request().at(&list.tenant_id).queries(list);
+    GetTenantUser { tenant, user } => request().at(tenant).at(user);
+    UpdateTenantUser(user) =>
+        request().at(&user.tenant_id).at(&user.user_id).field("tenantUser", user);
     DeleteTenantUser { tenant, user } => request().at(tenant).at(user);
 
     CreateUser(user) => request().body(user);
@@ -20,8 +23,10 @@ calls! {
         request().at(&user.id).query("ifUpdatedAt", version).field("user", user);
     DeleteUser(id) => request().at(id);
     ResetPassword(id) => request().at(id);
-    Login { email, password } =>
-        request().field("email", email).field("password", password.expose());
+    Login { email, password, code } => request()
+        .field("email", email)
+        .field("password", password.expose())
+        .field("code", code.expose());
     Logout {} => request();
 
     CreateApiKey(key) => request().field("apiKey", key);

@@ -49,6 +49,9 @@ impl Status {
     /// Returns a response that has only headers.
     pub(super) fn into_response(self) -> Response<Body> {
         let mut response = unbuffered(CONTENT_TYPE, Body::empty());
+        if let Self::Api(ApiError::Throttled(_, seconds)) = &self {
+            response.headers_mut().insert("retry-after", (*seconds).into());
+        }
         response.headers_mut().extend(trailers(Some(self)));
         response
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use api::http::{HttpMethod, Params, Route};
-use api::{ApiError, Credentials, Operation};
+use api::{ApiError, Channel, Credentials, Operation};
 use axum::Router;
 use axum::body::Body;
 use axum::http::request::Parts;
@@ -20,9 +20,11 @@ use proto::{MethodDescriptor, reflection};
 use serde_json::Value;
 
 use self::body::{Messages, Status};
-use super::handler::{App, BODY_BYTES_MAX, CALL_TIME_MAX, Origin, credentials};
+use super::handler::{App, BODY_BYTES_MAX, CALL_TIME_MAX, credentials};
 use super::stale;
 
+/// The metadata with the code of a second factor, for which ChirpStack's message has no field.
+const CODE_HEADER: &str = "tern-code";
 const REFLECTION_BYTES_MAX: usize = 4_096;
 
 pub(super) fn add_routes(router: Router, app: &Arc<App>) -> Router {
@@ -99,15 +101,14 @@ impl Call<'_> {
     }
 
     fn credentials(&self, route: &Route) -> Result<Credentials, ApiError> {
-        credentials(route, self.head, self.head.extensions.get().copied())
+        credentials(route, self.head, self.head.extensions.get().copied(), Channel::Grpc)
     }
 
     async fn run(&self, route: &Route, params: &Params) -> Result<Value, Status> {
-        let (mut credentials, mut operation) = (self.credentials(route)?, (route.build)(params)?);
-        if let Operation::Login(_) = operation {
-            if let Some(Origin::Network(from)) = self.head.extensions.get() {
-                credentials = Credentials::AnonymousFrom(*from);
-            }
+        let (credentials, mut operation) = (self.credentials(route)?, (route.build)(params)?);
+        if let Operation::Login(login) = &mut operation {
+            let code = self.head.headers.get(CODE_HEADER).and_then(|code| code.to_str().ok());
+            login.code = secrets::Secret::new(code.unwrap_or_default().to_owned());
         } else if matches!(self.method.name(), "Create" | "Update") {
             operation = Operation::AllowingEqualName(Box::new(operation));
         }

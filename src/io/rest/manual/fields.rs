@@ -92,13 +92,15 @@ impl Types {
 
     /// Replaces each flattened field with its inner fields, as serde does.
     fn unfold(&mut self) {
-        let inner = self.objects.clone();
-        for fields in self.objects.values_mut() {
-            let unfolded = fields.drain(..).flat_map(|field| match field.is_flat {
-                true => inner[&field.rust].clone(),
-                false => vec![field],
-            });
-            *fields = unfolded.collect::<Vec<_>>();
+        while self.objects.values().flatten().any(|field| field.is_flat) {
+            let inner = self.objects.clone();
+            for fields in self.objects.values_mut() {
+                let unfolded = fields.drain(..).flat_map(|field| match field.is_flat {
+                    true => inner[field.rust.trim_start_matches("super::")].clone(),
+                    false => vec![field],
+                });
+                *fields = unfolded.collect::<Vec<_>>();
+            }
         }
     }
 
@@ -153,7 +155,7 @@ impl Types {
             "WallTime" => "time",
             "f64" | "u8" | "i8" | "u16" | "u32" | "i32" | "u64" => "number",
             "(u64, u64)" => "two numbers",
-            "Tags" | "BTreeMap<String, String>" => "object of texts",
+            "Tags" | "super::Tags" | "BTreeMap<String, String>" => "object of texts",
             "BTreeMap<String, u64>" => "object of numbers",
             "serde_json::Value" => "any JSON",
             _ => "object",

@@ -48,6 +48,9 @@ fn group(routes: &[&Route], types: &Types, described: &OpenApiDocument) -> Strin
                 | ResponseFormat::DevicesCsv
                 | ResponseFormat::GraphCsv
                 | ResponseFormat::FramesCsv
+                | ResponseFormat::AuditCsv
+                | ResponseFormat::ToProvider
+                | ResponseFormat::FromProvider
                 | ResponseFormat::DevicesJsonLines
         ) {
             continue;
@@ -73,7 +76,7 @@ fn the_pages_of_the_api_are_what_the_routes_are() {
     let (routes, types) = (routes(), Types::read());
     let described = OpenApiDocument::new(&routes);
     let mut left: BTreeSet<_> = routes.iter().map(|route| tag(route.path)).collect();
-    for page in ["api.md", "api-devices.md", "api-multicast.md", "api-nodes.md"] {
+    for page in ["api.md", "api-access.md", "api-devices.md", "api-multicast.md", "api-nodes.md"] {
         check_page(page, &format!("manual/{page}"), |name| match name.split_once(' ') {
             None if name == "query" => query(&routes),
             None if name == "errors" => tables::errors(),

@@ -33,7 +33,8 @@ fn node(log: &Arc<Log>) -> NodeHandle {
             let Operation::ReadEvents(ops::ReadEvents(filter)) = operation else {
                 return Ok(Outcome::Events(EventPage::default()));
             };
-            if !matches!(&credentials, Credentials::Bearer(token) if token.expose() == "good") {
+            let Credentials::Via(_, _, inner) = credentials else { panic!("no channel") };
+            if !matches!(&*inner, Credentials::Bearer(token) if token.expose() == "good") {
                 return Err(ApiError::Unauthenticated("log in first".into()));
             }
             let wait = filter.wait;

@@ -11,7 +11,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use ::history::{Owner, Registry as _, tables};
+use ::history::{Owner, Registry as _};
 use eventual_store::{Answer, Query, READ_ROWS_MAX, Row, Span, TableId, WriteError};
 use host::history::{HistoryError, HistoryHandle};
 use host::service::Handle;
@@ -37,7 +37,7 @@ pub(super) fn read_all<E>(
     mut send: impl FnMut(TableId, &[Row]) -> Result<(), E>,
 ) -> Result<HistoryGaps, E> {
     let mut gaps = HistoryGaps::default();
-    for table in tables::all(&tables::Settings::default()).iter().map(|table| table.id) {
+    for table in state.history_tables().iter().map(|table| table.id) {
         let mut rest = Some(Span::ALL);
         while let Some(span) = rest {
             let (subject, limit, filter) = (None, READ_ROWS_MAX, Vec::new());

@@ -10,9 +10,9 @@ use crate::wire::Coverage;
 /// What the answers so far may lack.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Gaps {
-    pub(super) missing: BTreeSet<MemberId>,
-    pub(super) is_incomplete: bool,
-    pub(super) shortage: Option<Shortage>,
+    pub(crate) missing: BTreeSet<MemberId>,
+    pub(crate) is_incomplete: bool,
+    pub(crate) shortage: Option<Shortage>,
 }
 
 impl Gaps {

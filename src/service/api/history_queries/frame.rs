@@ -30,7 +30,10 @@ pub(super) fn describe(
 ) -> Option<Frame> {
     let Entry::Frame(frame) = &record.entry else { return None };
     let place = state.place(record.owner);
-    if !scope.covers(place.map(|place| Id(place.tenant))) || state.is_gone(record.owner) {
+    let application = place.and_then(|place| place.application).map(Id);
+    if !scope.covers_in(place.map(|place| Id(place.tenant)), application)
+        || state.is_gone(record.owner)
+    {
         return None;
     }
     let no_trace = Trace::default();

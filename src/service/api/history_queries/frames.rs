@@ -39,6 +39,7 @@ impl RequestContext {
         let limit = filter.limit.filter(|limit| *limit > 0).unwrap_or(FRAMES_DEFAULT);
         let limit = limit.min(PAGE_MAX.into());
         let mut query = FrameQuery {
+            applications: applications(&scope),
             tenants: tenants(&scope),
             owner,
             range: (start.unwrap_or(WallTime::UNIX_EPOCH), end),
@@ -102,6 +103,7 @@ impl RequestContext {
         let key = parse_key(id).ok_or_else(|| unknown(""))?;
         let scope = self.filter_scope("")?;
         let search = FrameQuery {
+            applications: applications(&scope),
             tenants: tenants(&scope),
             owner: None,
             range: (WallTime::UNIX_EPOCH, WallTime::UNIX_EPOCH),
@@ -146,7 +148,13 @@ fn tenants(scope: &TenantScope) -> Option<Vec<[u8; 16]>> {
     match scope {
         TenantScope::All => None,
         TenantScope::Tenants(ids) => Some(ids.iter().copied().collect()),
+        TenantScope::Limited { whole, .. } => Some(whole.iter().copied().collect()),
     }
+}
+
+fn applications(scope: &TenantScope) -> Vec<[u8; 16]> {
+    let TenantScope::Limited { applications, .. } = scope else { return Vec::new() };
+    applications.iter().copied().collect()
 }
 
 const fn stored_kind(kind: FrameKind) -> history::FrameKind {

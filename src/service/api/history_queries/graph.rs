@@ -35,7 +35,7 @@ impl TimeRange {
     }
 
     /// Returns the start, if the caller has named one, and the end.
-    pub(super) fn resolve(self, now: WallTime) -> Result<(Option<WallTime>, WallTime), ApiError> {
+    pub(crate) fn resolve(self, now: WallTime) -> Result<(Option<WallTime>, WallTime), ApiError> {
         let end = self.end.unwrap_or(now);
         if self.start.is_some() && self.last.is_some() {
             return Err(ApiError::invalid("last", "give `start` or `last`, not both"));

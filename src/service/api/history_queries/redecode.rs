@@ -35,8 +35,13 @@ impl RequestContext {
     ) -> Result<RedecodeReport, ApiError> {
         let state = &self.state;
         let tenants = state.tenants().filter(|one| self.rights(one.id).devices);
+        let limited = state.tenants().filter(|one| self.rights(one.id).is_limited);
+        let granted = limited.flat_map(|one| self.applications_of(one.id)).map(|one| one.id);
+        let applications =
+            granted.filter(|id| self.rights_in(*id).devices).map(|id| id.0).collect();
         let (kind, result) = (Some(FrameKind::Uplink), Some(FrameResult::Accepted));
         let search = FrameQuery {
+            applications,
             tenants: (!self.caller.is_writing_admin()).then(|| tenants.map(|it| it.id.0).collect()),
             owner: match subject {
                 CodecSubject::Device(dev_eui) => state.device_owner(dev_eui),

@@ -82,6 +82,12 @@ pub enum ResponseFormat {
     GraphCsv,
     /// All pages of a search for frames, as one CSV file.
     FramesCsv,
+    /// All pages of a search of the audit log, as one CSV file.
+    AuditCsv,
+    /// A redirect to an identity provider, with a cookie that the way back needs.
+    ToProvider,
+    /// An HTML page that ends a login at an identity provider.
+    FromProvider,
 }
 
 /// A function that generates the schema of a request or response body. The `SchemaGenerator`

@@ -62,8 +62,7 @@ async fn list_applications(
     };
     let state = &cx.state;
     let tenants = state.tenants().filter(|one| of.is_none_or(|of| of == one.id));
-    let tenants = tenants.filter(|one| cx.rights(one.id).read);
-    let all = tenants.flat_map(|tenant| state.applications_of(tenant.id));
+    let all = tenants.flat_map(|tenant| cx.applications_of(tenant.id));
     let all = all.filter(|one| contains(&query.search, &[&one.name]));
     let mut all: Vec<_> = all.collect();
     for of_tenant in all.chunk_by_mut(|one, next| one.tenant_id == next.tenant_id) {
@@ -138,7 +137,10 @@ async fn update_application(
     parse: |params| Ok(Self(params.path("id"))),
 })]
 async fn delete_application(cx: RequestContext, id: String) -> ApiResult<Empty> {
-    let id = cx.application_to_change(&id)?.id;
+    let Application { id, tenant_id, .. } = *cx.application(&id)?;
+    if !cx.rights(tenant_id).devices {
+        return Err(denied("a device administrator of the tenant"));
+    }
     let mut commands = cx.without_devices([id]);
     let scope = store::model::MqttScope::Application(id);
     commands.extend(cx.state.session_batches(|account| account.scope == scope));
@@ -149,7 +151,7 @@ async fn delete_application(cx: RequestContext, id: String) -> ApiResult<Empty> 
 impl RequestContext {
     pub(super) fn application_to_change(&self, id: &str) -> ApiResult<&Application> {
         let one = self.application(id)?;
-        let may = self.rights(one.tenant_id).devices;
+        let may = self.rights_in(one.id).devices;
         if may { Ok(one) } else { Err(denied("a device administrator")) }
     }
 

@@ -49,6 +49,16 @@ macro_rules! operations {
                 }
             }
 
+            /// Returns [`Endpoint::NAME`] and [`Endpoint::CHANGES`].
+            pub fn name_and_changes(&self) -> (&'static str, bool) {
+                match self {
+                    $($(Self::$name(_) => ($name::NAME, $name::CHANGES),)+)+
+                    Self::Locally(inner) | Self::AllowingEqualName(inner) => {
+                        inner.name_and_changes()
+                    }
+                }
+            }
+
             /// Returns who may call the operation.
             pub fn access(&self) -> Access {
                 match self {

@@ -21,6 +21,7 @@ mod web;
 
 use backend::BoxFuture;
 
+pub use self::accounts::sign_on::{FLOW_LIFETIME, challenge_of};
 pub use self::cluster::backup::Omissions;
 use self::macros::{operations, outcomes};
 pub use self::monitoring::notes::NoteSubject;
@@ -39,11 +40,20 @@ operations! {
     accounts::tenants: CreateTenant, ListTenants, GetTenant, UpdateTenant, DeleteTenant;
     accounts::tenant_users: AddTenantUser, ListTenantUsers, GetTenantUser, UpdateTenantUser,
         DeleteTenantUser;
-    accounts::users: CreateUser, ListUsers, GetUser, UpdateUser, DeleteUser, SetPassword,
-        ResetPassword;
+    accounts::quotas: GetUsage;
+    accounts::invitations: CreateInvitation, ListInvitations, DeleteInvitation, ShowInvitation,
+        RegisterByInvitation, AcceptInvitation;
+    accounts::users: CreateUser, ListUsers, GetUser, UpdateUser, DeleteUser;
+    accounts::passwords: SetPassword, ResetPassword, ChangePassword, CreatePasswordLink,
+        RequestPasswordLink, SetPasswordByLink;
+    accounts::second_factor: BeginSecondFactor, ActivateSecondFactor, RemoveSecondFactor;
+    accounts::logins: ListLogins, EndLogins;
     accounts::login: Login, GetProfile;
-    accounts::api_keys: CreateApiKey, ListApiKeys, DeleteApiKey;
+    accounts::api_keys: CreateApiKey, ListApiKeys, DeleteApiKey, ListKeysOfUser;
     accounts::login: Logout;
+    accounts::login_settings: GetLoginOptions, GetLoginSettings, SetLoginSettings;
+    accounts::sign_on: BeginSignOn, FinishSignOn, RedeemSignOn;
+    monitoring::audit: ListAuditRecords, GetAuditTarget, SetAuditTarget;
     web: GetWebSettings;
     applications: CreateApplication, ListApplications, GetApplication, UpdateApplication,
         DeleteApplication;
@@ -133,6 +143,19 @@ outcomes! {
         ApiKeys(List<wire::ApiKey>),
         Login(wire::LoginToken),
         Profile(wire::Profile),
+        Usage(wire::Usage),
+        Link(wire::Link),
+        Invitations(List<wire::Invitation>),
+        InvitationOffer(wire::InvitationOffer),
+        KeysOfUser(wire::KeysOfUser),
+        SecondFactorOffer(wire::SecondFactorOffer),
+        RecoveryCodes(wire::RecoveryCodes),
+        Logins(List<wire::LoginItem>),
+        LoginOptions(wire::LoginOptions),
+        SignOnStart(wire::SignOnStart),
+        SignOnEnd(wire::SignOnEnd),
+        AuditPage(wire::AuditPage),
+        AuditDelivery(wire::AuditDelivery),
         Application(wire::ApplicationDetails),
         Applications(List<wire::ApplicationListItem>),
         DeviceProfiles(List<wire::DeviceProfileListItem>),
@@ -219,6 +242,7 @@ outcomes! {
         Metrics(Vec<wire::Metric>),
     }
     boxed {
+        LoginSettings(wire::LoginSettings),
         DeviceProfile(wire::DeviceProfileDetails),
         ChannelPlan(wire::ChannelPlanDetails),
         Codec(wire::CodecResult),

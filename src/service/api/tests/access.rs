@@ -7,15 +7,17 @@ use super::*;
 use crate::http::{HttpMethod, Params, Route};
 
 /// The IDs of the objects that the examples have created, by the last segment of their collection.
-type Ids = BTreeMap<&'static str, String>;
+pub(super) type Ids = BTreeMap<&'static str, String>;
 
 const MODEL: &str = "00000000-0000-4000-8000-000000000001";
 
-fn operation(route: &Route, ids: &Ids) -> Operation {
+pub(super) fn operation(route: &Route, ids: &Ids) -> Operation {
     let collection = route.path.split("/{id}").next().and_then(|path| path.rsplit('/').next());
     let path = [
         ("id", collection.and_then(|name| ids.get(name)).map_or("", String::as_str)),
         ("userId", "anna"),
+        ("email", "ben@example.org"),
+        ("loginId", MODEL),
         ("devEui", "70b3d57ed0001234"),
         ("gatewayId", "0016c001ff10a235"),
         ("name", "dashboard"),
@@ -38,12 +40,13 @@ fn operation(route: &Route, ids: &Ids) -> Operation {
 }
 
 /// Returns a node with one object in each collection. The objects belong to the tenant `acme`.
-fn filled() -> (Fixture, Ids) {
+pub(super) fn filled() -> (Fixture, Ids) {
     let (mut world, mut ids) = (Fixture::new(), Ids::new());
     let routes = ops::routes();
     for route in routes.iter().filter(|route| route.verb == HttpMethod::Post) {
         let creates = format!("{:?}", operation(route, &ids)).starts_with("Create");
-        if creates || route.path.ends_with("{devEui}/queue") {
+        let is_of_application = route.path.starts_with("/api/applications/{id}/integrations/");
+        if creates || is_of_application || route.path.ends_with("{devEui}/queue") {
             let created = world.ok(operation(route, &ids));
             let id = created["id"].as_str().unwrap_or_default();
             ids.insert(route.path.rsplit('/').next().unwrap(), id.to_owned());
@@ -60,26 +63,19 @@ fn read_only_key(world: &mut Fixture, is_admin: bool) -> Credentials {
     Credentials::Bearer(Secret::new(created["token"].as_str().unwrap().to_owned()))
 }
 
-#[test]
-fn only_public_routes_work_without_credentials() {
-    let (mut world, ids) = filled();
-    let (public, others): (Vec<_>, _) = ops::routes().into_iter().partition(|one| one.is_public);
-    let public: Vec<_> = public.iter().map(|route| route.path).collect();
-    let health = ["/health", "/health/ready", "/health/live", "/api/v1/health"];
-    let logins = ["/api/internal/login", "/api/v1/session", "/api/v1/web"];
-    let expected = [&logins[..], &health, &["/metrics", "/openapi.json"]];
-    assert_eq!(public, expected.concat());
-    for route in others {
-        let error = world.error(&Credentials::Anonymous, operation(&route, &ids));
-        assert_eq!(error.http_status(), 401, "{route:?}");
-    }
+fn changes(world: &Fixture) -> usize {
+    let records = world.state.audit_records(0);
+    let is_change = |one: &store::audit::Record| {
+        one.outcome == store::audit::Outcome::Done && !one.action.starts_with("read_")
+    };
+    records.filter(|(_, one)| is_change(one)).count()
 }
 
 #[test]
 fn a_read_only_key_changes_nothing() {
     let (mut world, ids) = filled();
     let keys = [true, false].map(|is_admin| read_only_key(&mut world, is_admin));
-    let applied = world.index;
+    let before = changes(&world);
     for route in ops::routes().iter().filter(|route| route.verb != HttpMethod::Get) {
         let operation = operation(route, &ids);
         let needs_rights = !matches!(operation.access(), Access::Public | Access::Authenticated);
@@ -96,7 +92,7 @@ fn a_read_only_key_changes_nothing() {
             }
         }
     }
-    assert_eq!(world.index, applied);
+    assert_eq!(changes(&world), before);
 }
 
 #[test]

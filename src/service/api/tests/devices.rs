@@ -152,7 +152,7 @@ fn a_join_is_seen_before_the_first_uplink() {
     world.ok(ops::CreateDeviceKeys(keys));
     let join_eui = "70b3d57ed0fffff1";
     let command = join_request(&world, join_eui);
-    world.apply(Proposal { request: RequestId([5; 16]), command });
+    world.apply(Proposal::new(RequestId([5; 16]), command));
     let seen = world.ok(ops::GetActivation(EUI.into()));
     assert_eq!(seen["deviceActivation"]["devAddr"], "01a2b3c4");
     assert_eq!(seen["deviceActivation"]["fCntUp"], 0);
@@ -186,10 +186,7 @@ fn a_downlink_with_a_duration_outlasts_a_clock_step() {
     world.ok(ops::Enqueue { item, flush: false });
     let to = "2026-11-20T12:00:00Z".parse().unwrap();
     let step = store::ClockStep { from: world.now().wall, to, led_micros: 1 };
-    world.apply(Proposal {
-        request: RequestId([77; 16]),
-        command: store::Command::SetTimeForward(step),
-    });
+    world.apply(Proposal::new(RequestId([77; 16]), store::Command::SetTimeForward(step)));
     let queue = world.ok(ops::GetQueue { device: EUI.into(), count_only: false });
     assert_eq!(queue["result"][0]["expiresAt"], "2026-11-20T12:01:00Z");
 }
@@ -435,7 +432,7 @@ fn a_list_shows_things_as_they_were_when_it_was_asked() {
     world.device(EUI, "otaa");
     let mut list = world.api.call(Credentials::Local, ops::ListDevices(all()).into());
     let deletion = store::Command::DeleteDevice(EUI.parse().unwrap());
-    let mut deletion = Some(Proposal { request: RequestId([5; 16]), command: deletion });
+    let mut deletion = Some(Proposal::new(RequestId([5; 16]), deletion));
     let response = Arc::clone(&world.backend).drive(&mut list, |job| {
         let now = world.now();
         job(&mut world.node, now);

@@ -39,7 +39,7 @@ fn post(path: &str, body: &Value) -> Operation {
 impl Fixture {
     fn commit(&mut self, command: Command) {
         let request = RequestId(u128::from(self.index).to_be_bytes());
-        self.apply(Proposal { request, command });
+        self.apply(Proposal::new(request, command));
     }
 
     pub(super) fn activated(&mut self, number: u8) {

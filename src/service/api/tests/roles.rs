@@ -58,8 +58,8 @@ fn a_reset_password_is_drawn_shown_once_and_works() {
 #[test]
 fn wrong_passwords_slow_down_that_login_from_there_and_lock_no_name() {
     let mut world = Fixture::new();
-    let guesser = Credentials::AnonymousFrom("10.0.0.66".parse().unwrap());
-    let admin = Credentials::AnonymousFrom("10.0.0.5".parse().unwrap());
+    let guesser = Credentials::Anonymous.via(Channel::Rest, "10.0.0.66".parse().unwrap());
+    let admin = Credentials::Anonymous.via(Channel::Rest, "10.0.0.5".parse().unwrap());
     for name in ["admin", "nobody"] {
         for _ in 0..5 {
             let refused = world.login_from(&guesser, name, "guess").unwrap_err();

@@ -35,6 +35,10 @@ pub struct UserDetails {
     /// Time of the last change to the user account.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
+    /// Whether the user has a second factor. ChirpStack's API does not have this field.
+    pub has_second_factor: bool,
+    /// Whether the user logs in by single sign-on. ChirpStack's API does not have this field.
+    pub is_from_provider: bool,
 }
 
 /// A summary of one user, as returned when listing users.
@@ -55,6 +59,10 @@ pub struct UserListItem {
     pub is_admin: bool,
     /// Whether the user can log in.
     pub is_active: bool,
+    /// Whether the user has a second factor. ChirpStack's API does not have this field.
+    pub has_second_factor: bool,
+    /// Whether the user logs in by single sign-on. ChirpStack's API does not have this field.
+    pub is_from_provider: bool,
 }
 
 /// A new user's rights in one tenant.
@@ -69,6 +77,9 @@ pub struct UserTenant {
     pub is_device_admin: bool,
     /// Whether the user can create, edit and delete gateways.
     pub is_gateway_admin: bool,
+    /// What it is limited to.
+    #[serde(flatten)]
+    pub grants: super::Grants,
 }
 
 /// A new user, including the user's password and tenant permissions.
@@ -141,6 +152,20 @@ pub struct ApiKey {
     pub tenant_id: String,
     /// Whether the API key is read-only.
     pub is_read_only: bool,
+    /// What it is limited to.
+    #[serde(flatten)]
+    pub grants: super::Grants,
+    /// When it expires; null for never. ChirpStack's API has none of the fields from here on.
+    #[schemars(with = "Option<Time>")]
+    pub expires_at: Option<WallTime>,
+    /// Who has made it; empty if that is not known. The server sets this field and the next two.
+    pub created_by: String,
+    /// When it was made.
+    #[schemars(with = "Option<Time>")]
+    pub created_at: Option<WallTime>,
+    /// When it was last used, to within five minutes.
+    #[schemars(with = "Option<Time>")]
+    pub last_used_at: Option<WallTime>,
 }
 
 /// A new API key. This response is the only place where the secret token is ever shown.
@@ -187,6 +212,19 @@ pub struct Profile {
     pub user: User,
     /// The user's permissions in each tenant.
     pub tenants: Vec<ProfileTenant>,
+    /// The applications to which the caller is limited in some of them.
+    pub applications: Vec<super::ApplicationGrant>,
+    /// The device profiles that it may change there.
+    pub device_profiles: Vec<super::ProfileGrant>,
+    /// Whether the user has a second factor. ChirpStack's API does not have this field.
+    pub has_second_factor: bool,
+    /// Whether the user logs in by single sign-on. ChirpStack's API does not have this field.
+    pub is_from_provider: bool,
+    /// How many of its recovery codes are unused. ChirpStack's API does not have this field.
+    pub recovery_codes_left: u32,
+    /// Whether the user must activate a second factor before anything else. ChirpStack's API does
+    /// not have this field.
+    pub needs_second_factor: bool,
 }
 
 /// The caller's rights in one tenant.
@@ -207,6 +245,8 @@ pub struct ProfileTenant {
     pub is_device_admin: bool,
     /// Whether the user can create, edit and delete gateways.
     pub is_gateway_admin: bool,
+    /// Whether the caller sees only some applications. ChirpStack's API does not have this field.
+    pub is_limited: bool,
 }
 
 /// An account on the MQTT broker. Exactly one of `applicationId`, `tenantId` and `all` must be set,

@@ -7,6 +7,7 @@
 
 mod account;
 mod application;
+mod audit;
 mod backup;
 mod broker;
 mod channel_plan;
@@ -28,11 +29,13 @@ mod import;
 mod import_file;
 mod integration;
 mod link_metrics;
+mod login;
 mod migration;
 mod multicast;
 mod names;
 mod object_import;
 mod profile;
+mod rights;
 mod summary;
 mod tenant;
 mod values;
@@ -55,6 +58,9 @@ pub use reports::{
     WatchItem, WatchLevel, WatchLine, WatchPage,
 };
 
+pub use reports::audit::AuditRecord;
+
+pub use self::audit::{AuditDelivery, AuditPage, AuditTarget};
 pub use self::backup::{BackupSchedule, Backups, NodeBackups};
 pub use self::demo::{DemoFault, DemoOrder, DemoStatus, SimulatedDevice};
 pub use self::device_model::{
@@ -69,10 +75,18 @@ pub use self::integration::{
     Integration, IntegrationDetails, IntegrationKind, IntegrationListItem, Replay, SetAsideChoice,
     SetAsideEvent, Skip, SkippedEvent, ThingsBoardIntegration, ThingsBoardIntegrationDetails,
 };
+pub use self::login::{
+    GroupRule, LinkUse, LoginItem, LoginOptions, LoginSettings, PasswordChange, Provider,
+    RecoveryCodes, SecondFactorActivation, SecondFactorOffer, SignOnCode, SignOnEnd, SignOnStart,
+};
 pub use self::migration::{
     MigrationCount, MigrationOrder, MigrationRemark, MigrationState, MigrationStatus,
 };
 pub use self::object_import::{ObjectImport, ObjectVerdict};
+pub use self::rights::{
+    ApplicationGrant, Grants, Invitation, InvitationOffer, KeysOfUser, Link, MonthlyUsage,
+    ProfileGrant, Quotas, Roles, Usage,
+};
 pub use account::{
     ApiKey, ApiKeyCreated, LoginToken, MqttUser, MqttUserCreated, NewPassword, NewUser, Profile,
     ProfileTenant, User, UserCreated, UserDetails, UserListItem, UserTenant,

@@ -30,6 +30,9 @@ pub struct Tenant {
     pub private_gateways_down: bool,
     /// User-defined key-value tags for the tenant.
     pub tags: Tags,
+    /// What it may use. If a request omits this field, the quotas stay as they are. ChirpStack's
+    /// API does not have it.
+    pub quotas: Option<super::Quotas>,
 }
 
 /// A tenant, with creation and modification timestamps.
@@ -90,6 +93,9 @@ pub struct TenantUser {
     pub is_gateway_admin: bool,
     /// E-mail address of the user.
     pub email: String,
+    /// What it is limited to.
+    #[serde(flatten)]
+    pub grants: super::Grants,
 }
 
 /// A user's permissions in a tenant, with creation and modification timestamps.
@@ -129,4 +135,10 @@ pub struct TenantUserListItem {
     pub is_device_admin: bool,
     /// Whether the user is allowed to manage the tenant's gateways.
     pub is_gateway_admin: bool,
+    /// What it is limited to.
+    #[serde(flatten)]
+    pub grants: super::Grants,
+    /// Whether the rights follow the user's groups at the identity provider. The server sets this
+    /// field, which ChirpStack's API does not have.
+    pub is_from_provider: bool,
 }

@@ -9,6 +9,8 @@ use futures_util::future::BoxFuture;
 use integration::command_down::{self, DownCommand, Payload};
 use integration::payload_codec::{self, NO_CODEC, Step};
 use lorawan::DevEui;
+use store::audit::{ActorKind, Caller, Channel, Origin};
+use store::integrations::Integration;
 use store::model::{ItemState, QueueItem};
 use store::{Command, Id};
 
@@ -33,11 +35,20 @@ pub type DownlinkSink = Arc<dyn Fn(Downlink) -> BoxFuture<'static, bool> + Send 
 pub(super) fn sink<W: World>(
     world: W,
     context: Weak<MemberContext<W>>,
-    application: Id,
+    integration: &Integration,
 ) -> DownlinkSink {
+    let origin = Origin {
+        kind: ActorKind::Integration,
+        id: integration.id.to_string(),
+        name: integration.name.clone(),
+        channel: Channel::Mqtt,
+        ..Origin::default()
+    };
+    let (application, caller) =
+        (integration.application_id, Caller { origin, ..Caller::default() });
     Arc::new(move |downlink| {
-        let (world, context) = (world.clone(), context.clone());
-        async move { queue(&world, &*context.upgrade()?, application, downlink).await }
+        let (world, context, caller) = (world.clone(), context.clone(), caller.clone());
+        async move { queue(&world, &*context.upgrade()?, (application, caller), downlink).await }
             .map(|done| done.is_some())
             .boxed()
     })
@@ -46,7 +57,7 @@ pub(super) fn sink<W: World>(
 async fn queue<W: World>(
     world: &W,
     context: &MemberContext<W>,
-    application: Id,
+    (application, caller): (Id, Caller),
     downlink: Downlink,
 ) -> Option<()> {
     let named = downlink.dev_eui;
@@ -55,7 +66,7 @@ async fn queue<W: World>(
         None => format!("application {application} has no such device"),
         Some(_) if downlink.is_retained => "it is retained".to_owned(),
         Some(Err(error)) => error.to_string(),
-        Some(Ok(command)) => match enqueue(world, context, command).await? {
+        Some(Ok(command)) => match enqueue(world, context, command, caller).await? {
             Ok(()) | Err(ApiError::AlreadyExists(_)) => {
                 return context.with_node(|node, _| node.count_delivery("downlink_queued")).await;
             }
@@ -73,6 +84,7 @@ async fn enqueue<W: World>(
     world: &W,
     context: &MemberContext<W>,
     down: DownCommand,
+    caller: Caller,
 ) -> Option<Result<(), ApiError>> {
     let DownCommand { dev_eui, id, confirmed, payload, expires_at } = down;
     let (f_port, data) = match payload {
@@ -108,6 +120,6 @@ async fn enqueue<W: World>(
         lifetime: None,
     };
     let commands = vec![Command::Enqueue { dev_eui, item }];
-    let written = context.with_node(|node, now| node.propose_all(now, commands)).await?;
+    let written = context.with_node(|node, now| node.propose_all(now, commands, caller)).await?;
     Some(written.await.ok()?.map(drop).map_err(ApiError::from))
 }

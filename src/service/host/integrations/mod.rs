@@ -47,6 +47,19 @@ pub trait Connector: Send + Sync {
     fn local_client(&self, one: &Integration, target: &Target, _: NodeId) -> Box<dyn TargetClient> {
         self.client(one, target, None)
     }
+
+    /// Posts records of the audit log to a web hook. The caller limits the time.
+    ///
+    /// Errors: why the target has not taken them.
+    fn post_audit_records<'a>(
+        &'a self,
+        target: &'a Target,
+        (id, now): (Id, WallTime),
+        json: Vec<u8>,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        let _ = (target, id, now, json);
+        Box::pin(std::future::ready(Err("this node posts no records".to_owned())))
+    }
 }
 
 /// The connections to one target. Unless they speak HTTP, the client is replaced by a new one when

@@ -105,8 +105,7 @@ impl<W: World> Task<W> {
     }
 
     fn connect(&self, connector: &dyn Connector, one: &Integration, target: Target) -> Connection {
-        let downlinks =
-            downlinks::sink(self.world.clone(), self.context.clone(), one.application_id);
+        let downlinks = downlinks::sink(self.world.clone(), self.context.clone(), one);
         let client = connector.client(one, &target, Some(downlinks)).into();
         Connection { target, client, requests: FuturesUnordered::new() }
     }

@@ -327,7 +327,7 @@ impl<W: World> MemberContext<W> {
     /// Proposes a command to the cluster and waits for the reply.
     pub(crate) async fn commit(&self, request: RequestId, command: Command) -> Option<Reply> {
         let (sender, response) = once::<W::Runtime, _>();
-        let proposal = Proposal { request, command };
+        let proposal = Proposal::new(request, command);
         self.local.push(Local::Commit(Box::new(proposal), sender));
         let committed = W::Runtime::timeout(COMMIT_TIMEOUT, response).await;
         committed.ok().and_then(Result::ok)

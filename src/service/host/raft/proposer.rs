@@ -401,7 +401,7 @@ impl<W: World> Proposer<W> {
         {
             step.led_micros += clock.passed_micros();
             let request = RequestId(self.world.seed().first_chunk().copied().unwrap_or_default());
-            let proposals = vec![Proposal { request, command: Command::SetTimeForward(step) }];
+            let proposals = vec![Proposal::new(request, Command::SetTimeForward(step))];
             let is_logged = self.append_at(step.from, proposals, clock).await.is_ok();
             tracing::info!(from = %step.from, to = %step.to, is_logged, "the clock has stepped");
         }
@@ -574,7 +574,7 @@ mod tests {
         let mut outstanding = Outstanding::default();
         for (name, steps) in (0..).zip([1, ENTRY_STEPS - 1, 1, 5 * ENTRY_STEPS, 1, 1]) {
             let command = Command::RaiseFeatureLevel(2);
-            let proposal = Proposal { request: RequestId([name; 16]), command };
+            let proposal = Proposal::new(RequestId([name; 16]), command);
             outstanding.push(proposal, steps, Instant::ZERO);
         }
         let lots = core::iter::from_fn(|| outstanding.take_batch((1, 1), Instant::ZERO));

@@ -170,6 +170,7 @@ mod tests {
             is_active: true,
             password: store::model::PasswordHash::Phc(String::new()),
             generation: 0,
+            auth: None,
             created_at: clock::WallTime::UNIX_EPOCH,
             updated_at: clock::WallTime::UNIX_EPOCH,
         };
@@ -182,7 +183,7 @@ mod tests {
             initial_members: Vec::new(),
             feature_level: Some(store::limits::RELEASED_LEVEL),
         };
-        let proposals = vec![store::Proposal { request: store::RequestId([1; 16]), command }];
+        let proposals = vec![store::Proposal::new(store::RequestId([1; 16]), command)];
         let wall = clock::WallTime::from_unix_secs(1_790_000_000);
         state.apply(5, &store::Entry { wall, elapsed_micros: 0, proposals }).unwrap();
         state

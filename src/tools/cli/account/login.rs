@@ -8,7 +8,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use api::ops;
-use client::{CliError, Client, Endpoint, Remote};
+use api::wire::{LoginToken, SignOnCode};
+use client::{CliError, Client, Endpoint, Remote, Reply};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use secrets::Secret;
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,12 @@ pub(crate) struct LoginArgs {
     /// Read the password from standard input instead of prompting for it.
     #[arg(long)]
     password_stdin: bool,
+    /// The code of your second factor, or a recovery code; a terminal asks for it.
+    #[arg(long)]
+    code: Option<String>,
+    /// Log in at the server's identity provider, in a browser on any machine.
+    #[arg(long, conflicts_with_all = ["email", "password_stdin", "code"])]
+    sso: bool,
 }
 
 /// A login that is stored on this computer for later commands.
@@ -98,8 +105,7 @@ pub(crate) fn login(args: &LoginArgs, common: &Common, out: &Printer) -> Result<
         .filter(|_| remote.is_https)
         .map(|file| std::path::absolute(&file).map_or(file, |path| path.display().to_string()));
     let client = Client::new(Endpoint::Tcp { remote, token: None, ca_file: ca_file.clone() })?;
-    let password = Secret::new(password(args)?);
-    let login = match client.call(ops::Login { email: args.email.clone(), password }) {
+    let login = match if args.sso { by_provider(&client) } else { by_password(args, &client) } {
         Ok(reply) if !reply.jwt.is_empty() => reply.body,
         Ok(_) | Err(CliError::Unreadable(_)) => {
             return Err(CliError::Usage(format!("{} answers, but not as Tern does", args.url)));
@@ -108,12 +114,8 @@ pub(crate) fn login(args: &LoginArgs, common: &Common, out: &Printer) -> Result<
     };
     let path = SavedLogin { url: args.url.clone(), token: login.jwt, ca_file }.store()?;
     let until = login.expires_at.map_or("the server restarts".to_owned(), |time| time.to_string());
-    let text = format!(
-        "logged in to {} as {} until {until} (kept in {})",
-        args.url,
-        args.email,
-        path.display()
-    );
+    let who = if args.sso { String::new() } else { format!(" as {}", args.email) };
+    let text = format!("logged in to {}{who} until {until} (kept in {})", args.url, path.display());
     out.done(&text, &json!({"url": args.url, "expiresAt": login.expires_at}))?;
     // Check which server future commands will contact by default. `common.url` cannot be used for
     // this check: `tern login URL` overwrites it, because that argument has the same clap ID as
@@ -123,6 +125,45 @@ pub(crate) fn login(args: &LoginArgs, common: &Common, out: &Printer) -> Result<
         eprintln!("{note}");
     }
     Ok(())
+}
+
+fn by_password(args: &LoginArgs, client: &Client) -> Result<Reply<LoginToken>, CliError> {
+    let password = Secret::new(password(args)?);
+    let log_in = |code: String| {
+        let (email, password) = (args.email.clone(), password.clone());
+        client.call(ops::Login { email, password, code: Secret::new(code) })
+    };
+    match log_in(args.code.clone().unwrap_or_default()) {
+        Err(CliError::Refused { status: 400, message }) if message.starts_with("code:") => {
+            if !io::stdin().is_terminal() {
+                return Err(CliError::Usage(
+                    "this user has a second factor: add --code CODE".into(),
+                ));
+            }
+            log_in(ask("code of your authenticator app: ")?)
+        }
+        result => result,
+    }
+}
+
+/// The code that the browser shows is a login only together with the verifier, which stays here.
+fn by_provider(client: &Client) -> Result<Reply<LoginToken>, CliError> {
+    let options = client.call(ops::GetLoginOptions)?;
+    if options.sign_on_url.is_empty() {
+        return Err(CliError::Usage("this server has no identity provider".to_owned()));
+    }
+    let mut drawn = [0; 32];
+    getrandom::fill(&mut drawn).map_err(|error| CliError::Serve(error.to_string()))?;
+    let verifier = hex::encode(drawn);
+    let url = format!("{}?challenge={}", options.sign_on_url, ops::challenge_of(&verifier));
+    eprintln!("Open this in a browser:\n{url}");
+    let code = ask("the code that it shows at the end: ")?;
+    client.call(ops::RedeemSignOn(SignOnCode { code, verifier }))
+}
+
+/// Reads a secret, with a prompt if there is a terminal.
+pub(crate) fn ask(prompt: &str) -> Result<String, CliError> {
+    read_line(io::stdin().is_terminal().then_some(prompt))
 }
 
 /// Returns a warning if later commands will talk to a local server rather than to the server that

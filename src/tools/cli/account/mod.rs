@@ -2,20 +2,28 @@
 
 mod locate;
 pub(crate) mod login;
+pub(crate) mod own;
+mod roles;
+pub(crate) mod settings;
 pub(crate) mod tenant;
 
 use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
 
 use api::ops;
-use api::wire::{ApiKey, ListQuery, MqttUser, MqttUserCreated, NewUser, User, UserDetails};
+use api::wire::{
+    ApiKey, KeysOfUser, Link, ListQuery, MqttUser, MqttUserCreated, NewUser, User, UserDetails,
+};
 use clap::{Args, Subcommand};
-use client::{CliError, Client};
+use client::{CliError, Client, Endpoint};
+use clock::WallTime;
 
-use crate::args::examples;
+use self::roles::{GrantArgs, reach};
 use crate::args::options::{ListArgs, set};
+use crate::args::{examples, values};
 use crate::delete::{Confirmation, with_user};
 use crate::monitor::history::{self, Of};
-use crate::print::{Printer, cells};
+use crate::print::{Printer, cells, clean};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
@@ -53,6 +61,22 @@ pub(crate) enum UserCommand {
     },
     /// Generate a new password and show it only once; the user is logged out everywhere.
     ResetPassword { user: String },
+    /// Make a link by which a user chooses a password. It works once, and for a week.
+    PasswordLink {
+        user: String,
+        /// Mail it to the user.
+        #[arg(long)]
+        mail: bool,
+    },
+    /// List the logins of a user.
+    Logins { user: String },
+    /// End all logins of a user, or one.
+    EndLogins {
+        user: String,
+        /// Only the login with this id.
+        #[arg(long, value_name = "ID")]
+        login: Option<String>,
+    },
 }
 
 pub(crate) fn user(command: UserCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
@@ -88,14 +112,54 @@ pub(crate) fn user(command: UserCommand, client: &Client, out: &Printer) -> Resu
             out.done(&format!("user {name} changed"), &reply.json)
         }
         C::Delete { user, sure } => {
-            let call = ops::DeleteUser(user.clone());
-            sure.delete(client, out, &format!("user {user}"), call, || with_user(client, &user))
+            sure.confirm(out, &format!("user {user}"), || with_user(client, &user))?;
+            let reply = client.call(ops::DeleteUser(user.clone()))?;
+            out.done(&format!("user {user} deleted{}", remaining_keys(&reply)), &reply.json)
+        }
+        C::PasswordLink { user, mail } => {
+            let reply = client.call(ops::CreatePasswordLink(user.clone(), mail))?;
+            out.done(&link_text(&reply, &user, client), &reply.json)
+        }
+        C::Logins { user } => {
+            let page = client.call(ops::ListLogins(user))?;
+            out.page(&page, ["ID", "BEGAN", "BY", "ADDRESS", "THIS ONE"], |one| {
+                cells![one.id, one.began_at, one.channel, one.address, one.is_current]
+            })
+        }
+        C::EndLogins { user, login } => {
+            let text =
+                if login.is_some() { "this login has ended" } else { "all logins have ended" };
+            out.done(text, &client.call(ops::EndLogins(user, login))?.json)
         }
         C::ResetPassword { user } => {
             let reply = client.call(ops::ResetPassword(user.clone()))?;
             out.done(&format!("new password of {user}: {}", reply.password), &reply.json)
         }
     }
+}
+
+/// Names the API keys that a user has made, as further lines.
+fn remaining_keys(keys: &KeysOfUser) -> String {
+    let line = |key: &ApiKey| {
+        format!("\nits API key {} still works: tern api-key delete {}", clean(&key.name), key.id)
+    };
+    keys.api_keys.iter().map(line).collect()
+}
+
+/// Returns a link as people can open it. A server that lacks its public URL gives only the end.
+pub(crate) fn whole_link(link: &Link, client: &Client) -> String {
+    match (link.link.starts_with('#'), client.endpoint()) {
+        (false, _) => link.link.clone(),
+        (true, Endpoint::Tcp { remote, .. }) => format!("{remote}/{}", link.link),
+        (true, Endpoint::Socket(_)) => format!("http://HOST:8080/{}", link.link),
+    }
+}
+
+fn link_text(link: &Link, name: &str, client: &Client) -> String {
+    if link.link.is_empty() {
+        return format!("the link is mailed to {name}");
+    }
+    format!("give this link to {name}; it is shown only once:\n{}", whole_link(link, client))
 }
 
 #[derive(Debug, Subcommand)]
@@ -121,6 +185,11 @@ pub(crate) enum ApiKeyCommand {
         /// Make the API key read-only.
         #[arg(long)]
         read_only: bool,
+        /// How long it works, like 90d; for ever by default.
+        #[arg(long, value_name = "DURATION", value_parser = values::duration)]
+        expires_in: Option<Duration>,
+        #[command(flatten)]
+        grants: GrantArgs,
     },
     /// Delete an API key; requests that use the key are then rejected.
     Delete {
@@ -142,16 +211,32 @@ pub(crate) fn api_key(
             let tenant_id = tenant.unwrap_or_default();
             let query = ListQuery { tenant_id, is_admin, limit: 1_000, ..ListQuery::default() };
             let page = client.call(ops::ListApiKeys(query))?;
-            out.page(&page, ["ID", "NAME", "READ ONLY"], |key| {
-                cells![key.id, key.name, key.is_read_only]
-            })
+            out.page(
+                &page,
+                ["ID", "NAME", "READ ONLY", "APPLICATIONS", "MADE BY", "EXPIRES", "LAST USED"],
+                |key| {
+                    cells![
+                        key.id,
+                        key.name,
+                        key.is_read_only,
+                        reach(&key.grants),
+                        key.created_by,
+                        key.expires_at,
+                        key.last_used_at
+                    ]
+                },
+            )
         }
-        C::Add { name, tenant, admin, read_only } => {
+        C::Add { name, tenant, admin, read_only, expires_in, grants } => {
+            let since_1970 = expires_in
+                .map(|time| time.saturating_add(UNIX_EPOCH.elapsed().unwrap_or_default()));
             let key = client.call(ops::CreateApiKey(ApiKey {
                 name: name.clone(),
                 tenant_id: tenant.unwrap_or_default(),
                 is_admin: admin,
                 is_read_only: read_only,
+                expires_at: since_1970.map(|time| WallTime::UNIX_EPOCH.saturating_add(time)),
+                grants: grants.grants(),
                 ..ApiKey::default()
             }))?;
             out.done(&format!("API key {name}: {}\ntoken: {}", key.id, key.token), &key.json)

@@ -11,6 +11,7 @@ mod plans;
 mod remarks;
 mod report;
 mod source;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal as _;
@@ -30,8 +31,8 @@ use crate::print::Printer;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MigrateCommand {
-    /// Copy tenants, applications, profiles, gateways, devices, sessions, queues, multicast groups
-    /// and integrations from a ChirpStack 4, with their ids. Repeat it until the gateways move.
+    /// Copy tenants, applications, profiles, gateways, devices, sessions, queues, multicast groups,
+    /// integrations and users from a ChirpStack 4. Repeat it until the gateways move.
     Chirpstack(ChirpStackArgs),
     /// Import gateways, profiles, devices and sessions from the folder that lorawan-server's
     /// `dbexport` writes. What exists here stays as it is.
@@ -69,6 +70,12 @@ pub(crate) struct ChirpStackArgs {
     /// Also replace settings that were changed here. A device that was heard here stays.
     #[arg(long)]
     overwrite: bool,
+    /// Mail each new user the link for a password, in place of printing it.
+    #[arg(long)]
+    mail_invitations: bool,
+    /// Whether the report may have those links. A node's own run is also shown to read-only keys.
+    #[arg(skip = true)]
+    shows_links: bool,
     /// Show what would be done, and write nothing.
     #[arg(long)]
     dry_run: bool,
@@ -146,11 +153,12 @@ impl<'a> Migration<'a> {
         for tenant in &tenants {
             self.copy_tenant(tenant)?;
         }
+        self.copy_users(&tenants)?;
         self.report.note(
             "of integrations, only URLs, headers and tokens of HTTP, InfluxDB and ThingsBoard come \
              along: set filters, signing secrets and other targets here",
         );
-        self.report.note("users, API keys and MQTT accounts do not come along: make them here");
+        self.report.note("API keys and MQTT accounts do not come along: make them here");
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::print::{Printer, cells, clean};
 
-const KINDS: [&str; 9] = [
+const KINDS: [&str; 11] = [
     "tenant",
     "application",
     "profile",
@@ -19,6 +19,8 @@ const KINDS: [&str; 9] = [
     "plan",
     "multicast group",
     "group member",
+    "user",
+    "role",
 ];
 /// So many objects are named for each remark. JSON names all.
 const NAMED_MAX: usize = 5;

@@ -10,6 +10,8 @@ use super::text;
 use crate::print::clean;
 
 const UNIMPLEMENTED: u8 = 12;
+/// PERMISSION_DENIED and UNAUTHENTICATED. ChirpStack gives the second for a missing right.
+const DENIED: [u8; 2] = [7, 16];
 const PAGE: usize = 1_000;
 /// How often a list is begun again because it has changed meanwhile.
 const LIST_TRIES: usize = 5;
@@ -46,6 +48,12 @@ impl Source {
     /// An earlier version of Tern lacks some of ChirpStack's services.
     pub(super) fn implements(&self, method: &'static str, request: &Value) -> bool {
         !self.grpc.call(method, request).is_err_and(|status| status.code == UNIMPLEMENTED)
+    }
+
+    /// Returns whether the caller has the right to a method.
+    pub(super) fn allows(&self, method: &'static str, request: &Value) -> bool {
+        let is_denied = |status: Status| DENIED.contains(&status.code);
+        !self.grpc.call(method, request).is_err_and(is_denied)
     }
 
     /// Returns `None` for what does not exist.

@@ -1,5 +1,5 @@
 //! Gives the API what only the whole program can do: the doctor, a migration, a simulated device,
-//! and the way to `tern demo`.
+//! single sign-on, and the way to `tern demo`.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,6 +24,7 @@ pub(crate) struct Server {
     simulation: Arc<Simulation>,
     /// The socket of the `tern demo` that has started this process.
     demo: Option<PathBuf>,
+    relying_party: oidc::RelyingParty,
 }
 
 impl Server {
@@ -36,6 +37,7 @@ impl Server {
             migration: MigrationJob::default(),
             simulation: Arc::new(simulation),
             demo,
+            relying_party: oidc::RelyingParty::new(serve.connectors.proxies.clone()),
         }
     }
 }
@@ -53,6 +55,10 @@ fn blocking<T: Send + 'static>(
 }
 
 impl Process for Server {
+    fn identity_provider(&self) -> &dyn api::IdentityProvider {
+        &self.relying_party
+    }
+
     fn examine(&self) -> Pending<'_, DoctorReport> {
         let (config, doctor) = (Arc::clone(&self.config), Arc::clone(&self.doctor));
         blocking(move || {

@@ -508,9 +508,10 @@ impl Mac {
                 let f_cnt_down = counter.map(|counter| counter.f_cnt_down);
                 let outcome = FrameOutcome::Sent { window: candidate.window.number, f_cnt_down };
                 self.report_frame(now, dev_eui, Some(candidate.gateway), outcome);
+                let airtime = candidate.slot(sending.frame.bytes.len()).airtime();
+                self.effects.push_back(Effect::Transmitted { dev_eui, airtime });
                 let is_unexpected = sending.attempts.len() > 1 || self.local.has(dev_eui);
                 if candidate.timing.is_class_c() && is_unexpected {
-                    let airtime = candidate.slot(sending.frame.bytes.len()).airtime();
                     self.class_b_c.note_late_frame(now.instant, dev_eui, airtime);
                 }
             }

@@ -465,6 +465,7 @@ impl World {
                 });
                 self.seen.waiting.remove(at.unwrap());
             }
+            Effect::Transmitted { .. } => {}
             Effect::BufferJoin(_) => unreachable!("this node has no lane"),
             Effect::PersistQueue { .. } => unreachable!("this node has no local queue"),
             Effect::Unbuffer { id: name, outcome } => self.seen.forgotten.push((name, outcome)),

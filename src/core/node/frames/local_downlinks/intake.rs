@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clock::{Duration, Instant, Now};
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
+use store::audit::{Outcome, Record};
 use store::{Command, Id, Proposal, ProposalError, Refusal, Reply};
 
 use super::edit::QueueEdit;
@@ -142,6 +143,10 @@ impl Intake {
             } else if let Some(node) = keeper(cx, now, dev_eui, earlier)
                 && let Some(edit) = QueueEdit::of(&proposal.command)
             {
+                if let Some(record) = cx.state.audit_record(&proposal) {
+                    let detail = "without a quorum".to_owned();
+                    cx.note(now, Record { outcome: Outcome::Begun, detail, ..record });
+                }
                 self.give(cx, records, now, (node, proposal.request), edit);
             } else if self.may_propose(cx, dev_eui) {
                 self.propose(cx, now.instant, proposal);

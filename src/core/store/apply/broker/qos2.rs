@@ -27,7 +27,7 @@ impl State {
             if message.retain {
                 self.check_retained(message)?;
             }
-            self.enqueue(*dev_eui, item, applied)?;
+            self.enqueue_for_application(*dev_eui, item, applied)?;
         }
         self.publish_message(request, message, applied)?;
         if !message.retain {

@@ -27,14 +27,19 @@ fn has_disk(member: &Member) -> bool {
     !member.is_in_memory()
 }
 
-fn all_tables() -> Vec<Table> {
-    tables::all(&tables::Settings::default())
-}
-
 impl State {
-    /// Brings the layout up to date at the end of a log entry.
-    pub(crate) fn follow_members_in_history(&mut self, applied: &Applied) {
+    /// Returns the tables of the history that the cluster's feature level has.
+    pub fn history_tables(&self) -> Vec<Table> {
+        let mut all = tables::all(&tables::Settings::default());
+        all.retain(|one| self.supports(Feature::AuditLog) || !tables::AUDITS.contains(&one.id));
+        all
+    }
+
+    /// Brings the layout up to date at the end of a log entry. A new level brings tables, which a
+    /// member without a disk must not hold.
+    pub(crate) fn follow_members_in_history(&mut self, applied: &Applied, has_new_level: bool) {
         let is_due = self.core.history.is_none()
+            || has_new_level && self.supports(Feature::AuditLog)
             || applied.changes.iter().any(|change| matches!(change, Change::Member(_)));
         if is_due && self.supports(Feature::History) {
             self.put_history(self.history_choices());
@@ -64,7 +69,7 @@ impl State {
             let text = format!("{name} has its schema in RAM, so it can only have RAM copies");
             return Err(Refusal::Invalid(text));
         }
-        let (all, before) = (all_tables(), self.layout_of(&history));
+        let (all, before) = (self.history_tables(), self.layout_of(&history));
         for id in ids {
             let Some(table) = all.iter().find(|table| table.id == *id) else {
                 return Err(Refusal::NotFound(format!("table {id}")));
@@ -186,7 +191,7 @@ impl State {
 
     /// Returns the layout that follows the one in `history`.
     fn layout_of(&self, history: &HistoryLayout) -> Layout {
-        let (before, all) = (&history.layout, all_tables());
+        let (before, all) = (&history.layout, self.history_tables());
         let factor = history.factor.unwrap_or(FACTOR_DEFAULT);
         let mut layout = Layout { epoch: before.epoch, factor, members: BTreeMap::new() };
         for (id, member) in self.live_members() {

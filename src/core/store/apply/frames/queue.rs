@@ -11,6 +11,17 @@ use crate::model::{ItemState, QueueItem};
 use crate::{Id, Refusal, Reply, State};
 
 impl State {
+    /// Queues a downlink that counts against the quota of its tenant.
+    pub(crate) fn enqueue_for_application(
+        &mut self,
+        dev_eui: DevEui,
+        item: &QueueItem,
+        applied: &mut Applied,
+    ) -> ApplyResult {
+        let application = self.device(dev_eui).map(|device| device.application_id);
+        self.within_downlink_quota(application, |state| state.enqueue(dev_eui, item, applied))
+    }
+
     pub(crate) fn enqueue(
         &mut self,
         dev_eui: DevEui,

@@ -52,6 +52,8 @@ impl State {
         }
         self.remove_accounts_within(MqttScope::Tenant(id), applied);
         self.remove_alert_recipients(id);
+        self.remove_invitations(id, |_| true);
+        self.downlink_counts.remove(&id);
         self.index.tenant_names.remove(&(tenant.name.clone(), id));
         self.tenants.remove(&id);
         Ok(Reply::Done)
@@ -70,11 +72,11 @@ impl State {
             return Err(Refusal::NotFound(format!("user {user_id}")));
         }
         let key = (tenant_id, user_id);
-        let old = self.tenant_users.get(&key).copied();
+        let old = self.tenant_users.get(&key).map(|old| old.created_at);
         match rights {
             Some(rights) => {
                 let updated_at = self.time();
-                let created_at = old.map_or(updated_at, |old| old.created_at);
+                let created_at = old.unwrap_or(updated_at);
                 self.tenant_users.insert(key, TenantUser { created_at, updated_at, ..rights });
             }
             None if old.is_none() => {
@@ -103,7 +105,10 @@ impl State {
         if let Some(old) = old {
             user.created_at = old.created_at;
             user.updated_at = self.next_updated_at(Some(old.updated_at));
-            user.password = old.password.clone();
+            (user.password, user.auth) = (old.password.clone(), old.auth.clone());
+            if !user.is_local_admin() {
+                self.check_other_admin(&old)?;
+            }
             let turned = u32::from(old.is_active != user.is_active);
             user.generation = old.generation.saturating_add(turned);
             self.index.user_emails.remove(&old.email);
@@ -126,11 +131,13 @@ impl State {
     }
 
     pub(crate) fn delete_user(&mut self, id: Id) -> ApplyResult {
+        self.user(id).map_or(Ok(()), |user| self.check_other_admin(user))?;
         let Some(user) = self.users.remove(&id) else {
             return Err(Refusal::NotFound(format!("user {id}")));
         };
         self.index.user_emails.remove(&user.email);
         self.forget_logouts(id, |_| true);
+        self.unlist_logins(id, |_| true);
         let tenants = self.tenant_users.keys().filter(|(_, user)| *user == id);
         for key in tenants.copied().collect::<Vec<_>>() {
             self.tenant_users.remove(&key);

@@ -12,7 +12,7 @@ use crate::{Id, Refusal, Reply, State};
 /// Maximum number of logouts that are kept for one user. Every node must apply the same limit.
 const LOGOUTS_MAX: usize = 256;
 
-const fn of_user(user_id: Id) -> RangeInclusive<(Id, Id)> {
+pub(crate) const fn of_user(user_id: Id) -> RangeInclusive<(Id, Id)> {
     (user_id, Id([0; 16]))..=(user_id, Id([0xFF; 16]))
 }
 
@@ -43,6 +43,7 @@ impl State {
         } else {
             self.logouts.insert((user_id, login), ends);
         }
+        self.logins.remove(&(user_id, login));
         Ok(Reply::Done)
     }
 

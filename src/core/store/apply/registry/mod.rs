@@ -7,6 +7,6 @@ mod device_batch;
 mod gateway_credentials;
 mod gateway_reports;
 pub(super) mod import;
-mod logouts;
+pub(crate) mod logouts;
 mod network;
 mod update;

@@ -3,34 +3,38 @@
 use planted_bugs::Bug;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use secrets::Secret;
+use store::access::{AccessCommand, Proof};
+use store::audit::{Origin, Subject};
 use store::model::{PasswordHash, TenantUser, User};
-use store::{Command, Id};
+use store::{Command, Feature, Id};
 
 use super::users::user_to_wire;
 use crate::ApiError;
 use crate::auth::{Rights, digest, verify_generated_secret};
-use crate::context::RequestContext;
+use crate::context::{RequestContext, counted};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{Params, ResponseFormat, schema};
 use crate::login::{LOGIN_LIFETIME, login_id};
 use crate::login_throttle::LoginAttempt;
 use crate::wire::{self, Empty};
 
-/// Log in with the name and the password of a user. A login counts as a read, because it changes no
-/// state. A node with a stale copy of the account might accept it wrongly. That is harmless,
-/// because every later request checks whether the login token has been revoked.
+/// Log in with the name and the password of a user. A login counts as a read, because it must work
+/// without a quorum. A node with a stale copy of the account might accept it wrongly. That is
+/// harmless, because every later request checks whether the login token has been revoked.
 #[derive(Clone, Debug)]
 pub struct Login {
     /// Login name of the user.
     pub email: String,
     /// Password of the user.
     pub password: Secret,
+    /// The code of the second factor, or a recovery code; empty for a user without one.
+    pub code: Secret,
 }
 
 impl Login {
     fn read(params: &Params) -> ApiResult<Self> {
         let password = Secret::new(params.part("password")?);
-        Ok(Self { email: params.part("email")?, password })
+        Ok(Self { email: params.part("email")?, password, code: Secret::new(params.part("code")?) })
     }
 }
 
@@ -47,13 +51,9 @@ impl Login {
     parse: Self::read,
 })]
 async fn login(cx: RequestContext, call: Login) -> ApiResult<wire::LoginToken> {
-    let Login { email, password } = call;
+    let Login { email, password, code } = call;
     let user = cx.user_with_password(&email, password).await?;
-    let ends = cx.now.wall.saturating_add(LOGIN_LIFETIME);
-    let login = crate::login::Login { user: user.id, generation: user.generation, ends };
-    let jwt = login.token(&cx.vault, cx.random_bytes());
-    cx.memory.issued_logins().add(digest(jwt.as_bytes()), cx.now.instant);
-    Ok(wire::LoginToken { jwt, expires_at: Some(ends) })
+    cx.begin_login(user, cx.proof_of(user, code.expose())?).await
 }
 
 /// Show the caller's user account and permissions.
@@ -61,7 +61,8 @@ async fn login(cx: RequestContext, call: Login) -> ApiResult<wire::LoginToken> {
     summary: "The user who asks.",
 })]
 async fn get_profile(cx: RequestContext) -> ApiResult<wire::Profile> {
-    let user = match cx.caller.user.and_then(|id| cx.state.user(id)) {
+    let stored = cx.caller.user.and_then(|id| cx.state.user(id));
+    let user = match stored {
         Some(user) => user_to_wire(user),
         None => wire::User {
             email: if cx.caller.key_tenant.is_some() { "api-key" } else { "local" }.into(),
@@ -71,7 +72,20 @@ async fn get_profile(cx: RequestContext) -> ApiResult<wire::Profile> {
         },
     };
     let tenants = cx.profile_tenants();
-    Ok(wire::Profile { user, tenants })
+    let limits = cx.state.tenants().filter_map(|one| cx.caller.grants(&cx.state, one.id));
+    let limits: Vec<_> = limits.map(|grants| cx.grants_to_wire(Some(grants))).collect();
+    let factor = stored.and_then(User::second_factor);
+    Ok(wire::Profile {
+        user,
+        tenants,
+        applications: limits.iter().flat_map(|it| it.applications.clone()).flatten().collect(),
+        device_profiles: limits.into_iter().flat_map(|it| it.device_profiles).flatten().collect(),
+        has_second_factor: factor.is_some(),
+        is_from_provider: stored.and_then(User::identity).is_some(),
+        recovery_codes_left: factor.map_or(0, |factor| counted(factor.recovery_codes.len())),
+        needs_second_factor: factor.is_none()
+            && stored.is_some_and(|it| cx.demands_second_factor(it)),
+    })
 }
 
 /// Log out, revoking the login token that authenticated this call.
@@ -97,6 +111,59 @@ async fn logout(cx: RequestContext) -> ApiResult<Empty> {
 }
 
 impl RequestContext {
+    /// Makes the token of a user who has proved who it is.
+    pub(super) async fn begin_login(
+        &self,
+        user: &User,
+        proof: Option<Proof>,
+    ) -> ApiResult<wire::LoginToken> {
+        let (began_at, generation) = (self.now.wall, user.generation);
+        let ends = began_at.saturating_add(LOGIN_LIFETIME);
+        let token = crate::login::Login { user: user.id, generation, ends };
+        let jwt = token.token(&self.vault, self.random_bytes());
+        let hash = digest(jwt.as_bytes());
+        self.trail.acts_as(user.id, &user.email);
+        self.trail.concerns(Subject::User(user.id));
+        self.trail.set_recorded(false);
+        if !self.is_stale && self.state.supports(Feature::AccessControl) {
+            let Origin { address, channel, .. } = self.trail.origin();
+            let login = store::access::Login { generation, began_at, ends, address, channel };
+            let command =
+                AccessCommand::LogIn { user_id: user.id, id: login_id(&hash), login, proof };
+            match self.backend.propose(vec![command.into()], self.trail.caller()).await {
+                Ok(_) => self.trail.set_recorded(true),
+                Err(ApiError::Conflict(why)) => {
+                    return Err(ApiError::Unauthenticated(format!("wrong code: {why}")));
+                }
+                Err(error) if proof.is_some() => return Err(error),
+                // The token needs no log. It is only missing from the user's list.
+                Err(_) => {}
+            }
+        }
+        self.memory.issued_logins().add(hash, self.now.instant);
+        Ok(wire::LoginToken { jwt, expires_at: Some(ends) })
+    }
+
+    /// Returns the calling user. An API key and the local socket have none.
+    pub(super) fn own_user(&self) -> ApiResult<&User> {
+        let none = || ApiError::PermissionDenied("this needs a user who has logged in".to_owned());
+        self.caller.user.and_then(|id| self.state.user(id)).ok_or_else(none)
+    }
+
+    /// Checks the calling user's password again. A wrong one must not look like an ended login.
+    pub(super) async fn confirm_password(&self, field: &str, password: String) -> ApiResult<&User> {
+        let user = self.own_user()?;
+        if user.identity().is_some() {
+            return Err(ApiError::Conflict("you log in at the identity provider".to_owned()));
+        }
+        match self.user_with_password(&user.email, Secret::new(password)).await {
+            Err(ApiError::Unauthenticated(_)) => {
+                Err(ApiError::invalid(field, "this is not your password"))
+            }
+            result => result,
+        }
+    }
+
     /// Returns the active user with this name and password. Failures are counted and limited.
     pub(crate) async fn user_with_password(
         &self,
@@ -104,12 +171,12 @@ impl RequestContext {
         password: Secret,
     ) -> ApiResult<&User> {
         let attempt = LoginAttempt::new(self.client_ip, email);
+        self.state.user_named(email.trim()).inspect(|user| self.trail.claims(user));
         if let Some(wait) = self.memory.failed_logins().must_wait(&attempt, self.now.instant) {
-            return Err(ApiError::ResourceExhausted(format!(
-                "too many failed logins from this address: wait {} s, or use the command line on \
-                 the server's own host",
-                wait.as_secs().max(1)
-            )));
+            let why = "too many failed logins from this address (the command line on the server's \
+                       own host needs none)";
+            let wait = u32::try_from(wait.as_secs()).unwrap_or(1).max(1);
+            return Err(ApiError::Throttled(why.to_owned(), wait));
         }
         if password.expose().len() > 1_024 {
             return Err(ApiError::invalid("password", "at most 1,024 bytes"));
@@ -135,12 +202,13 @@ impl RequestContext {
     fn profile_tenants(&self) -> Vec<wire::ProfileTenant> {
         let state = &self.state;
         if let Some(tenant) = self.caller.key_tenant {
-            let Rights { admin, devices, gateways, .. } = self.rights(tenant);
+            let Rights { admin, devices, gateways, is_limited, .. } = self.rights(tenant);
             return vec![wire::ProfileTenant {
                 tenant_id: tenant.to_string(),
                 is_admin: admin,
                 is_device_admin: devices,
                 is_gateway_admin: gateways,
+                is_limited,
                 ..wire::ProfileTenant::default()
             }];
         }
@@ -152,6 +220,7 @@ impl RequestContext {
             is_admin: row.is_admin,
             is_device_admin: row.is_device_admin,
             is_gateway_admin: row.is_gateway_admin,
+            is_limited: self.rights(tenant).is_limited,
         };
         state.tenants_of(user).map(row).collect()
     }
@@ -161,5 +230,6 @@ fn login_body(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "required": ["email", "password"], "properties": {
         "email": {"type": "string", "description": "Login name."},
         "password": {"type": "string"},
+        "code": {"type": "string", "description": "A second factor's code, or a recovery code."},
     }})
 }

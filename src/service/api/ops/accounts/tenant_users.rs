@@ -1,23 +1,48 @@
 //! Operations on the rights of users in a tenant.
 
 use store::model::{TenantUser, User};
-use store::{Command, Id};
+use store::{Command, Feature, Id};
 
 use crate::ApiError;
-use crate::context::{RequestContext, contains, denied, missing, page};
+use crate::context::{RequestContext, contains, missing, page};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{PAGE, Params, wrapped};
+use crate::ops::monitoring::recipients::is_address;
 use crate::wire::{self, Empty, List, ListQuery};
 
 /// Give a user rights in a tenant.
 #[endpoint(PerObject, Write, POST "/api/tenants/{id}/users" {
-    summary: "Give a user rights in a tenant.",
+    summary: "Give a user rights in a tenant. A tenant's administrator invites an unknown one.",
     body: wrapped::<wire::TenantUser>,
     example: r#"{"tenantUser": {"email": "anna", "isDeviceAdmin": true}}"#,
     parse: |params| Ok(Self(tenant_user(params)?)),
 })]
 async fn add_tenant_user(cx: RequestContext, row: wire::TenantUser) -> ApiResult<Empty> {
-    cx.set_tenant_user(&row, false).await
+    let (tenant_id, named) = (cx.tenant_to_administer(&row.tenant_id)?, name_in(&row));
+    if cx.user_of(tenant_id, named).is_ok() {
+        return Err(ApiError::AlreadyExists(format!("`{named}` is a user of this tenant already")));
+    }
+    let rights = cx.rights_of_wire(tenant_id, &row, None)?;
+    let is_discreet = !cx.caller.is_admin && cx.state.supports(Feature::AccessControl);
+    // Anybody can have chosen a name that nobody has verified.
+    let user =
+        cx.user(named).map(|user| Some(user).filter(|it| !is_discreet || !it.is_name_unverified()));
+    match user {
+        Ok(Some(user)) => {
+            cx.commit([Command::SetTenantUser {
+                tenant_id,
+                user_id: user.id,
+                rights: Some(rights),
+            }])
+            .await
+        }
+        Err(error) if !is_discreet => Err(error),
+        // A tenant's administrator gets the same answer whether the name exists or not.
+        Ok(None) | Err(_) => {
+            let by_mail = cx.need_mail().is_ok() && is_address(named);
+            cx.invite(tenant_id, named, rights, by_mail).await.map(|_| Empty {})
+        }
+    }
 }
 
 /// List the users of a tenant.
@@ -48,6 +73,8 @@ async fn list_tenant_users(
         is_admin: row.is_admin,
         is_device_admin: row.is_device_admin,
         is_gateway_admin: row.is_gateway_admin,
+        grants: cx.grants_to_wire(row.grants.as_ref()),
+        is_from_provider: row.is_from_provider(),
     };
     let result = items.into_iter().map(item).collect();
     Ok(List { total_count, result })
@@ -72,9 +99,7 @@ async fn get_tenant_user(
 ) -> ApiResult<wire::TenantUserDetails> {
     let GetTenantUser { tenant, user } = call;
     let tenant = cx.tenant(&tenant)?;
-    let user = cx.user(&user)?;
-    let row = cx.state.tenant_user(tenant.id, user.id);
-    let row = row.ok_or_else(|| missing("user of the tenant", &user.email))?;
+    let (user, row) = cx.user_of(tenant.id, &user)?;
     Ok(wire::TenantUserDetails {
         tenant_user: wire::TenantUser {
             tenant_id: tenant.id.to_string(),
@@ -83,6 +108,7 @@ async fn get_tenant_user(
             is_device_admin: row.is_device_admin,
             is_gateway_admin: row.is_gateway_admin,
             email: user.email.clone(),
+            grants: cx.grants_to_wire(row.grants.as_ref()),
         },
         created_at: Some(row.created_at),
         updated_at: Some(row.updated_at),
@@ -99,7 +125,10 @@ async fn get_tenant_user(
     },
 })]
 async fn update_tenant_user(cx: RequestContext, row: wire::TenantUser) -> ApiResult<Empty> {
-    cx.set_tenant_user(&row, true).await
+    let tenant_id = cx.tenant_to_administer(&row.tenant_id)?;
+    let (user, old) = cx.user_of(tenant_id, name_in(&row))?;
+    let rights = Some(cx.rights_of_wire(tenant_id, &row, Some(old))?);
+    cx.commit([Command::SetTenantUser { tenant_id, user_id: user.id, rights }]).await
 }
 
 /// Remove a user from a tenant.
@@ -112,42 +141,51 @@ pub struct DeleteTenantUser {
 }
 
 #[endpoint(PerObject, Write, DELETE "/api/tenants/{id}/users/{userId}" {
-    summary: "Take a user out of a tenant.",
+    summary: "Take a user out of a tenant; the answer names the API keys that the user has made.",
     parse: |params| Ok(Self { tenant: params.path("id"), user: params.path("userId") }),
 })]
-async fn delete_tenant_user(cx: RequestContext, call: DeleteTenantUser) -> ApiResult<Empty> {
+async fn delete_tenant_user(
+    cx: RequestContext,
+    call: DeleteTenantUser,
+) -> ApiResult<wire::KeysOfUser> {
     let DeleteTenantUser { tenant, user } = call;
     let tenant_id = cx.tenant_to_administer(&tenant)?;
-    let user_id = cx.user(&user)?.id;
-    cx.commit([Command::SetTenantUser { tenant_id, user_id, rights: None }]).await
+    let user_id = cx.user_of(tenant_id, &user)?.0.id;
+    cx.commit([Command::SetTenantUser { tenant_id, user_id, rights: None }]).await?;
+    Ok(cx.keys_of(user_id, Some(tenant_id)))
 }
 
 impl RequestContext {
-    fn tenant_to_administer(&self, text: &str) -> ApiResult<Id> {
-        let id = self.tenant(text)?.id;
-        if self.rights(id).admin { Ok(id) } else { Err(denied("an administrator of the tenant")) }
+    /// Finds a user of a tenant. A user of another tenant is answered like an unknown one.
+    fn user_of(&self, tenant: Id, text: &str) -> ApiResult<(&User, &TenantUser)> {
+        let user = self.user(text).ok();
+        let found = user.and_then(|user| Some((user, self.state.tenant_user(tenant, user.id)?)));
+        found.ok_or_else(|| missing("user of the tenant", text))
     }
 
-    async fn set_tenant_user(&self, row: &wire::TenantUser, must_exist: bool) -> ApiResult<Empty> {
-        let tenant_id = self.tenant_to_administer(&row.tenant_id)?;
-        let named = if row.user_id.is_empty() { &row.email } else { &row.user_id };
-        let user_id = self.user(named)?.id;
-        let exists = self.state.tenant_user(tenant_id, user_id).is_some();
-        if must_exist && !exists {
-            return Err(ApiError::NotFound(format!("`{named}` is no user of this tenant")));
-        }
-        if !must_exist && exists {
-            let text = format!("`{named}` is a user of this tenant already");
-            return Err(ApiError::AlreadyExists(text));
-        }
-        let rights = TenantUser {
+    fn rights_of_wire(
+        &self,
+        tenant: Id,
+        row: &wire::TenantUser,
+        old: Option<&TenantUser>,
+    ) -> ApiResult<TenantUser> {
+        Ok(TenantUser {
             is_admin: row.is_admin,
             is_device_admin: row.is_device_admin,
             is_gateway_admin: row.is_gateway_admin,
+            grants: self.grants_of_wire(
+                tenant,
+                &row.grants,
+                old.and_then(|old| old.grants.as_ref()),
+            )?,
+            by_provider: old.and_then(|old| old.by_provider),
             ..TenantUser::default()
-        };
-        self.commit([Command::SetTenantUser { tenant_id, user_id, rights: Some(rights) }]).await
+        })
     }
+}
+
+fn name_in(row: &wire::TenantUser) -> &str {
+    if row.user_id.is_empty() { &row.email } else { &row.user_id }
 }
 
 fn tenant_user(params: &Params) -> ApiResult<wire::TenantUser> {

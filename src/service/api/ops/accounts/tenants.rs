@@ -4,6 +4,7 @@ use clock::WallTime;
 use store::model::Tenant;
 use store::{Command, Id, Put, Update};
 
+use super::quotas::quotas_to_wire;
 use crate::context::{
     RequestContext, check_text, checked_name, contains, created, missing, page_by_name,
 };
@@ -20,7 +21,7 @@ use crate::wire::{self, Created, Empty, List, ListQuery};
 })]
 async fn create_tenant(cx: RequestContext, tenant: wire::Tenant) -> ApiResult<Created> {
     let id = cx.new_id();
-    let value = tenant_of_wire(id, tenant)?;
+    let value = tenant_of_wire(&cx, id, tenant)?;
     let command = Command::PutTenant(Put { must_exist: Some(false), value });
     cx.commit([command]).await?;
     Ok(created(id))
@@ -38,7 +39,7 @@ async fn list_tenants(
 ) -> ApiResult<List<wire::TenantListItem>> {
     let of_user = match query.user_id.as_str() {
         "" => None,
-        user => Some(cx.user(user)?.id),
+        user => Some(cx.user_to_see(user)?.id),
     };
     let state = &cx.state;
     let all = state.tenants().filter(|one| {
@@ -80,6 +81,7 @@ async fn get_tenant(cx: RequestContext, id: String) -> ApiResult<wire::TenantDet
             private_gateways_up: one.private_gateways_up,
             private_gateways_down: one.private_gateways_down,
             tags: one.tags.clone(),
+            quotas: Some(quotas_to_wire(one.quotas.unwrap_or_default())),
         },
         created_at: Some(one.created_at),
         updated_at: Some(one.updated_at),
@@ -102,7 +104,7 @@ async fn update_tenant(
     tenant: wire::Tenant,
     version: Option<WallTime>,
 ) -> ApiResult<Empty> {
-    let value = tenant_of_wire(cx.tenant(&tenant.id)?.id, tenant)?;
+    let value = tenant_of_wire(&cx, cx.tenant(&tenant.id)?.id, tenant)?;
     let update = Update::Tenant(Put { must_exist: Some(true), value });
     cx.commit([cx.update_command(update, version)?]).await
 }
@@ -125,7 +127,7 @@ async fn delete_tenant(cx: RequestContext, id: String) -> ApiResult<Empty> {
     cx.commit(commands).await
 }
 
-pub(crate) fn tenant_of_wire(id: Id, one: wire::Tenant) -> ApiResult<Tenant> {
+pub(crate) fn tenant_of_wire(cx: &RequestContext, id: Id, one: wire::Tenant) -> ApiResult<Tenant> {
     check_text(&one.description, &[("tags", &one.tags)])?;
     Ok(Tenant {
         id,
@@ -137,6 +139,7 @@ pub(crate) fn tenant_of_wire(id: Id, one: wire::Tenant) -> ApiResult<Tenant> {
         private_gateways_up: one.private_gateways_up,
         private_gateways_down: one.private_gateways_down,
         tags: one.tags,
+        quotas: cx.quotas_of_wire(id, one.quotas)?,
         ..Tenant::default()
     })
 }

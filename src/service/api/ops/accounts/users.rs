@@ -1,8 +1,7 @@
-//! Operations on users and their passwords.
+//! Operations on users.
 
 use clock::WallTime;
-use schemars::{Schema, SchemaGenerator, json_schema};
-use secrets::Secret;
+use store::audit::Subject;
 use store::model::{PasswordHash, TenantUser, User};
 use store::{Command, Put, Update};
 
@@ -13,8 +12,7 @@ use crate::context::{
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{PAGE, schema, wrapped};
-use crate::passwords::checked_password;
-use crate::wire::{self, Empty, List, ListQuery, NewPassword};
+use crate::wire::{self, Empty, List, ListQuery};
 
 /// Create a user.
 #[endpoint(Admin, Write, POST "/api/users" {
@@ -34,6 +32,7 @@ async fn create_user(cx: RequestContext, new: wire::NewUser) -> ApiResult<wire::
         is_active: new.user.is_active,
         password: no_password(),
         generation: 0,
+        auth: None,
         created_at: cx.now.wall,
         updated_at: cx.now.wall,
     };
@@ -44,6 +43,7 @@ async fn create_user(cx: RequestContext, new: wire::NewUser) -> ApiResult<wire::
             is_admin: row.is_admin,
             is_device_admin: row.is_device_admin,
             is_gateway_admin: row.is_gateway_admin,
+            grants: cx.grants_of_wire(tenant_id, &row.grants, None)?,
             ..TenantUser::default()
         });
         rows.push(Command::SetTenantUser { tenant_id, user_id: id, rights });
@@ -53,7 +53,7 @@ async fn create_user(cx: RequestContext, new: wire::NewUser) -> ApiResult<wire::
         made.password = text_of_password(cx.random_bytes());
         PasswordHash::Sha256(digest(made.password.as_bytes()))
     } else {
-        cx.hash_password(checked_password(new.password)?).await?
+        cx.hash_password(cx.chosen_password(new.password, &user.email)?).await?
     };
     let value = User { password, ..user };
     let mut commands = vec![Command::PutUser(Put { must_exist: Some(false), value })];
@@ -78,6 +78,8 @@ async fn list_users(cx: RequestContext, query: ListQuery) -> ApiResult<List<wire
         email: one.email.clone(),
         is_admin: one.is_admin,
         is_active: one.is_active,
+        has_second_factor: one.second_factor().is_some(),
+        is_from_provider: one.identity().is_some(),
     };
     let result = items.into_iter().map(item).collect();
     Ok(List { total_count, result })
@@ -94,6 +96,8 @@ async fn get_user(cx: RequestContext, id: String) -> ApiResult<wire::UserDetails
         user: user_to_wire(user),
         created_at: Some(user.created_at),
         updated_at: Some(user.updated_at),
+        has_second_factor: user.second_factor().is_some(),
+        is_from_provider: user.identity().is_some(),
     })
 }
 
@@ -133,75 +137,40 @@ async fn update_user(
 
 /// Delete a user.
 #[endpoint(Admin, Write, DELETE "/api/users/{id}" {
-    summary: "Delete a user.",
+    summary: "Delete a user; the answer names the API keys that the user has made.",
     parse: |params| Ok(Self(params.path("id"))),
 })]
-async fn delete_user(cx: RequestContext, id: String) -> ApiResult<Empty> {
+async fn delete_user(cx: RequestContext, id: String) -> ApiResult<wire::KeysOfUser> {
     let user = cx.user(&id)?;
     if cx.caller.user == Some(user.id) {
         let why = "you cannot delete yourself: another administrator can";
         return Err(ApiError::invalid("id", why));
     }
-    cx.commit([Command::DeleteUser(user.id)]).await
-}
-
-/// Set a user's password and revoke all of the user's login tokens.
-#[derive(Clone, Debug)]
-pub struct SetPassword {
-    /// Id or login name of the user.
-    pub user: String,
-    /// The new password.
-    pub password: Secret,
-}
-
-#[endpoint(PerObject, Write, POST "/api/users/{id}/password" {
-    summary: "Set a user's password.",
-    body: password_body,
-    example: r#"{"password": "correct horse"}"#,
-    parse: |params| {
-        let password = Secret::new(params.part("password")?);
-        Ok(Self { user: params.path("id"), password })
-    },
-})]
-async fn set_password(cx: RequestContext, call: SetPassword) -> ApiResult<Empty> {
-    let SetPassword { user, password } = call;
-    let user_id = cx.password_owner(&user)?.id;
-    let password = cx.hash_password(checked_password(password.expose().to_owned())?).await?;
-    cx.commit([Command::SetPassword { user_id, password }]).await
-}
-
-/// Generate a password for a user, by id or login name, and show it once. This revokes all of the
-/// user's login tokens.
-#[endpoint(PerObject, Write, POST "/api/v1/users/{id}/reset-password" {
-    summary: "Draw a new password and show it once.",
-    body: schema::<Empty>,
-    parse: |params| Ok(Self(params.path("id"))),
-})]
-async fn reset_password(cx: RequestContext, user: String) -> ApiResult<NewPassword> {
-    let user = cx.password_owner(&user)?;
-    let (user_id, email) = (user.id, user.email.clone());
-    let password = text_of_password(cx.random_bytes());
-    let verifier = PasswordHash::Sha256(digest(password.as_bytes()));
-    let command = Command::SetPassword { user_id, password: verifier };
-    cx.commit([command]).await?;
-    Ok(NewPassword { email, password })
+    cx.commit([Command::DeleteUser(user.id)]).await?;
+    Ok(cx.keys_of(user.id, None))
 }
 
 impl RequestContext {
-    /// Looks up a user and checks that the caller is allowed to see that user. A global
-    /// administrator can see all users. A user who is not a global administrator can see only their
-    /// own account.
-    fn user_to_see(&self, text: &str) -> ApiResult<&User> {
-        let user = self.user(text)?;
-        let may = self.caller.is_admin || self.caller.user == Some(user.id);
-        if may { Ok(user) } else { Err(denied("a global administrator, or that user")) }
+    /// Finds the caller's own user, or any for a global administrator. Others get the same answer
+    /// whether the user exists or not.
+    pub(super) fn user_to_see(&self, text: &str) -> ApiResult<&User> {
+        self.own_or_any_user(text, self.caller.is_admin)
     }
 
-    /// Looks up a user and checks that the caller is allowed to change that user's password.
-    fn password_owner(&self, text: &str) -> ApiResult<&User> {
-        let user = self.user(text)?;
-        let may = self.caller.is_writing_admin() || self.caller.user == Some(user.id);
-        if may { Ok(user) } else { Err(denied("a global administrator, or that user")) }
+    /// The same for a change of how the user logs in.
+    pub(super) fn user_to_change(&self, text: &str) -> ApiResult<&User> {
+        self.own_or_any_user(text, self.caller.is_writing_admin())
+    }
+
+    fn own_or_any_user(&self, text: &str, may_any: bool) -> ApiResult<&User> {
+        match self.user(text) {
+            Ok(user) if may_any || self.caller.user == Some(user.id) => {
+                self.trail.concerns(Subject::User(user.id));
+                Ok(user)
+            }
+            Err(error) if may_any => Err(error),
+            Ok(_) | Err(_) => Err(denied("a global administrator, or that user")),
+        }
     }
 }
 
@@ -218,10 +187,4 @@ pub(super) fn user_to_wire(user: &User) -> wire::User {
         email: user.email.clone(),
         note: user.note.clone(),
     }
-}
-
-fn password_body(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"type": "object", "required": ["password"], "properties": {
-        "password": {"type": "string", "description": "The new password, 8 to 128 characters."},
-    }})
 }

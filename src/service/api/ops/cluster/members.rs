@@ -66,6 +66,7 @@ pub struct DrainMember {
 })]
 async fn drain_member(cx: RequestContext, call: DrainMember) -> ApiResult<Empty> {
     let DrainMember { member, undo } = call;
+    cx.trail.details(if undo { format!("{member}, taken back") } else { member.clone() });
     cx.membership()?.drain(member, undo).await?;
     Ok(Empty {})
 }

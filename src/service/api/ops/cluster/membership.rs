@@ -79,6 +79,7 @@ async fn remove_member(
     call: RemoveMember,
 ) -> ApiResult<wire::MembershipResponse> {
     let RemoveMember { member } = call;
+    cx.trail.details(&member);
     cx.membership()?.remove(member).await
 }
 

@@ -42,6 +42,7 @@ async fn list_servers(cx: RequestContext) -> ApiResult<wire::ClusterMembers> {
     },
 })]
 async fn attach_server(cx: RequestContext, target: String) -> ApiResult<wire::MembershipResponse> {
+    cx.trail.details(&target);
     cx.membership()?.join(JoinRequest { target, discard_local: false, attach: true }).await
 }
 
@@ -51,6 +52,7 @@ async fn attach_server(cx: RequestContext, target: String) -> ApiResult<wire::Me
     parse: |params| Ok(Self(params.path("sname"))),
 })]
 async fn remove_server(cx: RequestContext, member: String) -> ApiResult<wire::MembershipResponse> {
+    cx.trail.details(&member);
     cx.membership()?.remove(member).await
 }
 

@@ -68,6 +68,9 @@ async fn activate_device(cx: RequestContext, given: wire::DeviceActivation) -> A
 })]
 async fn get_activation(cx: RequestContext, id: String) -> ApiResult<wire::ActivationDetails> {
     let (device, rights) = cx.device(&id)?;
+    if rights.devices && newest_session(device).is_some() {
+        cx.trail.reveals("read_session_keys", store::audit::Subject::Device(device.dev_eui));
+    }
     let device_activation = newest_session(device)
         .map(|session| cx.activation_to_wire(device.dev_eui, session, rights.devices));
     Ok(wire::ActivationDetails { device_activation })

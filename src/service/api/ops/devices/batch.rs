@@ -67,7 +67,7 @@ impl RequestContext {
     /// Checks what concerns the batch as a whole. A dry run fails here, too, if the batch would.
     fn check_batch(&self, names: &[String]) -> ApiResult<()> {
         let state = &self.state;
-        if !state.tenants().any(|one| self.rights(one.id).devices) {
+        if !state.tenants().any(|one| self.manages_devices(one.id)) {
             return Err(denied("a device administrator"));
         }
         if !(1..=DEVICE_BATCH_MAX).contains(&names.len()) {

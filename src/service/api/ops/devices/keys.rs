@@ -37,6 +37,7 @@ async fn get_device_keys(cx: RequestContext, id: String) -> ApiResult<wire::Devi
         .keys
         .as_ref()
         .ok_or_else(|| ApiError::NotFound(format!("device {dev_eui} has no root keys")))?;
+    cx.trail.reveals("read_device_keys", store::audit::Subject::Device(dev_eui));
     let open = |sealed: &Sealed| {
         let opened = cx.vault.open(&aad_root(dev_eui), sealed);
         opened.map_or_else(String::new, |bytes| hex::encode(&bytes))

@@ -76,8 +76,7 @@ impl RequestContext {
         let is_all = self.caller.is_admin && tenant.is_none() && application.is_none();
         let applications = (!is_all).then(|| {
             let tenants = state.tenants().filter(|one| tenant.is_none_or(|of| of == one.id));
-            let tenants = tenants.filter(|one| self.rights(one.id).read);
-            let all = tenants.flat_map(|one| state.applications_of(one.id)).map(|one| one.id);
+            let all = tenants.flat_map(|one| self.applications_of(one.id)).map(|one| one.id);
             all.filter(|id| application.is_none_or(|of| of.id == *id)).collect()
         });
         let group = self.wanted_group(query)?;

@@ -16,6 +16,9 @@ use crate::http::schema;
 use crate::ops::profiles::codecs::object_of_wire;
 use crate::wire::{self, Empty, Enqueued, QueueItems};
 
+/// What a client is told to wait while the codecs take no work.
+const CODEC_AGAIN_AFTER_S: u32 = 10;
+
 /// Maximum length of the application payload of a downlink in bytes. This limit is called `N` in
 /// the LoRaWAN Regional Parameters. N never exceeds 242 bytes, in any region or at any data rate.
 const DOWNLINK_BYTES_MAX: usize = 242;
@@ -43,6 +46,7 @@ pub struct Enqueue {
 async fn enqueue(cx: RequestContext, call: Enqueue) -> ApiResult<Enqueued> {
     let Enqueue { mut item, flush } = call;
     let device = cx.device_to_change(&item.dev_eui)?;
+    cx.need_downlink_quota(Some(device.application_id))?;
     let item = match object_of_wire(item.object.take())? {
         Some(object) => cx.encoded_item(device, item, object).await?,
         None => cx.item_of_wire(item)?,
@@ -170,7 +174,12 @@ impl RequestContext {
         let task = codec::Task::Encode { object, f_port };
         let step = payload_codec::begin_for(&self.state, device, task, self.now.wall);
         let report = self.run_codec(step.ok_or_else(|| ApiError::invalid("object", NO_CODEC))?);
-        let encoded = payload_codec::downlink_of(report.await?, f_port);
+        let report = report.await?;
+        if report.is_busy {
+            let why = "the codecs are busy, or have used up the tenant's quota of time";
+            return Err(ApiError::Throttled(why.to_owned(), CODEC_AGAIN_AFTER_S));
+        }
+        let encoded = payload_codec::downlink_of(report, f_port);
         let (f_port, data) = encoded.map_err(|why| ApiError::invalid("object", why))?;
         Ok(QueueItem { f_port, data, ..item })
     }

@@ -10,6 +10,7 @@ use crate::ApiError;
 use crate::context::{RequestContext, check_text, checked_name, denied, parse_eui};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
+use crate::secret_variables;
 use crate::wire::{self, Empty};
 
 /// Register a device.
@@ -23,12 +24,14 @@ use crate::wire::{self, Empty};
 })]
 async fn create_device(cx: RequestContext, device: wire::Device) -> ApiResult<Empty> {
     let dev_eui: DevEui = parse_eui("devEui", &device.dev_eui)?;
-    if cx.state.device(dev_eui).is_some() {
+    let value = cx.device_of_wire(dev_eui, device);
+    // Only a caller who could register it learns that it is taken.
+    let is_denied = matches!(value, Err(ApiError::PermissionDenied(_) | ApiError::NotFound(_)));
+    if cx.state.device(dev_eui).is_some() && !is_denied {
         let text = format!("device {dev_eui} is registered already");
         return Err(ApiError::AlreadyExists(text));
     }
-    let value = cx.device_of_wire(dev_eui, device)?;
-    cx.commit([Command::PutDevice(Box::new(Put { must_exist: Some(false), value }))]).await
+    cx.commit([Command::PutDevice(Box::new(Put { must_exist: Some(false), value: value? }))]).await
 }
 
 /// Show one device, by DevEUI or name.
@@ -37,7 +40,7 @@ async fn create_device(cx: RequestContext, device: wire::Device) -> ApiResult<Em
     parse: |params| Ok(Self(params.path("devEui"))),
 })]
 async fn get_device(cx: RequestContext, id: String) -> ApiResult<wire::DeviceDetails> {
-    let (one, _) = cx.device(&id)?;
+    let (one, rights) = cx.device(&id)?;
     let profile = &cx.profile_of(one)?.mac;
     Ok(wire::DeviceDetails {
         device: wire::Device {
@@ -48,7 +51,7 @@ async fn get_device(cx: RequestContext, id: String) -> ApiResult<wire::DeviceDet
             device_profile_id: one.device_profile_id.to_string(),
             skip_fcnt_check: one.skip_f_cnt_check,
             is_disabled: one.is_disabled,
-            variables: one.variables.clone(),
+            variables: secret_variables::shown(&one.variables, rights.devices),
             tags: one.tags.clone(),
             join_eui: shown_join_eui(one).to_string(),
         },
@@ -104,7 +107,7 @@ impl RequestContext {
     pub(crate) fn device_of_wire(&self, dev_eui: DevEui, one: wire::Device) -> ApiResult<Device> {
         check_text(&one.description, &[("tags", &one.tags), ("variables", &one.variables)])?;
         let application = self.application(&one.application_id)?;
-        if !self.rights(application.tenant_id).devices {
+        if !self.rights_in(application.id).devices {
             return Err(denied("a device administrator"));
         }
         let profile = self.profile(&one.device_profile_id, Some(application.tenant_id))?;

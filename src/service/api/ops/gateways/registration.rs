@@ -207,7 +207,8 @@ async fn list_unknown_gateways(cx: RequestContext) -> ApiResult<List<wire::Unkno
     if !may {
         return Err(denied("a gateway administrator"));
     }
-    let result = cx.backend.with_node(|node, now| node.unknown_gateways(now)).await?;
+    let mut result = cx.backend.with_node(|node, now| node.unknown_gateways(now)).await?;
+    cx.hide_addresses(&mut result);
     let total_count = u32::try_from(result.len()).unwrap_or(u32::MAX);
     Ok(List { total_count, result })
 }

@@ -201,7 +201,9 @@ impl RequestContext {
         if_updated_at: Option<WallTime>,
     ) -> ApiResult<Command> {
         let old = self.integration_to_change(&given.id)?;
-        let is_same_place = self.target(old)?.has_place_of(&target_of_wire(&given)?);
+        let (old_target, target) = (self.target(old)?, target_of_wire(&given)?);
+        let is_same_place = old_target.has_place_of(&target);
+        self.trail.changes_sealed(old_target.changed_fields(&target));
         let mut value = self.integration_of_wire(old.id, old.application_id, given)?;
         // An administrator who only pauses a tenant's integration does not vouch for its address.
         if is_same_place {
@@ -226,7 +228,7 @@ impl RequestContext {
     }
 
     fn may_change_integration(&self, one: &Integration) -> bool {
-        self.state.tenant_of(one.application_id).is_some_and(|id| self.rights(id).devices)
+        self.rights_in(one.application_id).devices
     }
 
     pub(super) fn integration_to_change(&self, text: &str) -> ApiResult<&Integration> {

@@ -6,6 +6,7 @@
 use lorawan::{DevEui, Region};
 use mac::{DeviceSession, MacProfile, Sealed};
 use secrets::aad_root;
+use store::audit::Subject;
 use store::model::Device;
 
 use crate::context::{PAGE_MAX, RequestContext, denied, parse_eui};
@@ -62,12 +63,24 @@ async fn export_devices(cx: RequestContext, call: ExportDevices) -> ApiResult<De
         text => parse_eui("from", text)?,
     };
     let mut all = state.devices_from(first).filter(|one| {
-        let is_wanted = |tenant| scope.covers(Some(tenant)) && cx.rights(tenant).read;
+        let is_wanted = |tenant| scope.covers_in(Some(tenant), Some(one.application_id));
         application.is_none_or(|id| id == one.application_id)
             && state.tenant_of(one.application_id).is_some_and(is_wanted)
     });
     let page = all.by_ref().take(usize::try_from(PAGE_MAX).unwrap_or(usize::MAX));
     let devices = page.map(|one| cx.exported(one, &query)).collect::<Result<_, _>>()?;
+    let subject = match (application, query.tenant_id.as_str()) {
+        (Some(id), _) => Subject::Application(id),
+        (None, "") if cx.caller.is_admin => Subject::Cluster,
+        (None, tenant) => cx.tenant(tenant).map_or(Subject::Cluster, |one| Subject::Tenant(one.id)),
+    };
+    cx.trail.reveals("export_devices", subject);
+    cx.trail.details(match (query.keys, query.sessions) {
+        (true, true) => "with keys and sessions",
+        (true, false) => "with keys",
+        (false, true) => "with sessions",
+        (false, false) => "",
+    });
     let next_from = all.next().map_or_else(String::new, |one| one.dev_eui.to_string());
     Ok(DevicesExport { devices, next_from })
 }
@@ -76,7 +89,8 @@ impl RequestContext {
     fn exported(&self, one: &Device, query: &ExportQuery) -> ApiResult<DeviceToImport> {
         let application = self.application(&one.application_id.to_string())?;
         let tenant = application.tenant_id;
-        if (query.keys || query.sessions) && !self.rights(tenant).devices {
+        let may_change = self.rights_in(application.id).devices;
+        if (query.keys || query.sessions) && !may_change {
             return Err(denied("a device administrator of each exported device"));
         }
         let profile = self.profile_of(one)?;
@@ -101,7 +115,7 @@ impl RequestContext {
                 device_profile_id: Some(device_profile_id),
                 skip_fcnt_check: Some(one.skip_f_cnt_check),
                 is_disabled: Some(one.is_disabled),
-                variables: one.variables.clone(),
+                variables: crate::secret_variables::shown(&one.variables, may_change),
                 tags: one.tags.clone(),
                 join_eui: one.join_eui.map(|eui| eui.to_string()),
             },

@@ -280,8 +280,7 @@ impl RequestContext {
         }
         let state = &self.state;
         let old = state.device(dev_eui);
-        let owner = old.and_then(|old| state.tenant_of(old.application_id));
-        if owner.is_some_and(|owner| !self.rights(owner).devices) {
+        if old.is_some_and(|old| !self.rights_in(old.application_id).devices) {
             return Err(denied("a device administrator of the tenant that has this device"));
         }
         if old.is_some() && options.new_only {

@@ -75,13 +75,14 @@ impl ImportFile {
 })]
 async fn import_file(cx: RequestContext, call: ImportFile) -> ApiResult<Empty> {
     let ImportFile(options) = call;
-    let tenant = match options.default_application_id.as_str() {
+    let application = match options.default_application_id.as_str() {
         "" => None,
-        text => Some(cx.application(text)?.tenant_id),
+        text => Some(cx.application(text)?),
     };
-    let is_allowed = match tenant {
-        Some(tenant) => cx.rights(tenant).devices,
-        None => cx.state.tenants().any(|tenant| cx.rights(tenant.id).devices),
+    let tenant = application.map(|one| one.tenant_id);
+    let is_allowed = match application {
+        Some(one) => cx.rights_in(one.id).devices,
+        None => cx.state.tenants().any(|tenant| cx.manages_devices(tenant.id)),
     };
     if !is_allowed {
         return Err(denied("a device administrator"));

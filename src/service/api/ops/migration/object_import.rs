@@ -123,7 +123,7 @@ impl RequestContext {
 
     fn compare_tenant(&self, one: wire::Tenant) -> Compared {
         let id = id_of("id", &one.id)?;
-        compared!(Tenant, self.state.tenant(id), tenant_of_wire(id, one)?, Update::Tenant)
+        compared!(Tenant, self.state.tenant(id), tenant_of_wire(self, id, one)?, Update::Tenant)
     }
 
     fn compare_application(&self, one: wire::Application) -> Compared {

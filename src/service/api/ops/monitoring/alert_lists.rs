@@ -30,24 +30,40 @@ pub(super) struct AlertScope {
     /// By tenant, whether the caller may acknowledge alerts of devices, and of gateways. The key
     /// `None` stands for the cluster and its members.
     pub(super) rights: BTreeMap<Option<Id>, (bool, bool)>,
+    /// The tenants in which the caller is limited, each with the applications that it reaches, and
+    /// whether it may change them.
+    pub(super) limited: BTreeMap<Id, BTreeMap<Id, bool>>,
 }
 
 impl AlertScope {
-    /// Returns whether the caller sees an alert. An unknown gateway is for all who may register it.
-    pub(super) fn sees(&self, key: &AlertKey) -> bool {
-        let may_register = || self.rights.values().any(|(_, gateways)| *gateways);
-        self.rights.contains_key(&key.tenant)
-            || (key.kind == AlertKind::GatewayUnknown && may_register())
-    }
-
-    /// Returns whether the caller may acknowledge an alert.
-    fn may_acknowledge(&self, key: &AlertKey) -> bool {
-        let (devices, gateways) = self.rights.get(&key.tenant).copied().unwrap_or_default();
+    /// Returns whether the caller may acknowledge an alert, or `None` if it does not see it.
+    fn right(&self, state: &State, key: &AlertKey) -> Option<bool> {
+        let (devices, gateways) = *self.rights.get(&key.tenant)?;
         let is_gateway = matches!(
             key.kind,
             AlertKind::GatewaySilent | AlertKind::GatewayAirtime | AlertKind::GatewayNotConnected
         );
-        if is_gateway { gateways } else { devices }
+        match (key.tenant.and_then(|tenant| self.limited.get(&tenant)), key.subject) {
+            _ if is_gateway => Some(gateways),
+            (None, _) => Some(devices),
+            (Some(applications), AlertSubject::Device(dev_eui)) => {
+                applications.get(&state.device(dev_eui)?.application_id).copied()
+            }
+            // The alert of a group names devices and integrations of any application.
+            (Some(_), _) => None,
+        }
+    }
+
+    /// Returns whether the caller sees an alert. An unknown gateway is for all who may register it.
+    pub(super) fn sees(&self, state: &State, key: &AlertKey) -> bool {
+        let may_register = || self.rights.values().any(|(_, gateways)| *gateways);
+        self.right(state, key).is_some()
+            || (key.kind == AlertKind::GatewayUnknown && may_register())
+    }
+
+    /// Returns whether the caller may acknowledge an alert.
+    fn may_acknowledge(&self, state: &State, key: &AlertKey) -> bool {
+        self.right(state, key) == Some(true)
     }
 }
 
@@ -105,7 +121,7 @@ pub(super) async fn list(
             all.extend(alerts.open().map(|alert| (alert, None)));
         }
     }
-    all.retain(|(alert, _)| scope.sees(&alert.key));
+    all.retain(|(alert, _)| scope.sees(&view.state, &alert.key));
     all.retain(|(alert, _)| kinds.is_empty() || kinds.contains(&alert.key.kind));
     all.sort_by_key(|(alert, ended_at)| Reverse(ended_at.unwrap_or(alert.since)));
     let keys: Vec<_> = all.iter().map(|(alert, _)| key_of(&view.state, alert)).collect();
@@ -119,7 +135,7 @@ pub(super) async fn list(
                 acknowledgement: note.cloned().map(|Note { text, author, written_at }| {
                     wire::Acknowledgement { author, comment: text, written_at }
                 }),
-                can_acknowledge: !ended && scope.may_acknowledge(&alert.key),
+                can_acknowledge: !ended && scope.may_acknowledge(&view.state, &alert.key),
                 ..describe(alert, ended_at)
             });
         }
@@ -167,12 +183,12 @@ pub(super) async fn acknowledge(
 ) -> Result<wire::AlertReceipt, ApiError> {
     let cluster = view.state.alerts();
     let alert = cluster.open().chain(view.own.open()).find(|one| id_of(one) == id);
-    let alert = alert.filter(|alert| scope.sees(&alert.key));
+    let alert = alert.filter(|alert| scope.sees(&view.state, &alert.key));
     let Some((alert, key)) = alert.and_then(|one| Some((one, key_of(&view.state, one)?))) else {
         let id: String = id.chars().take(80).collect();
         return Err(ApiError::NotFound(format!("there is no open alert `{id}`")));
     };
-    if !scope.may_acknowledge(&alert.key) {
+    if !scope.may_acknowledge(&view.state, &alert.key) {
         let why = "this needs an administrator of what the alert is about";
         return Err(ApiError::PermissionDenied(why.to_owned()));
     }

@@ -1,6 +1,8 @@
 //! Operations on alerts. None needs a quorum: a node that is cut off shows its own alerts, and
 //! takes acknowledgements.
 
+use std::collections::BTreeMap;
+
 use reports::alert_text::KINDS;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -23,13 +25,19 @@ pub(super) fn scope(cx: &RequestContext, tenant: &str) -> ApiResult<AlertScope> 
         let rights = cx.rights(id);
         rights.read.then_some((Some(id), (rights.devices, rights.gateways)))
     };
+    let with_limits = |rights: BTreeMap<Option<Id>, _>| {
+        let granted = |id| cx.applications_of(id).map(|one| (one.id, cx.rights_in(one.id).devices));
+        let limited = rights.keys().flatten().filter(|id| cx.rights(**id).is_limited);
+        let limited = limited.map(|id| (*id, granted(*id).collect())).collect();
+        Ok(AlertScope { rights, limited })
+    };
     if !tenant.is_empty() {
-        return Ok(AlertScope { rights: in_tenant(cx.tenant(tenant)?.id).into_iter().collect() });
+        return with_limits(in_tenant(cx.tenant(tenant)?.id).into_iter().collect());
     }
     let writes = cx.caller.is_writing_admin();
     let cluster = cx.caller.is_admin.then_some((None, (writes, writes)));
     let tenants = cx.state.tenants().filter_map(|one| in_tenant(one.id));
-    Ok(AlertScope { rights: tenants.chain(cluster).collect() })
+    with_limits(tenants.chain(cluster).collect())
 }
 
 /// Parses a list like `disk,codec_failing`.
@@ -107,6 +115,7 @@ async fn acknowledge_alert(
     if comment.as_ref().is_some_and(|text| text.len() > COMMENT_BYTES_MAX) {
         return Err(ApiError::invalid("comment", format!("at most {COMMENT_BYTES_MAX} bytes")));
     }
+    cx.trail.details(if comment.is_some() { id.clone() } else { format!("{id}, taken back") });
     let user = cx.caller.user.and_then(|id| cx.state.user(id));
     let author = user.map(|user| user.email.clone()).unwrap_or_default();
     let note = comment.map(|text| history::Note { text, author, written_at: cx.now.wall });

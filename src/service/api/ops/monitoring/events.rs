@@ -1,8 +1,11 @@
 //! Operations that read a feed: the event log, the live view, and the events of cluster members.
 
+use std::collections::BTreeSet;
+
 use lorawan::{DevEui, GatewayEui};
 use node::{EventSelection, LineSelection};
 use serde_json::{Value, json};
+use store::Id;
 
 use crate::ApiError;
 use crate::call::{EventFilter, MemberFilter, WatchFilter};
@@ -185,7 +188,7 @@ impl RequestContext {
         if tenant.is_empty() {
             return Ok(self.tenant_scope());
         }
-        Ok(TenantScope::Tenants([self.tenant(tenant)?.id.0].into()))
+        Ok(self.scope_in([self.tenant(tenant)?.id].into_iter()))
     }
 
     /// Returns the tenants whose events and live activity the caller is allowed to see.
@@ -193,8 +196,17 @@ impl RequestContext {
         if self.caller.is_admin {
             return TenantScope::All;
         }
-        let state = &self.state;
-        let tenants = state.tenants().map(|one| one.id);
-        TenantScope::Tenants(tenants.filter(|id| self.rights(*id).read).map(|id| id.0).collect())
+        self.scope_in(self.state.tenants().map(|one| one.id).filter(|id| self.rights(*id).read))
+    }
+
+    fn scope_in(&self, tenants: impl Iterator<Item = Id>) -> TenantScope {
+        let (partly, whole): (BTreeSet<_>, _) =
+            tenants.map(|id| id.0).partition(|id| self.rights(Id(*id)).is_limited);
+        if partly.is_empty() {
+            return TenantScope::Tenants(whole);
+        }
+        let applications = partly.iter().flat_map(|id| self.applications_of(Id(*id)));
+        let applications = applications.map(|one| one.id.0).collect();
+        TenantScope::Limited { whole, partly, applications }
     }
 }

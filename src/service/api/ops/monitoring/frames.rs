@@ -111,7 +111,9 @@ async fn list_unknown_gateways_of_cluster(
     if !cx.caller.is_admin && !tenants.any(|one| cx.rights(one.id).gateways) {
         return Err(denied("a gateway administrator"));
     }
-    Ok(cx.ask_members("", Subject::UnknownGateways).await?.unknown_gateways())
+    let mut list = cx.ask_members("", Subject::UnknownGateways).await?.unknown_gateways();
+    cx.hide_addresses(&mut list.result);
+    Ok(list)
 }
 
 /// Fetch the status reports of a gateway, by its EUI or name.
@@ -154,6 +156,11 @@ pub(super) fn one_of<T: DeserializeOwned>(
 }
 
 impl RequestContext {
+    /// An unregistered gateway may be anybody's, so its address is for global administrators.
+    pub(crate) fn hide_addresses(&self, gateways: &mut [wire::UnknownGateway]) {
+        gateways.iter_mut().filter(|_| !self.caller.is_admin).for_each(|one| one.address.clear());
+    }
+
     pub(crate) fn selection(&self, filter: &FrameFilter) -> ApiResult<Selection> {
         let application = match filter.application_id.as_str() {
             "" => None,

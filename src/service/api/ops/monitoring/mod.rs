@@ -2,6 +2,7 @@
 
 mod alert_lists;
 pub(super) mod alerts;
+pub(super) mod audit;
 pub(super) mod duty_cycle_metrics;
 pub(super) mod events;
 pub(super) mod frames;

@@ -33,6 +33,11 @@ async fn list_problems(cx: RequestContext, tenant: String) -> ApiResult<wire::Pr
     let mut findings = Findings::of_own(&view);
     findings.extend(Findings::of_cluster(&view, &members, None));
     let mut list = wire::ProblemList::default();
+    if !scope.limited.is_empty() {
+        let why = "problems of integrations, and of many devices at once, are shown only to users \
+                   of the whole tenant";
+        list.warnings.push(why.to_owned());
+    }
     if view.is_halted {
         list.warnings.push("this node serves no gateways, so it cannot check them".to_owned());
     } else if view.leader.is_some() {
@@ -46,7 +51,7 @@ async fn list_problems(cx: RequestContext, tenant: String) -> ApiResult<wire::Pr
     }
     let mut listed = BTreeMap::new();
     for Problem { alert, is_raised } in findings.problems(&view) {
-        if !scope.sees(&alert.key) {
+        if !scope.sees(&view.state, &alert.key) {
             continue;
         }
         list.total_count += 1;

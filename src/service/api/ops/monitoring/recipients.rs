@@ -128,7 +128,7 @@ fn parse(texts: &[String]) -> Result<Vec<String>, String> {
 }
 
 /// The dot-atom form of RFC 5322 §3.4.1, with letters of any script.
-fn is_address(text: &str) -> bool {
+pub(crate) fn is_address(text: &str) -> bool {
     let is_atoms = |text: &str, signs: &str| {
         let fits = |letter: char| letter.is_alphanumeric() || signs.contains(letter);
         text.split('.').all(|atom| !atom.is_empty() && atom.chars().all(fits))

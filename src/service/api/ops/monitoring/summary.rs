@@ -29,7 +29,7 @@ async fn get_summary(cx: RequestContext, tenant: String) -> ApiResult<Summary> {
         text => vec![cx.tenant(text)?.id],
     };
     let applications: BTreeSet<Id> =
-        tenants.iter().flat_map(|id| state.applications_of(*id)).map(|one| one.id).collect();
+        tenants.iter().flat_map(|id| cx.applications_of(*id)).map(|one| one.id).collect();
     let profiles = tenants.iter().flat_map(|id| state.profiles_of(*id));
     let mut summary = Summary {
         time: Some(now),

@@ -151,9 +151,7 @@ impl RequestContext {
         match scope {
             MqttScope::All | MqttScope::Nothing => self.caller.is_writing_admin(),
             MqttScope::Tenant(tenant) => self.rights(tenant).admin,
-            MqttScope::Application(id) => {
-                self.state.tenant_of(id).is_some_and(|tenant| self.rights(tenant).devices)
-            }
+            MqttScope::Application(id) => self.rights_in(id).devices,
         }
     }
 

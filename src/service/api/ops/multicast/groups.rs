@@ -90,6 +90,9 @@ async fn get_multicast_group(
 ) -> ApiResult<wire::MulticastGroupDetails> {
     let one = cx.multicast_group(&id)?;
     let keys = cx.keys_of_group(one).filter(|_| cx.rights_in(one.application_id).devices);
+    if keys.is_some() {
+        cx.trail.reveals("read_multicast_keys", store::audit::Subject::MulticastGroup(one.id));
+    }
     let keys = keys.map(|it| [it.nwk_s_key, it.app_s_key].map(|key| hex::encode(key.expose())));
     let [mc_nwk_s_key, mc_app_s_key] = keys.unwrap_or_default();
     let periodicity = one.channel.ping_slot_periodicity;

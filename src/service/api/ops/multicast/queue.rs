@@ -42,6 +42,7 @@ async fn enqueue_multicast(
         expires_at: checked.expires_at,
         lifetime: checked.lifetime,
     };
+    cx.need_downlink_quota(cx.state.multicast_group(id).map(|one| one.application_id))?;
     let command = Command::Multicast(Box::new(MulticastCommand::Enqueue(id, item)));
     let Reply::FCnt(f_cnt) = cx.commit_with_reply(vec![command]).await? else {
         return Err(ApiError::UnknownOutcome);

@@ -24,7 +24,8 @@ use crate::wire::{self, CodecResult, CodecTrial};
 })]
 async fn try_codec(cx: RequestContext, trial: Box<CodecTrial>) -> ApiResult<CodecResult> {
     let state = &cx.state;
-    if !cx.caller.is_writing_admin() && !state.tenants().any(|one| cx.rights(one.id).devices) {
+    let may = |id| cx.manages_devices(id) || state.profiles_of(id).any(|one| cx.is_granted(one));
+    if !cx.caller.is_writing_admin() && !state.tenants().any(|one| may(one.id)) {
         return Err(denied("a device administrator"));
     }
     let named = |text: &'_ String| Some(text.clone()).filter(|text| !text.is_empty());
@@ -73,7 +74,7 @@ impl RequestContext {
             (profile, "") if !profile.is_empty() => {
                 let profile = self.profile(profile, None)?;
                 let may_use = |id| profile.tenant_id.is_none_or(|own| own == id);
-                if !state.tenants().any(|one| may_use(one.id) && self.rights(one.id).devices) {
+                if !state.tenants().any(|one| may_use(one.id) && self.manages_devices(one.id)) {
                     return Err(denied("a device administrator"));
                 }
                 (CodecSubject::Profile(profile.id), Some(profile))

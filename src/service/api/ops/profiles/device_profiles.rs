@@ -151,7 +151,10 @@ async fn update_device_profile(
     version: Option<WallTime>,
 ) -> ApiResult<Empty> {
     let mut profile = *profile;
-    let old = cx.profile_to_change(&profile.id)?;
+    let old = cx.profile(&profile.id, None)?;
+    if !cx.is_granted(old) {
+        cx.need_profile_right(old.tenant_id)?;
+    }
     reconcile_channels(&mut profile, &profile_to_wire(old));
     let value = cx.profile_of_wire(old.id, old.tenant_id, profile, Some(old))?;
     let new_codec = value.codec.clone().filter(|_| value.codec != old.codec);
@@ -181,6 +184,7 @@ impl RequestContext {
 
     fn profile_to_change(&self, id: &str) -> ApiResult<&DeviceProfile> {
         let old = self.profile(id, None)?;
+        self.trail.concerns(store::audit::Subject::DeviceProfile(old.id));
         self.need_profile_right(old.tenant_id)?;
         Ok(old)
     }

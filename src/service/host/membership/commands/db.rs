@@ -53,7 +53,7 @@ fn describe(state: &State, members: Vec<MemberDetails>) -> DbInfo {
             |one: &DbMember| DbCopy { member: one.name.clone(), node_id: one.node_id, ..copy(one) };
         DbTable { name: name.to_owned(), replicated, copies: members.iter().map(named).collect() }
     };
-    let history = if layout.epoch == 0 { Vec::new() } else { history_tables() };
+    let history = if layout.epoch == 0 { Vec::new() } else { state.history_tables() };
     // Like Mnesia's, the schema has one record for each table.
     let count = 1 + state.table_sizes().count() + history.len();
     let schema = |one: &DbMember| DbCopy { rows: Some(count as u64), ..schema_copy(state, one) };

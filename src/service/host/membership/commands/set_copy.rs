@@ -87,7 +87,9 @@ impl<W: World> MembershipApi<W> {
 
 /// Returns the tables of the history that an operator's text names.
 fn named(info: &DbInfo, text: &str) -> Result<Vec<Table>, ApiError> {
-    let (text, all) = (text.trim(), history_tables());
+    let (text, mut all) = (text.trim(), history_tables());
+    // The audit log has no tables until an upgrade is finished.
+    all.retain(|table| info.epoch == 0 || info.tables.iter().any(|one| one.name == table.name));
     let is_meant = |table: &&Table| {
         text.strip_suffix('*').map_or(table.name == text, |start| table.name.starts_with(start))
     };

@@ -85,7 +85,10 @@ pub(super) fn spawn_tasks<W: World>(
         let membership = MembershipApi { world: world.clone(), rpc: Arc::clone(rpc) };
         open(search::run(membership, Arc::clone(context), settings).boxed());
     }
+    open(crate::audit::archive::run(world.clone(), Arc::clone(context)).boxed());
     if let Some(connector) = world.integration_connector() {
+        let poster = Arc::clone(&connector);
+        open(crate::audit::deliver::run(world.clone(), Arc::clone(context), poster).boxed());
         open(crate::integrations::run(world.clone(), Arc::clone(context), connector).boxed());
     }
     open(outages::watch(peers.clone()).boxed());

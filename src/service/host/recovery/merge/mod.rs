@@ -135,7 +135,7 @@ fn accept_buffered(state: &mut State, frames: &[(bytes::Bytes, bytes::Bytes)]) -
         .filter_map(|one| Some((one.items.last()?.created_at, Command::AcceptLocalQueue(one))));
     let mut records = Vec::new();
     for (number, (wall, command)) in (0_u128..).zip(joins.chain(uplinks).chain(queues)) {
-        let proposals = vec![Proposal { request: RequestId(number.to_be_bytes()), command }];
+        let proposals = vec![Proposal::new(RequestId(number.to_be_bytes()), command)];
         let entry = Entry { wall, elapsed_micros: 0, proposals };
         let applied = state.apply(state.applied_index() + 1, &entry);
         records.extend(applied.expect("the index rises, and no feature level is asked for").events);

@@ -1,0 +1,170 @@
+//! Brings into the audit log what has no command: refusals, reads of keys, and changes outside the
+//! replicated state.
+//!
+//! Such a note goes through the Raft log like a change, so that the log's target gets it. Until a
+//! quorum takes it, it waits here, and the host copies it into the history.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use broker::Incident;
+use clock::{Duration, Instant, Now};
+use reports::metrics::ReasonCounts;
+use store::audit::{
+    ADDED_MAX, ActorKind, AuditCommand, Channel, Object, Origin, Outcome, Record, Subject,
+};
+use store::{Feature, Id, RequestId};
+
+use crate::context::{Context, Phase};
+use crate::metrics::drops::DropReason;
+
+/// Maximum number of notes that wait for a quorum.
+const WAITING_MAX: usize = 10_000;
+/// Anybody can cause refusals, so only this many are recorded in [`REFUSAL_PERIOD`].
+const REFUSALS_MAX: u32 = 60;
+const REFUSAL_PERIOD: Duration = Duration::from_secs(60);
+/// One address gets no more of them, so that it cannot hide the refusals of others.
+const OF_ADDRESS_MAX: u32 = 20;
+/// The pause after a proposal has failed.
+const AGAIN_AFTER: Duration = Duration::from_secs(5);
+
+/// The refusals of one period.
+#[derive(Debug)]
+struct Refusals {
+    ends: Instant,
+    /// How many were recorded, by address.
+    recorded: BTreeMap<String, u32>,
+    left_out: u64,
+}
+
+/// The notes that the Raft log does not have yet.
+#[derive(Debug, Default)]
+pub(crate) struct AuditNotes {
+    waiting: VecDeque<Record>,
+    /// How many of the first ones the history has.
+    stored: usize,
+    /// The proposal that has the first ones, and their number.
+    proposed: Option<(RequestId, usize)>,
+    again_at: Option<Instant>,
+    refusals: Option<Refusals>,
+    pub(crate) counts: ReasonCounts,
+}
+
+impl AuditNotes {
+    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
+        let summary = self.refusals.as_ref().filter(|it| it.left_out > 0).map(|it| it.ends);
+        summary.into_iter().chain(self.again_at).min().map(|at| (at, "audit notes"))
+    }
+
+    /// Call this with each request that was applied, or has failed.
+    pub(crate) fn handle_outcome(&mut self, now: Instant, request: RequestId, is_applied: bool) {
+        let Some((_, count)) = self.proposed.take_if(|(own, _)| *own == request) else { return };
+        if is_applied {
+            self.waiting.drain(..count);
+            self.stored = self.stored.saturating_sub(count);
+        } else {
+            self.again_at = Some(now + AGAIN_AFTER);
+        }
+    }
+
+    /// Returns the notes that the history lacks.
+    pub(crate) fn unstored(&self) -> Vec<Record> {
+        self.waiting.range(self.stored..).cloned().collect()
+    }
+
+    /// Notes that the history has all notes up to the one with this id.
+    pub(crate) fn handle_stored(&mut self, last: [u8; 16]) {
+        if let Some(at) = self.waiting.iter().rposition(|one| one.id == last) {
+            self.stored = at + 1;
+        }
+    }
+
+    /// Returns whether a refusal of this address is recorded, and counts it.
+    fn admits_refusal(&mut self, now: Instant, address: &str) -> bool {
+        let new =
+            || Refusals { ends: now + REFUSAL_PERIOD, recorded: BTreeMap::new(), left_out: 0 };
+        let Refusals { recorded, left_out, .. } = self.refusals.get_or_insert_with(new);
+        let own = recorded.get(address).copied().unwrap_or(0);
+        if own >= OF_ADDRESS_MAX || recorded.values().sum::<u32>() >= REFUSALS_MAX {
+            *left_out += 1;
+            return false;
+        }
+        recorded.insert(address.to_owned(), own + 1);
+        true
+    }
+}
+
+impl Context {
+    /// Adds a note. It gets its id, its time and its node here.
+    pub(crate) fn note(&mut self, now: Now, record: Record) {
+        if !self.state.supports(Feature::AuditLog) {
+            return;
+        }
+        self.end_refusal_period(now);
+        let notes = &mut self.audit_notes;
+        let is_refusal = record.outcome == Outcome::Refused;
+        if is_refusal && !notes.admits_refusal(now.instant, &record.origin.address) {
+            return notes.counts.count("left_out");
+        }
+        self.add_note(now, record);
+    }
+
+    fn add_note(&mut self, now: Now, mut record: Record) {
+        if self.audit_notes.waiting.len() >= WAITING_MAX {
+            self.metrics.drops.add(now, DropReason::AuditRecord, 1, "");
+            return self.audit_notes.counts.count("left_out");
+        }
+        let Id(id) = self.random_id();
+        let [order @ .., _, _, _, _, _, _, _, _] = id;
+        (record.id, record.time, record.order) = (id, now.wall, u64::from_le_bytes(order));
+        record.origin.node.clone_from(&self.identity.name);
+        let notes = &mut self.audit_notes;
+        notes.counts.count(if record.outcome == Outcome::Refused { "refused" } else { "done" });
+        notes.waiting.push_back(record.shortened());
+    }
+
+    fn end_refusal_period(&mut self, now: Now) {
+        let ended = self.audit_notes.refusals.take_if(|period| period.ends <= now.instant);
+        if let Some(Refusals { left_out: left_out @ 1.., .. }) = ended {
+            let summary = Record {
+                action: "leave_out_refusals".to_owned(),
+                object: self.state.audit_object(&Subject::Cluster),
+                outcome: Outcome::Refused,
+                detail: format!("further refusals in the last minute: {left_out}"),
+                ..Record::default()
+            };
+            self.add_note(now, summary);
+        }
+    }
+
+    /// Notes what the broker has refused for lack of a password or a right.
+    pub(crate) fn note_incident(&mut self, now: Now, incident: &Incident) {
+        let Incident::Denied { peer, account, action, topic } = incident else { return };
+        let is_login = topic.is_none();
+        let origin = Origin {
+            kind: if is_login { ActorKind::Anonymous } else { ActorKind::MqttAccount },
+            name: account.clone(),
+            channel: Channel::Mqtt,
+            address: peer.ip().to_canonical().to_string(),
+            ..Origin::default()
+        };
+        let object: Object = self.state.audit_object(&Subject::MqttAccount(account.clone()));
+        let (action, detail) = ((*action).to_owned(), topic.clone().unwrap_or_default());
+        let outcome = Outcome::Refused;
+        self.note(now, Record { origin, action, object, outcome, detail, ..Record::default() });
+    }
+
+    /// Proposes the oldest notes, unless a proposal of them is open.
+    pub(crate) fn propose_notes(&mut self, now: Now) {
+        self.end_refusal_period(now);
+        let notes = &mut self.audit_notes;
+        notes.again_at.take_if(|at| *at <= now.instant);
+        let is_free = notes.proposed.is_none() && notes.again_at.is_none();
+        if notes.waiting.is_empty() || !is_free || !self.quorum || self.phase == Phase::Starting {
+            return;
+        }
+        let first: Vec<_> = notes.waiting.iter().take(ADDED_MAX).cloned().collect();
+        let count = first.len();
+        let request = self.propose(AuditCommand::Add(first).into());
+        self.audit_notes.proposed = Some((request, count));
+    }
+}

@@ -1,0 +1,112 @@
+//! The quotas of tenants, and the operation that shows what a tenant has used.
+
+use clock::Duration;
+use eventual_store::Counts;
+use history::{Owner, Resolution, field};
+use store::access::Quotas;
+use store::{Feature, Id};
+
+use crate::context::RequestContext;
+use crate::endpoint::{ApiResult, endpoint};
+use crate::history_queries::Gaps;
+use crate::rate_limits::Limit;
+use crate::{ApiError, Operation, wire};
+
+const HOUR_S: u64 = 3_600;
+/// Reaches into the same month of the year before.
+const USAGE_RANGE: Duration = Duration::from_hours(365 * 24);
+
+/// Show what a tenant has used, by its id or name.
+#[endpoint(PerObject, AlwaysLocal, GET "/api/v1/tenants/{id}/usage" {
+    summary: "Uplinks, downlinks and air time by month, and the quotas.",
+    parse: |params| Ok(Self(params.path("id"))),
+})]
+async fn get_usage(cx: RequestContext, tenant: String) -> ApiResult<wire::Usage> {
+    let (tenant, now) = (cx.tenant(&tenant)?.id, cx.now.wall);
+    let start = clock::WallTime::UNIX_EPOCH
+        .saturating_add(now.since(clock::WallTime::UNIX_EPOCH).saturating_sub(USAGE_RANGE));
+    let graph = history::Graph::new(now, Owner::Tenant(tenant.0), Resolution::Month, (start, now));
+    let mut graph = graph.map_err(|error| ApiError::Conflict(error.to_string()))?;
+    let history = cx.history()?;
+    while let Some(query) = graph.query() {
+        graph.take(history.read(query).await?);
+    }
+    let history::Series { points, missing, is_incomplete, .. } = graph.finish();
+    let month = |(time, counts): (clock::WallTime, Counts)| {
+        let of = |field| u64::try_from(counts.get(field)).unwrap_or(0);
+        wire::MonthlyUsage {
+            month: time.to_string().chars().take("2026-11".len()).collect(),
+            uplinks: of(field::UPLINKS),
+            downlinks: of(field::TRANSMITTED),
+            uplink_airtime_ms: of(field::RECEIVED_AIRTIME_US) / 1_000,
+            downlink_airtime_ms: of(field::SENT_AIRTIME_US) / 1_000,
+        }
+    };
+    Ok(wire::Usage {
+        months: points.into_iter().map(month).collect(),
+        quotas: quotas_to_wire(cx.state.quotas(tenant)),
+        downlinks_this_hour: cx.state.downlinks_in_hour(tenant, now),
+        warning: Gaps { missing, is_incomplete, shortage: None }.coverage(&cx.state).warning,
+    })
+}
+
+pub(super) const fn quotas_to_wire(quotas: Quotas) -> wire::Quotas {
+    let Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute } = quotas;
+    wire::Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute }
+}
+
+impl RequestContext {
+    pub(super) fn quotas_of_wire(
+        &self,
+        tenant: Id,
+        given: Option<wire::Quotas>,
+    ) -> ApiResult<Option<Quotas>> {
+        let quotas = given.map_or(self.state.quotas(tenant), |given| {
+            let wire::Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute } = given;
+            Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute }
+        });
+        if quotas == Quotas::default() {
+            return Ok(None);
+        }
+        self.need_feature(Feature::AccessControl).map(|()| Some(quotas))
+    }
+
+    /// Counts a call against the quota of the caller's tenant. A user of several tenants is refused
+    /// only if none of them has room. The pages of a stream do not count, so none is cut short.
+    pub(crate) fn take_call_quota(&self, operation: &Operation) -> ApiResult<()> {
+        let is_free = operation.timeout_response().is_some()
+            || matches!(operation, Operation::ListFrames(list) if !list.0.cursor.is_empty())
+            || matches!(operation, Operation::Logout(_));
+        if self.caller.is_admin || is_free {
+            return Ok(());
+        }
+        let limit = if self.caller.key.is_some() { Limit::KeyCalls } else { Limit::UserCalls };
+        let of_user = self.caller.user.into_iter().flat_map(|id| self.state.tenants_of(id));
+        let mut refusal = None;
+        for tenant in of_user.map(|(id, _)| id).chain(self.caller.key_tenant) {
+            let most = self.state.quotas(tenant).calls_per_minute;
+            let take = || {
+                self.memory.rate_limits().take(limit, &tenant.to_string(), most, self.now.instant)
+            };
+            match if most == 0 { Ok(()) } else { take() } {
+                Ok(()) => return Ok(()),
+                Err(wait) => refusal = Some((tenant, most, wait)),
+            }
+        }
+        let Some((tenant, most, wait)) = refusal else { return Ok(()) };
+        self.backend.run_in_loop(Box::new(move |node, _| node.count_call_over_quota(tenant)));
+        let why = format!("the tenant has used up its quota of {most} calls in a minute");
+        Err(ApiError::Throttled(why, wait))
+    }
+
+    /// Refuses a downlink that `apply` would refuse, and says when to try again.
+    pub(crate) fn need_downlink_quota(&self, application: Option<Id>) -> ApiResult<()> {
+        let Some(tenant) = application.and_then(|id| self.state.tenant_of(id)) else {
+            return Ok(());
+        };
+        let into_hour = self.now.wall.since(clock::WallTime::UNIX_EPOCH).as_secs() % HOUR_S;
+        let wait = u32::try_from(HOUR_S - into_hour).unwrap_or(1);
+        let checked = self.state.check_downlink_quota(tenant, self.now.wall);
+        checked.map_err(|refusal| ApiError::Throttled(refusal.to_string(), wait))
+    }
+}

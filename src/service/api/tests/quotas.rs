@@ -1,0 +1,47 @@
+//! Tests the quotas of tenants on calls and downlinks.
+
+use serde_json::json;
+
+use super::access::{filled, operation};
+use super::*;
+use crate::http::{HttpMethod, Params};
+
+fn set_quotas(world: &mut Fixture, tenant: &str, quotas: &serde_json::Value) {
+    let mut body = world.ok(ops::GetTenant(tenant.into()));
+    body["tenant"]["quotas"] = quotas.clone();
+    let (path, body) =
+        ([("id".to_owned(), tenant.to_owned())].into(), body.as_object().unwrap().clone());
+    let route = ops::routes()
+        .into_iter()
+        .find(|it| it.path == "/api/tenants/{id}" && it.verb == HttpMethod::Put);
+    world.ok((route.unwrap().build)(&Params { path, body, ..Params::default() }).unwrap());
+}
+
+#[test]
+fn calls_over_the_quota_are_told_how_long_to_wait() {
+    let mut world = Fixture::new();
+    set_quotas(&mut world, "home", &json!({"callsPerMinute": 3}));
+    let user = world.user("anna", wire::UserTenant::default());
+    let read = || ops::GetTenant("home".into());
+    for _ in 0..3 {
+        world.call(&user, read()).unwrap();
+    }
+    let ApiError::Throttled(_, wait) = world.error(&user, read()) else { panic!("no 429") };
+    world.ok(read());
+    world.seconds += u64::from(wait);
+    world.call(&user, read()).unwrap();
+}
+
+#[test]
+fn downlinks_over_the_quota_are_refused_until_the_next_hour() {
+    let (mut world, ids) = filled();
+    set_quotas(&mut world, "acme", &json!({"downlinksPerHour": 2}));
+    let is_enqueue =
+        |it: &http::Route| it.path.ends_with("{devEui}/queue") && it.verb == HttpMethod::Post;
+    let enqueue = operation(&ops::routes().into_iter().find(is_enqueue).unwrap(), &ids);
+    world.ok(enqueue.clone());
+    world.ok(enqueue.clone());
+    assert_eq!(world.error(&Credentials::Local, enqueue.clone()).http_status(), 429);
+    world.seconds = 3_600;
+    world.ok(enqueue);
+}
