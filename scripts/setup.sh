@@ -15,6 +15,7 @@ debian procps command -v ps
 debian curl command -v curl
 debian jq command -v jq
 if [ "$tier" != dist ]; then
+  debian oathtool command -v oathtool
   debian openssl command -v openssl
   debian mosquitto-clients command -v mosquitto_sub
   [ -n "${CHROMIUM:-}" ] || debian chromium-headless-shell command -v chromium-headless-shell

@@ -328,6 +328,7 @@ test('a reader has no button that changes anything but their password', async (w
     [`/profiles/${other.deviceProfileId}`, 'Not found'],
     ['/profiles', site.profileName],
     [`/profiles/${site.deviceProfileId}`, 'Used by'],
+    ['/audit', 'The audit log is for'],
     ['/users', 'for administrators of the server'],
     ['/api-keys', 'for administrators of a tenant'],
     ['/mqtt/clients', 'for administrators of the server'],
@@ -338,6 +339,7 @@ test('a reader has no button that changes anything but their password', async (w
 
   const password = 'correct horse battery';
   await follow(page, user.email, 'banner');
+  await field(page, 'Old password').fill(user.password);
   await field(page, 'New password').fill(password);
   await field(page, 'New password, again').fill('correct house');
   await main.getByText('The two passwords differ.').waitFor();

@@ -1,4 +1,5 @@
 // Each kind of problem is caused for real, and must then appear on an open overview, with a button.
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -20,11 +21,13 @@ import {
   until,
   type World,
 } from './support/index.ts';
+import { reservePorts } from './support/node.ts';
 import { uplink } from './support/uplink.ts';
 import { startWebhook } from './support/webhook.ts';
 
 const WITHIN_MS = 60_000;
 const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
+  audit_behind: /The audit log is behind/,
   backup_failed: /The backup on .* has failed/,
   battery_low: /The battery of .* is low/,
   certificate: /The certificate of .* is near its end/,
@@ -48,6 +51,7 @@ const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
   member_down: /Node .* is unreachable/,
   no_majority: /Node .* has no majority/,
   overloaded: /Node .* is overloaded and drops frames/,
+  quota_reached: /Tenant .* has used up a quota/,
   split_brain: /Node .* has found a second cluster/,
   uplinks_refused: /The uplinks of .* are refused/,
   value_out_of_range: /A value of .* is out of range/,
@@ -101,6 +105,20 @@ test('the problems of gateways appear', async (world) => {
     appears(page, 'downlinks_failing'),
   ]);
   await assertAccessible(page);
+});
+
+test('a quota that is used up and an audit target that refuses appear', async (world) => {
+  const { node, site, device, page } = await serve(world);
+  const { first: port } = await reservePorts();
+  await node.run('audit', 'target', `http://127.0.0.1:${port + 1}/`);
+  await node.run('tenant', 'update', site.tenantId, '--downlinks-per-hour', '1');
+  const queueItem = { fPort: 1, data: 'AQ==' };
+  const enqueue = () => node.call('POST', `/api/devices/${device.devEui}/queue`, { queueItem });
+  // The quota begins anew at each full hour, which may come while the alert is delayed.
+  const again = setInterval(() => enqueue().catch(() => undefined), 1_000);
+  await Promise.all([appears(page, 'audit_behind'), appears(page, 'quota_reached')]).finally(() =>
+    clearInterval(again),
+  );
 });
 
 test('a gateway that is out of air time appears', async (world) => {

@@ -16,6 +16,7 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
   value_out_of_range: link(['applications']),
   integration_behind: link(['integrations']),
   integration_set_aside: link(['integrations']),
+  quota_reached: link(['tenants']),
   codec_failing: link(['codecs']),
   uplinks_refused: link(['frames'], { problems: true }),
   joins_refused: link(['frames'], { tab: 'past', kind: 'join', outcome: 'refused' }),
@@ -32,6 +33,8 @@ const REMEDIES: Partial<Record<Alert['kind'], string>> = {
   backup_failed: 'See the backups',
   split_brain: 'See what to do',
   data_dropped: 'Run the doctor',
+  audit_behind: 'See the audit log',
+  quota_reached: 'See the tenants',
   history_copies: 'See the copies',
 };
 const SUBJECTS: Record<Alert['subject'], string> = {
@@ -65,6 +68,7 @@ export function placeOf({ kind, subject, subjectId, name }: Alert): string | und
     case 'cluster':
       if (kind === 'gateway_unknown') return link(['gateways']);
       if (!isAdmin.value) return undefined;
+      if (kind === 'audit_behind') return link(['audit']);
       return link(kind === 'data_dropped' ? ['cluster', 'doctor'] : ['db', 'cluster']);
   }
 }

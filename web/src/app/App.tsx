@@ -1,6 +1,10 @@
 // The root: the login form, or the view that the address names inside the shell.
+
 import { Bug, Compass, Lock } from 'lucide-preact';
 import { useErrorBoundary } from 'preact/hooks';
+import { InvitationPage, PasswordLinkPage } from '../access/Links.tsx';
+import { routes as access } from '../access/routes.tsx';
+import { Enrolment, RecoveryCodes } from '../access/SecondFactor.tsx';
 import { routes as alerts } from '../alerts/routes.tsx';
 import { needsLogin } from '../api/connection.ts';
 import { routes as cluster } from '../cluster/routes.tsx';
@@ -34,6 +38,7 @@ const ROUTES = [
   multicast,
   fuota,
   cluster,
+  access,
   manage,
   codecs,
   integrations,
@@ -70,15 +75,25 @@ function View({ path }: { path: string }) {
 }
 
 export function App() {
-  const user = profile.value?.user;
-  if (!user) return needsLogin.value ? <LoginPage /> : <Waiting />;
+  const { user, needsSecondFactor, isFromProvider = false } = profile.value ?? {};
   const { path } = address.value;
+  const invitation = match('/invitation/:token', path)?.get('token');
+  const password = match('/password/:token', path)?.get('token');
+  if (password) return <PasswordLinkPage token={password} />;
+  if (!user && !needsLogin.value) return <Waiting />;
+  if (invitation && !needsSecondFactor) return <InvitationPage token={invitation} />;
+  if (!user) return <LoginPage />;
   return (
     <>
-      <Shell>
-        <View key={path} path={path} />
-      </Shell>
-      {needsLogin.value && <LoginDialog email={user.email} />}
+      {needsSecondFactor ? (
+        <Enrolment />
+      ) : (
+        <Shell>
+          <View key={path} path={path} />
+        </Shell>
+      )}
+      {needsLogin.value && <LoginDialog email={user.email} isFromProvider={isFromProvider} />}
+      <RecoveryCodes />
       <Toasts />
     </>
   );

@@ -6,6 +6,7 @@ import {
   Boxes,
   Braces,
   Building,
+  ClipboardList,
   Cpu,
   Gauge,
   HardDriveDownload,
@@ -64,6 +65,7 @@ function sections(): [string, Entry[]][] {
     ['/tenants', 'Tenants', Building],
     ['/users', 'Users', Users, isAdmin.value],
     ['/api-keys', 'API keys', KeyRound, may('tenant')],
+    ['/audit', 'Audit log', ClipboardList, may('tenant')],
   ];
   return [
     ['Network', network],

@@ -39,6 +39,9 @@ const SECTIONS: [view: string, section: string, tab?: string][] = [
   ['/mqtt/routes', 'guides/broker.md#check-routes-between-nodes'],
   ['/mqtt*', 'guides/broker.md#find-slow-clients-and-dropped-messages'],
   ['/tenants*', 'guides/access.md#add-a-tenant'],
+  ['/users/sign-on', 'guides/sign-on.md'],
+  ['/account', 'guides/sign-on.md#add-a-second-factor'],
+  ['/audit', 'operate/audit.md'],
   ['/users*', 'guides/access.md#add-a-user'],
   ['/api-keys', 'guides/access.md#create-an-api-key'],
 ];

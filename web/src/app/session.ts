@@ -45,8 +45,23 @@ export function may(right: Right, tenant = tenantId.value): boolean {
   );
 }
 
+const writable = () => profile.value?.applications.filter((one) => !one.isReadOnly) ?? [];
+
+/** Whether the user may change an application, with its devices, groups and integrations. */
+export function mayChangeApplication(id: string, tenant: string): boolean {
+  return may('devices', tenant) || writable().some((one) => one.applicationId === id);
+}
+
+/** Whether there is an application whose devices the user may change. */
+export const mayChangeDevices = () => may('devices') || writable().length > 0;
+
 async function readSession(): Promise<void> {
   const read = await call(api.GET('/api/internal/profile'));
+  // Such a user may read nothing else.
+  if (read.needsSecondFactor) {
+    profile.value = read;
+    return;
+  }
   const [list] = await Promise.all([
     call(api.GET('/api/tenants', { params: { query: { limit: TENANTS_MAX } } })),
     loadRegions(),
@@ -73,8 +88,8 @@ export async function loadSession(): Promise<void> {
   });
 }
 
-export async function logIn(email: string, password: string): Promise<void> {
-  await call(api.POST('/api/v1/session', { body: { email, password } }));
+export async function logIn(email: string, password: string, code = ''): Promise<void> {
+  await call(api.POST('/api/v1/session', { body: { email, password, code } }));
   needsLogin.value = false;
 }
 

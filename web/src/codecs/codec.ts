@@ -1,6 +1,6 @@
 // The codec of a device profile: its kinds, its template, and who may change it.
 import type { Schema } from '../api/client.ts';
-import { isAdmin, may } from '../app/session.ts';
+import { isAdmin, may, profile } from '../app/session.ts';
 
 export type Profile = Schema<'DeviceProfile'>;
 export type Codec = Pick<Profile, 'payloadCodecRuntime' | 'payloadCodecScript'>;
@@ -39,6 +39,7 @@ export function codecOf({ payloadCodecRuntime, payloadCodecScript }: Profile): C
   return { payloadCodecRuntime, payloadCodecScript };
 }
 
-export function mayChange({ tenantId }: Profile): boolean {
+export function mayChange({ id, tenantId }: Profile): boolean {
+  if (profile.value?.deviceProfiles.some((one) => one.deviceProfileId === id)) return true;
   return tenantId ? may('devices', tenantId) : isAdmin.value;
 }

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { api } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link, queryParam } from '../app/router.ts';
-import { may } from '../app/session.ts';
+import { mayChangeApplication, mayChangeDevices } from '../app/session.ts';
 import { count, number } from '../text/format.ts';
 import {
   Ago,
@@ -58,7 +58,7 @@ function columnsOf(devices: readonly Device[]): Column<Device>[] {
 }
 
 function AddButtons() {
-  if (!may('devices')) return null;
+  if (!mayChangeDevices()) return null;
   return (
     <>
       <Button icon={Upload} href={link(['devices', 'import'])}>
@@ -84,8 +84,8 @@ function NoDevices() {
     );
   }
   return (
-    <Empty icon={Cpu} title="No devices yet" action={may('devices') && <AddButtons />}>
-      {may('devices')
+    <Empty icon={Cpu} title="No devices yet" action={mayChangeDevices() && <AddButtons />}>
+      {mayChangeDevices()
         ? 'Add one with the text on its label, or import a file with many.'
         : 'A device administrator can add them.'}
     </Empty>
@@ -195,7 +195,11 @@ export function DeviceList() {
                 rows={rows}
                 rowKey={(row) => row.devEui}
                 empty={<NoDevices />}
-                selection={rows.some((row) => may('devices', row.tenantId)) ? selection : undefined}
+                selection={
+                  rows.some((row) => mayChangeApplication(row.applicationId, row.tenantId))
+                    ? selection
+                    : undefined
+                }
               />
               <Pager total={total} />
             </>

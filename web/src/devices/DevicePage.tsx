@@ -1,9 +1,12 @@
 // One device: its head with the actions, and the tab that the address names.
+
 import { Pencil, Trash2 } from 'lucide-preact';
 import { useCallback, useEffect, useState } from 'preact/hooks';
+import { Changes } from '../access/Records.tsx';
 import { api, call } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { go, link } from '../app/router.ts';
+import { may } from '../app/session.ts';
 import { FramesTab } from '../frames/FrameList.tsx';
 import { Graphs } from '../history/Graphs.tsx';
 import { devicePanels } from '../history/panels.ts';
@@ -44,6 +47,7 @@ const TABS = [
   ['downlinks', 'Downlinks'],
   ['session', 'MAC state'],
   ['keys', 'Keys'],
+  ['changes', 'Changes'],
 ] as const;
 
 function DeleteDialog({ device, onClose }: { device: Device; onClose: () => void }) {
@@ -99,7 +103,9 @@ function Found({ details, isStale, onEvent }: Props) {
   useEffect(() => onEvent(events.newest), [events.newest, onEvent]);
   const [dialog, setDialog] = useState<'edit' | 'delete'>();
   const close = () => setDialog(undefined);
-  const offered = TABS.filter(([name]) => name !== 'keys' || canChange);
+  const offered = TABS.filter(([name]) => name !== 'keys' || canChange).filter(
+    ([name]) => name !== 'changes' || may('tenant', device.tenantId),
+  );
   const { tab, tabs } = tabsOf(offered, (name) => link(['devices', device.devEui], { tab: name }));
   const actions = (
     <>
@@ -141,6 +147,7 @@ function Found({ details, isStale, onEvent }: Props) {
             {tab === 'events' && <EventList events={events} known={device.values} />}
             {tab === 'downlinks' && <Downlinks details={details} events={events} />}
             {tab === 'session' && <Session details={details} />}
+            {tab === 'changes' && <Changes object={device.devEui} tenantId={device.tenantId} />}
             {tab === 'keys' && <Keys details={details} />}
           </>
         )}

@@ -1,6 +1,6 @@
 // The button that registers an unknown gateway, or asks for the key of an unknown device.
 import { link } from '../app/router.ts';
-import { may } from '../app/session.ts';
+import { may, mayChangeDevices } from '../app/session.ts';
 import { RegisterGateway } from '../gateways/UnknownGateways.tsx';
 import { Button } from '../ui/index.ts';
 import type { Frame } from './useFrames.ts';
@@ -10,7 +10,7 @@ export function registerButton({ reason, gatewayId, devEui, fields }: Frame) {
   if (reason === 'unknown_gateway' && gatewayId && may('gateways')) {
     return <RegisterGateway gatewayId={gatewayId} />;
   }
-  if (reason !== 'unknown_dev_eui' || !devEui || !may('devices')) return undefined;
+  if (reason !== 'unknown_dev_eui' || !devEui || !mayChangeDevices()) return undefined;
   const href = link(['devices', 'new'], { devEui, joinEui: fields?.joinEui ?? undefined });
   return (
     <Button isSmall href={href} label={`Register device ${devEui}`}>

@@ -3,7 +3,7 @@ import { HardDriveDownload, Plus } from 'lucide-preact';
 import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
-import { may, tenantId } from '../app/session.ts';
+import { mayChangeDevices, tenantId } from '../app/session.ts';
 import { ListCard, listQuery, NameLink, useDialog } from '../manage/parts.tsx';
 import { tern } from '../text/command.ts';
 import { share } from '../text/format.ts';
@@ -40,7 +40,7 @@ export function UpdateList() {
       title="Firmware updates"
       subtitle="One file for many devices, over the air (FUOTA)."
       actions={
-        may('devices') && (
+        mayChangeDevices() && (
           <Button kind="primary" icon={Plus} onClick={add}>
             Add update
           </Button>

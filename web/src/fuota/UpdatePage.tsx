@@ -1,10 +1,12 @@
 // One firmware update: before its start the estimate, and after it the progress.
+
 import { Pencil, Play, Trash2 } from 'lucide-preact';
+import { Changes } from '../access/Records.tsx';
 import { api, call } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
-import { go, link } from '../app/router.ts';
+import { go, link, queryParam } from '../app/router.ts';
 import { NameLink, type Open, useDialog } from '../manage/parts.tsx';
-import { useProfile } from '../manage/queries.ts';
+import { useApplication, useProfile } from '../manage/queries.ts';
 import { ApplicationLink } from '../multicast/parts.tsx';
 import { tern } from '../text/command.ts';
 import { count } from '../text/format.ts';
@@ -171,6 +173,7 @@ export function UpdatePage({ id }: { id: string }) {
     { everyMs: EVERY_MS },
   );
   const { data } = query;
+  const owner = useApplication(data?.deployment.applicationId ?? '').data?.application.tenantId;
   return (
     <Page
       title={data?.deployment.name ?? 'Firmware update'}
@@ -179,6 +182,7 @@ export function UpdatePage({ id }: { id: string }) {
       actions={data?.canChange && <Actions details={data} open={open} />}
     >
       <Loaded query={query}>{(details) => <Parts details={details} />}</Loaded>
+      {data && !queryParam('tab') && <Changes object={data.deployment.id} tenantId={owner} />}
       {dialog}
     </Page>
   );

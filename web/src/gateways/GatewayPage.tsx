@@ -1,6 +1,8 @@
 // One gateway: its state and what to do about it, its place, its statistics, graphs and frames.
+
 import { MapPin, Pencil, Settings2, Trash2 } from 'lucide-preact';
 import { useState } from 'preact/hooks';
+import { Changes } from '../access/Records.tsx';
 import { api, call, type Schema } from '../api/client.ts';
 import type { QueryState } from '../api/useQuery.ts';
 import { go, link } from '../app/router.ts';
@@ -296,6 +298,7 @@ function Body({ details }: { details: Details }) {
     <>
       <Tabs tabs={tabs} />
       {tab === '' && <Overview details={details} />}
+      {tab === '' && <Changes object={gatewayId} tenantId={details.gateway.tenantId} />}
       {tab === 'connect' && <Connect gateway={details.gateway} />}
       {tab === 'graphs' && <Graphs source={gatewaySource(gatewayId)} panels={gatewayPanels} />}
       {tab === 'frames' && <FramesTab gatewayId={gatewayId} />}

@@ -47,8 +47,8 @@ export function UnknownGateways({ gateways }: { gateways: readonly Unknown[] }) 
       title: <Hex value={one.gatewayId} />,
       note: (
         <>
-          {count(one.datagrams, 'datagram')} from {one.address}, the last{' '}
-          <Ago time={one.lastSeenAt} />
+          {count(one.datagrams, 'datagram')}
+          {one.address && ` from ${one.address}`}, the last <Ago time={one.lastSeenAt} />
         </>
       ),
       action: <RegisterGateway gatewayId={one.gatewayId} />,

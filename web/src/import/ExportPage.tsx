@@ -3,7 +3,7 @@ import { Upload } from 'lucide-preact';
 import { ApiError, api, callRaw, saveFile } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link, queryParam } from '../app/router.ts';
-import { may, tenantId, tenants } from '../app/session.ts';
+import { may, mayChangeApplication, mayChangeDevices, tenantId, tenants } from '../app/session.ts';
 import { tern } from '../text/command.ts';
 import { size } from '../text/format.ts';
 import {
@@ -61,7 +61,7 @@ function ExportForm() {
     ['', 'All applications'] as const,
     ...applications.map((one) => [one.id, one.name] as const),
   ];
-  const maySeeKeys = may('devices', chosen?.tenantId);
+  const maySeeKeys = chosen ? mayChangeApplication(chosen.id, chosen.tenantId) : may('devices');
   const [keys, sessions] = [maySeeKeys && values.keys, maySeeKeys && values.sessions];
   const application = chosen?.name ?? values.applicationId;
   const tenant = tenants.value.find((one) => one.id === tenantId.value)?.name;
@@ -97,7 +97,7 @@ function ExportForm() {
 }
 
 export function ExportPage() {
-  const actions = may('devices') && (
+  const actions = mayChangeDevices() && (
     <Button icon={Upload} href={link(['devices', 'import'])}>
       Import a file
     </Button>

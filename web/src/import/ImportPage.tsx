@@ -2,7 +2,7 @@
 import { Download, FileUp, Lock } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { link } from '../app/router.ts';
-import { may } from '../app/session.ts';
+import { mayChangeDevices } from '../app/session.ts';
 import { mention } from '../text/command.ts';
 import { size } from '../text/format.ts';
 import { Button, Card, Code, Empty, Name, Notice, Page } from '../ui/index.ts';
@@ -45,7 +45,7 @@ export function ImportPage() {
     title: 'Import devices',
     parent: ['Devices', link(['devices'])] as [string, string],
   };
-  if (!may('devices')) {
+  if (!mayChangeDevices()) {
     return (
       <Page {...page}>
         <Empty icon={Lock} title="Only a device administrator may import devices" />

@@ -1,8 +1,9 @@
 // One integration: how far it has come, what it has not delivered, and why.
+import { Changes } from '../access/Records.tsx';
 import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
-import { may } from '../app/session.ts';
+import { mayChangeApplication } from '../app/session.ts';
 import { NameLink, useDialog } from '../manage/parts.tsx';
 import { useApplication } from '../manage/queries.ts';
 import { count, number, sentence } from '../text/format.ts';
@@ -101,7 +102,7 @@ export function IntegrationPage({ id }: { id: string }) {
   );
   const { data } = query;
   const application = useApplication(data?.integration.applicationId ?? '').data?.application;
-  const mayChange = application && may('devices', application.tenantId);
+  const mayChange = application && mayChangeApplication(application.id, application.tenantId);
   return (
     <Page
       title={data?.integration.name ?? 'Integration'}
@@ -115,6 +116,7 @@ export function IntegrationPage({ id }: { id: string }) {
             <Progress details={details} />
             <SetAside details={details} open={mayChange ? open : undefined} />
             <Settings details={details} application={application?.name ?? ''} />
+            <Changes object={details.integration.id} tenantId={application?.tenantId} />
             <Skipped {...details} />
           </>
         )}

@@ -3,7 +3,7 @@ import { Plus, Webhook } from 'lucide-preact';
 import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link, queryParam } from '../app/router.ts';
-import { may, tenantId } from '../app/session.ts';
+import { mayChangeApplication, mayChangeDevices, tenantId } from '../app/session.ts';
 import { ListCard, NameLink, type Open, useDialog } from '../manage/parts.tsx';
 import { tern } from '../text/command.ts';
 import { number } from '../text/format.ts';
@@ -114,7 +114,7 @@ export function IntegrationList() {
       title="Integrations"
       subtitle="An integration sends an application’s events to another system."
       actions={
-        may('devices') && (
+        mayChangeDevices() && (
           <Button kind="primary" icon={Plus} onClick={add}>
             Add integration
           </Button>
@@ -144,7 +144,7 @@ export function Integrations(props: { application: Schema<'Application'>; open: 
       title="Integrations"
       isFlush
       actions={
-        may('devices', application.tenantId) && (
+        mayChangeApplication(application.id, application.tenantId) && (
           <Button isSmall icon={Plus} onClick={add}>
             Add integration
           </Button>

@@ -1,58 +1,44 @@
-// The user's own account: what they may do, and a new password.
-import { api, call, type Schema } from '../api/client.ts';
-import { root } from '../api/connection.ts';
+// The user's own account: what they may do, their password, second factor and logins.
+import { Logins } from '../access/Logins.tsx';
+import { NewPasswordForm } from '../access/NewPassword.tsx';
+import { SecondFactorCard } from '../access/SecondFactor.tsx';
+import { api, call } from '../api/client.ts';
 import { link } from '../app/router.ts';
 import { logIn, profile } from '../app/session.ts';
-import { curl } from '../text/command.ts';
-import { Card, Form, Name, Page, TextField, toast, useValues } from '../ui/index.ts';
-import { PASSWORD_PLACEHOLDER } from './commands.ts';
-import { NameLink, tenantName } from './parts.tsx';
+import { tern } from '../text/command.ts';
+import { Card, Name, Page, TextField, toast, useValues } from '../ui/index.ts';
+import { NameLink, tenantName, useDialog } from './parts.tsx';
 import { roleName } from './Roles.tsx';
 
-const BLANK = { password: '', again: '' };
-
-function PasswordForm({ user }: { user: Schema<'User'> }) {
-  const { values, set, bind } = useValues(BLANK);
-  const { password, again } = values;
-  const differs = 'the two passwords differ';
-  const change = async () => {
-    if (password !== again) throw new Error(differs);
-    const params = { path: { id: user.id } };
-    await call(api.POST('/api/users/{id}/password', { params, body: { password } }));
-    toast('Your password is changed.');
-    set(BLANK);
+function PasswordForm({ email }: { email: string }) {
+  const { values, set, bind } = useValues({ oldPassword: '' });
+  const change = async (password: string) => {
+    await call(api.POST('/api/v1/password', { body: { ...values, password } }));
+    toast('Your password is changed, and your other logins have ended.');
+    set({ oldPassword: '' });
     // The change has ended this login, too. If the new one fails, the page asks for the password.
-    await logIn(user.email, password).catch(() => undefined);
+    await logIn(email, password).catch(() => undefined);
   };
-  const shared = { type: 'password', autoComplete: 'new-password', isRequired: true } as const;
-  const example = { password: PASSWORD_PLACEHOLDER };
   return (
-    <Form
+    <NewPasswordForm
       submit="Change password"
-      command={curl(root, 'POST', '/api/users/{id}/password', {
-        path: { id: user.id },
-        body: example,
-      })}
+      email={email}
+      command={tern('password', [])}
       onSubmit={change}
     >
-      <input type="text" autocomplete="username" value={user.email} readOnly hidden />
       <TextField
-        label="New password"
-        hint="8 to 128 characters. All your other logins end."
-        {...shared}
-        {...bind('password')}
+        label="Old password"
+        type="password"
+        autoComplete="current-password"
+        isRequired
+        {...bind('oldPassword')}
       />
-      <TextField
-        label="New password, again"
-        error={password.startsWith(again) ? undefined : differs}
-        {...shared}
-        {...bind('again')}
-      />
-    </Form>
+    </NewPasswordForm>
   );
 }
 
 export function Account() {
+  const [dialog, open] = useDialog();
   if (!profile.value) return null;
   const { user, tenants } = profile.value;
   return (
@@ -66,14 +52,21 @@ export function Account() {
           {tenants.map((role) => (
             <li key={role.tenantId} class="row spread">
               <NameLink name={tenantName(role.tenantId)} href={link(['tenants', role.tenantId])} />
-              {roleName(role)}
+              {role.isLimited ? 'Only some applications' : roleName(role)}
             </li>
           ))}
         </ul>
       </Card>
-      <Card title="Password">
-        <PasswordForm user={user} />
-      </Card>
+      {!profile.value.isFromProvider && (
+        <>
+          <Card title="Password">
+            <PasswordForm email={user.email} />
+          </Card>
+          <SecondFactorCard own={profile.value} open={open} />
+        </>
+      )}
+      <Logins user={user} open={open} />
+      {dialog}
     </Page>
   );
 }

@@ -1,13 +1,16 @@
 // The API keys of one tenant or of the whole server: list, add, delete.
+
 import { KeyRound, Lock, Plus, Trash2 } from 'lucide-preact';
 import { useState } from 'preact/hooks';
+import { GrantsField, grantOptions, grantsOf, reachText } from '../access/Grants.tsx';
 import { api, call, type Schema, toApiError } from '../api/client.ts';
-import { root } from '../api/connection.ts';
+import { root, serverNow } from '../api/connection.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { queryParam, setQuery } from '../app/router.ts';
 import { isAdmin, may, tenantId, tenants } from '../app/session.ts';
 import { curl, tern } from '../text/command.ts';
 import {
+  Ago,
   Badge,
   Button,
   CheckField,
@@ -32,6 +35,14 @@ import { Example, ListCard, type Open, ShownOnce, tenantName, useDialog } from '
 
 /** A scope is a tenant's id, or this word for the keys that administer the server. */
 const SERVER = 'server';
+const DAY_MS = 86_400_000;
+const LIFETIMES: Options = [
+  ['', 'Never'],
+  ['7', 'In 7 days'],
+  ['30', 'In 30 days'],
+  ['90', 'In 90 days'],
+  ['365', 'In a year'],
+];
 
 function scopes(): Options {
   const own = tenants.value.filter((tenant) => may('tenant', tenant.id));
@@ -44,10 +55,16 @@ const optionsOf = (scope: string) =>
   scope === SERVER ? { admin: true } : { tenant: tenantName(scope) };
 
 function AddKey({ scope, onClose }: { scope: string; onClose: () => void }) {
-  const { values, bind } = useValues({ name: '', scope, isReadOnly: false });
+  const { values, set, bind } = useValues({
+    name: '',
+    scope,
+    isReadOnly: false,
+    days: '',
+    grants: grantsOf(),
+  });
   const [token, setToken] = useState('');
   const [isInDoubt, setInDoubt] = useState(false);
-  const { name, isReadOnly } = values;
+  const { name, isReadOnly, days, grants } = values;
   if (token) {
     const example = curl(root, 'GET', '/api/v1/summary');
     return (
@@ -62,7 +79,8 @@ function AddKey({ scope, onClose }: { scope: string; onClose: () => void }) {
     );
   }
   const add = async () => {
-    const apiKey = { name, isReadOnly, ...fieldsOf(values.scope) };
+    const expiresAt = days ? new Date(serverNow() + Number(days) * DAY_MS).toISOString() : null;
+    const apiKey = { name, isReadOnly, expiresAt, ...grants, ...fieldsOf(values.scope) };
     const made = await call(api.POST('/api/internal/api-keys', { body: { apiKey } })).catch(
       (error) => {
         if (toApiError(error).isInDoubt) setInDoubt(true);
@@ -72,14 +90,26 @@ function AddKey({ scope, onClose }: { scope: string; onClose: () => void }) {
     setToken(made.token);
     setQuery({ of: values.scope });
   };
-  const options = { ...optionsOf(values.scope), 'read-only': isReadOnly };
+  const options = {
+    ...optionsOf(values.scope),
+    ...grantOptions(grants),
+    'read-only': isReadOnly,
+    'expires-in': days && `${days}d`,
+  };
   const command = tern('api-key add', [name || 'NAME'], options);
   return (
     <Dialog title="Add an API key" onClose={onClose}>
       <Form submit="Add key" command={command} onSubmit={add} onCancel={onClose}>
         <TextField label="Name" hint="Which program uses it." isRequired {...bind('name')} />
-        <SelectField label="Valid for" options={scopes()} {...bind('scope')} />
+        <SelectField
+          label="Valid for"
+          options={scopes()}
+          value={values.scope}
+          onChange={(chosen) => set({ scope: chosen, grants: grantsOf() })}
+        />
+        <SelectField label="Expires" options={LIFETIMES} {...bind('days')} />
         <CheckField label="Read only" hint="It can change nothing." {...bind('isReadOnly')} />
+        {values.scope !== SERVER && <GrantsField tenantId={values.scope} {...bind('grants')} />}
       </Form>
     </Dialog>
   );
@@ -105,8 +135,26 @@ function columns(open: Open): Column<Schema<'ApiKey'>>[] {
     { title: 'Name', cell: (row) => <Name value={row.name} /> },
     {
       title: 'Rights',
-      cell: (row) =>
-        row.isReadOnly ? <Badge>Read only</Badge> : <Badge tone="info">Read and write</Badge>,
+      cell: (row) => (
+        <span class="row tight">
+          {row.isReadOnly ? <Badge>Read only</Badge> : <Badge tone="info">Read and write</Badge>}
+          {reachText(row)}
+        </span>
+      ),
+    },
+    { title: 'Made by', cell: (row) => <Name value={row.createdBy} />, isMinor: true },
+    {
+      title: 'Last used',
+      cell: (row) => <Ago time={row.lastUsedAt} never={row.createdAt ? 'never' : 'not known'} />,
+    },
+    {
+      title: 'Expires',
+      cell: ({ expiresAt }) =>
+        expiresAt && Date.parse(expiresAt) <= serverNow() ? (
+          <Badge tone="bad">Expired</Badge>
+        ) : (
+          <Ago time={expiresAt} />
+        ),
     },
     { title: 'ID', cell: (row) => <Hex value={row.id} />, isMinor: true },
     {

@@ -1,9 +1,11 @@
 // The list of applications, and one application with the way to its devices and its data.
+
 import { Activity, Boxes, Cpu, Pencil, Plus, Trash2 } from 'lucide-preact';
+import { Changes } from '../access/Records.tsx';
 import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
-import { may, tenantId, tenants } from '../app/session.ts';
+import { may, mayChangeApplication, tenantId, tenants } from '../app/session.ts';
 import { Integrations } from '../integrations/Integrations.tsx';
 import { AddAccount } from '../mqtt/AccountForms.tsx';
 import { ClientExamples } from '../mqtt/ClientExamples.tsx';
@@ -159,7 +161,7 @@ function Data({ application, open }: { application: Schema<'Application'>; open:
 
 function Actions({ details, open }: { details: Details; open: Open }) {
   const { id, name, tenantId: owner } = details.application;
-  if (!may('devices', owner)) return null;
+  if (!mayChangeApplication(id, owner)) return null;
   const edit = () => open((close) => <EditApplication details={details} onClose={close} />);
   const remove = () =>
     open((close) => <DeleteDialog kind="application" id={id} name={name} onClose={close} />);
@@ -197,6 +199,7 @@ export function ApplicationPage({ id }: { id: string }) {
             <About details={details} />
             <Data application={details.application} open={open} />
             <Integrations application={details.application} open={open} />
+            <Changes object={details.application.id} tenantId={details.application.tenantId} />
             <Command text={tern('application get', [details.application.id])} />
           </>
         )}

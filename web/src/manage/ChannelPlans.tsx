@@ -1,5 +1,7 @@
 // The list of channel plans, and the page of one.
+
 import { Copy, Pencil, Trash2, Waves } from 'lucide-preact';
+import { Changes } from '../access/Records.tsx';
 import { api, call } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { go, link } from '../app/router.ts';
@@ -144,6 +146,7 @@ export function ChannelPlanPage({ id }: { id: string }) {
         {({ channelPlan }) => (
           <>
             <Settings plan={channelPlan} />
+            <Changes object={channelPlan.name} />
             <Command text={tern('channel-plan get', [channelPlan.name])} />
           </>
         )}

@@ -1,9 +1,10 @@
 // The dialogs that add and edit a device profile: the few fields that matter, and the rest folded.
+import { useState } from 'preact/hooks';
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { findRegion, regionOptions, usualDr } from '../app/regions.ts';
 import { go, link } from '../app/router.ts';
-import { isAdmin, tenantId, tenants } from '../app/session.ts';
+import { isAdmin } from '../app/session.ts';
 import { curl } from '../text/command.ts';
 import {
   CheckField,
@@ -228,15 +229,30 @@ function ProfileFields({ form, base }: Props) {
 }
 
 function OwnerField({ bind }: Pick<Props['form'], 'bind'>) {
-  if (!isAdmin.value) return <TenantField right="devices" {...bind('tenantId')} />;
-  const own = tenants.value.map(({ id, name }) => [id, name] as const);
-  const options = [['', 'Shared by all tenants'] as const, ...own];
-  return <SelectField label="Tenant" options={options} {...bind('tenantId')} />;
+  const [isShared, setShared] = useState(false);
+  const owner = bind('tenantId');
+  const share = (value: boolean) => {
+    setShared(value);
+    owner.onChange('');
+  };
+  return (
+    <>
+      {!isShared && <TenantField right="devices" {...owner} />}
+      {isAdmin.value && (
+        <CheckField
+          label="Shared by all tenants"
+          hint="They can all use it, and read its codec."
+          value={isShared}
+          onChange={share}
+        />
+      )}
+    </>
+  );
 }
 
 export function AddProfile({ region, onClose }: { region: Draft['region']; onClose: () => void }) {
   const base: Draft = { ...BLANK, region };
-  const form = useValues({ ...base, tenantId: isAdmin.value ? (tenantId.value ?? '') : '' });
+  const form = useValues({ ...base, tenantId: '' });
   const { values } = form;
   const body = bodyOf(values);
   // The command always names the region, because a server may have no default one.

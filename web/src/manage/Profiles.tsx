@@ -1,5 +1,7 @@
 // The list of device profiles, and one profile.
+
 import { Pencil, Plus, SlidersHorizontal, Trash2 } from 'lucide-preact';
+import { Changes } from '../access/Records.tsx';
 import { api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { findRegion } from '../app/regions.ts';
@@ -261,6 +263,7 @@ export function ProfilePage({ id }: { id: string }) {
             <CodecEditor details={details} />
             <Measurements profile={details.deviceProfile} open={open} />
             <SavedDownlinks profile={details.deviceProfile} open={open} />
+            <Changes object={details.deviceProfile.id} tenantId={details.deviceProfile.tenantId} />
             <Command text={tern('profile get', [details.deviceProfile.id])} />
           </>
         )}

@@ -1,6 +1,8 @@
 // A user's role in a tenant: its names, and the dialogs that give, change and end it.
+
 import { Pencil, UserMinus } from 'lucide-preact';
 import { useState } from 'preact/hooks';
+import { type Grants, GrantsField, grantOptions, grantsOf, reachText } from '../access/Grants.tsx';
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { isAdmin, profile } from '../app/session.ts';
@@ -20,11 +22,11 @@ import {
 } from '../ui/index.ts';
 import { type Open, tenantName } from './parts.tsx';
 
-type Member = Schema<'TenantUser'>;
+type Member = Schema<'TenantUser'> & { isFromProvider?: boolean };
 type Rights = Pick<Member, 'isAdmin' | 'isDeviceAdmin' | 'isGatewayAdmin'>;
 
 const ROLES = {
-  reader: ['Reader', 'Can look, and change nothing.'],
+  reader: ['Reader', 'Can look. Changes only the applications that are given below.'],
   devices: ['Device administrator', 'Changes devices, applications and device profiles.'],
   gateways: ['Gateway administrator', 'Changes gateways.'],
   both: ['Device and gateway administrator', 'Changes all but roles and API keys.'],
@@ -51,13 +53,33 @@ export function rightsOf(role: Role): Rights {
   };
 }
 
-export function addRoleCommand(tenantId: string, email: string, role: Role): string {
-  const rights = rightsOf(role);
-  return tern('tenant add-user', [tenantName(tenantId) || 'TENANT', email || 'USER'], {
-    admin: rights.isAdmin,
-    'device-admin': rights.isDeviceAdmin,
-    'gateway-admin': rights.isGatewayAdmin,
-  });
+/** A role, and what it is limited to. */
+export type Access = Rights & Grants;
+
+export const accessOf = (role: Role, grants = grantsOf()): Access => ({
+  ...rightsOf(role),
+  ...grants,
+});
+
+export function accessText(access: Rights & Parameters<typeof reachText>[0]): string {
+  const reach = reachText(access);
+  if (reach && roleOf(access) === 'reader') return `Member of ${reach}`;
+  return [roleName(access), reach].filter(Boolean).join(', ');
+}
+
+/** The options of `tern` that give the same access. */
+export function accessOptions(access: Access) {
+  return {
+    admin: access.isAdmin,
+    'device-admin': access.isDeviceAdmin,
+    'gateway-admin': access.isGatewayAdmin,
+    ...grantOptions(access),
+  };
+}
+
+export function addRoleCommand(tenantId: string, email: string, access: Access): string {
+  const operands = [tenantName(tenantId) || 'TENANT', email || 'USER'] as const;
+  return tern('tenant add-user', [...operands], accessOptions(access));
 }
 
 export function RoleField(props: { value: Role; onChange: (role: Role) => void }) {
@@ -65,25 +87,49 @@ export function RoleField(props: { value: Role; onChange: (role: Role) => void }
   return <SelectField label="Role" options={options} hint={ROLES[props.value][1]} {...props} />;
 }
 
+/** Administrators of the tenant and of its devices cannot be limited to some applications. */
+export function AccessField(props: {
+  tenantId: string;
+  value: Access;
+  onChange: (access: Access) => void;
+}) {
+  const { tenantId, value, onChange } = props;
+  const role = roleOf(value);
+  const canBeLimited = (one: Role) => one === 'reader' || one === 'gateways';
+  const choose = (one: Role) => onChange(accessOf(one, grantsOf(canBeLimited(one) ? value : {})));
+  return (
+    <>
+      <RoleField value={role} onChange={choose} />
+      {tenantId && canBeLimited(role) && (
+        <GrantsField
+          tenantId={tenantId}
+          value={grantsOf(value)}
+          onChange={(grants) => onChange(accessOf(role, grants))}
+        />
+      )}
+    </>
+  );
+}
+
 /** Asks for whichever of the tenant and the user is not given. */
 export function AddRole(props: { tenantId?: string; email?: string; onClose: () => void }) {
   const { tenantId = '', email = '', onClose } = props;
-  const { values, bind } = useValues({ tenantId, email, role: 'reader' as Role });
-  const tenantUser = { email: values.email.trim(), ...rightsOf(values.role) };
+  const { values, bind } = useValues({ tenantId, email, access: accessOf('reader') });
+  const tenantUser = { email: values.email.trim(), ...values.access };
   const add = async () => {
     const params = { path: { id: values.tenantId } };
     await call(api.POST('/api/tenants/{id}/users', { params, body: { tenantUser } }));
     toast('The user has access now.');
     onClose();
   };
-  const command = addRoleCommand(values.tenantId, tenantUser.email, values.role);
-  const hint = 'Of a user who exists. An administrator of the server adds new ones under Users.';
+  const command = addRoleCommand(values.tenantId, tenantUser.email, values.access);
+  const hint = 'Of a user who exists. Somebody new needs an invitation.';
   return (
     <Dialog title={`Give access to ${email || tenantName(tenantId)}`} onClose={onClose}>
       <Form submit="Give access" command={command} onSubmit={add} onCancel={onClose}>
         {!tenantId && <TenantField right="tenant" {...bind('tenantId')} />}
         {!email && <TextField label="Login name" hint={hint} isRequired {...bind('email')} />}
-        <RoleField {...bind('role')} />
+        <AccessField tenantId={values.tenantId} {...bind('access')} />
       </Form>
     </Dialog>
   );
@@ -95,9 +141,9 @@ function OwnRoleWarning({ member }: { member: Member }) {
 }
 
 function ChangeRole({ member, onClose }: { member: Member; onClose: () => void }) {
-  const [role, setRole] = useState(roleOf(member));
+  const [access, setAccess] = useState(accessOf(roleOf(member), grantsOf(member)));
   const path = { id: member.tenantId, userId: member.userId };
-  const body = { tenantUser: rightsOf(role) };
+  const body = { tenantUser: access };
   const save = async () => {
     await call(api.PUT('/api/tenants/{id}/users/{userId}', { params: { path }, body }));
     toast('The role is saved.');
@@ -107,8 +153,13 @@ function ChangeRole({ member, onClose }: { member: Member; onClose: () => void }
   return (
     <Dialog title={`Role of ${member.email}`} onClose={onClose}>
       <Form submit="Save" command={command} onSubmit={save} onCancel={onClose}>
-        <RoleField value={role} onChange={setRole} />
-        {role !== 'admin' && <OwnRoleWarning member={member} />}
+        <AccessField tenantId={member.tenantId} value={access} onChange={setAccess} />
+        {member.isFromProvider && (
+          <Notice>
+            This role follows the groups at the identity provider. The next login sets it again.
+          </Notice>
+        )}
+        {!access.isAdmin && <OwnRoleWarning member={member} />}
       </Form>
     </Dialog>
   );

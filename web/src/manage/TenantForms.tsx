@@ -1,4 +1,5 @@
 // The dialogs that add and edit a tenant.
+import { QUOTA_LABELS } from '../access/Usage.tsx';
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { go, link } from '../app/router.ts';
@@ -29,7 +30,9 @@ const BLANK: Fields = {
   maxDeviceCount: 0,
   maxGatewayCount: 0,
   tags: {},
+  quotas: null,
 };
+const NO_QUOTAS = { callsPerMinute: 0, downlinksPerHour: 0, codecMsPerMinute: 0 };
 const LABELS = {
   canHaveGateways: 'May own gateways',
   privateGatewaysUp: 'Its gateways hear only its own devices',
@@ -41,6 +44,12 @@ const SPELLINGS = { description: option('description'), tags: tagOptions };
 
 function TenantFields({ bind }: Pick<ReturnType<typeof useValues<Fields>>, 'bind'>) {
   const limit = { min: 0, hint: '0 is no limit' };
+  const quotas = bind('quotas');
+  const quota = (name: keyof typeof NO_QUOTAS) => ({
+    label: QUOTA_LABELS[name],
+    value: quotas.value?.[name] ?? 0,
+    onChange: (value: number) => quotas.onChange({ ...NO_QUOTAS, ...quotas.value, [name]: value }),
+  });
   return (
     <>
       <TextField label="Name" isRequired {...bind('name')} />
@@ -51,6 +60,11 @@ function TenantFields({ bind }: Pick<ReturnType<typeof useValues<Fields>>, 'bind
           <NumberField label={LABELS.maxDeviceCount} {...limit} {...bind('maxDeviceCount')} />
           <NumberField label={LABELS.maxGatewayCount} {...limit} {...bind('maxGatewayCount')} />
         </div>
+        <div class="field-row">
+          <NumberField {...limit} {...quota('callsPerMinute')} />
+          <NumberField {...limit} {...quota('downlinksPerHour')} />
+        </div>
+        <NumberField {...limit} {...quota('codecMsPerMinute')} />
         <CheckField label={LABELS.privateGatewaysUp} {...bind('privateGatewaysUp')} />
         <CheckField label={LABELS.privateGatewaysDown} {...bind('privateGatewaysDown')} />
         <TagsField label="Tags" {...bind('tags')} />

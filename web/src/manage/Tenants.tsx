@@ -1,5 +1,9 @@
 // The list of tenants, and one tenant with its users.
-import { Building, Pencil, Plus, Trash2, UserPlus, Users } from 'lucide-preact';
+
+import { Building, MailPlus, Pencil, Plus, Trash2, UserPlus, Users } from 'lucide-preact';
+import { Invitations, Invite } from '../access/Invitations.tsx';
+import { Changes } from '../access/Records.tsx';
+import { Usage } from '../access/Usage.tsx';
 import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
@@ -24,7 +28,7 @@ import {
 } from '../ui/index.ts';
 import { DeleteDialog } from './DeleteDialog.tsx';
 import { ListCard, listQuery, NameLink, type Open, useDialog } from './parts.tsx';
-import { AddRole, RoleButtons, roleName } from './Roles.tsx';
+import { AddRole, accessText, RoleButtons, roleName } from './Roles.tsx';
 import { AddTenant, EditTenant } from './TenantForms.tsx';
 
 const limitText = (limit: number) => (limit === 0 ? 'no limit' : `at most ${number(limit)}`);
@@ -35,6 +39,7 @@ function gatewayLimit(tenant: { canHaveGateways: boolean; maxGatewayCount: numbe
 
 function ownRole(id: string): string {
   const rights = profile.value?.tenants.find((one) => one.tenantId === id);
+  if (rights?.isLimited) return 'Only some applications';
   return rights ? roleName(rights) : '';
 }
 
@@ -119,16 +124,27 @@ function Members({ id, open }: { id: string; open: Open }) {
       label="users of the tenant"
       actions={
         mayChange && (
-          <Button isSmall icon={UserPlus} onClick={add}>
-            Give access
-          </Button>
+          <>
+            {isAdmin.value && (
+              <Button isSmall icon={UserPlus} onClick={add}>
+                Give access
+              </Button>
+            )}
+            <Button
+              isSmall
+              icon={MailPlus}
+              onClick={() => open((c) => <Invite id={id} onClose={c} />)}
+            >
+              Invite
+            </Button>
+          </>
         )
       }
       query={list}
       rowKey={(row) => row.userId}
       columns={[
         { title: 'User', cell: user },
-        { title: 'Role', cell: roleName },
+        { title: 'Role', cell: accessText },
         { title: 'Since', cell: (row) => <Ago time={row.createdAt} />, isMinor: true },
         mayChange && {
           title: 'Actions',
@@ -180,6 +196,8 @@ export function TenantPage({ id }: { id: string }) {
           <>
             <Figures tenant={tenant} />
             <Members id={tenant.id} open={open} />
+            {may('tenant', tenant.id) && <Invitations id={tenant.id} open={open} />}
+            {may('tenant', tenant.id) && <Usage id={tenant.id} />}
             <Card title="Details">
               <Facts
                 facts={[
@@ -190,6 +208,7 @@ export function TenantPage({ id }: { id: string }) {
                 ]}
               />
             </Card>
+            <Changes object={tenant.id} tenantId={tenant.id} />
             <Command text={tern('tenant get', [tenant.name])} />
           </>
         )}

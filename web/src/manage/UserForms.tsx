@@ -1,5 +1,7 @@
 // The dialogs that add, edit, deactivate and delete a user, and that reset a password.
+
 import { useState } from 'preact/hooks';
+import { wholeLink } from '../access/Links.tsx';
 import { api, call, type Schema } from '../api/client.ts';
 import { root } from '../api/connection.ts';
 import { useQuery } from '../api/useQuery.ts';
@@ -14,6 +16,8 @@ import {
   EditForm,
   Form,
   Loaded,
+  Name,
+  Notice,
   SelectField,
   TextField,
   toast,
@@ -22,7 +26,7 @@ import {
 } from '../ui/index.ts';
 import { commandOf, option, yesOrNo } from './commands.ts';
 import { ShownOnce } from './parts.tsx';
-import { addRoleCommand, type Role, RoleField, rightsOf } from './Roles.tsx';
+import { accessOf, addRoleCommand, type Role, RoleField, rightsOf } from './Roles.tsx';
 
 const LABELS = { email: 'Login name', isAdmin: 'Administrator of the server', isActive: 'Active' };
 const ADMIN_HINT = 'May do everything in every tenant, and runs the cluster.';
@@ -60,7 +64,7 @@ export function AddUser({ onClose }: Closable) {
     setPassword((await call(api.POST('/api/users', { body }))).password ?? '');
   };
   const commands = [tern('user add', [email || 'USER'], { admin: isAdmin, note })];
-  if (tenant) commands.push(addRoleCommand(tenant, email, role));
+  if (tenant) commands.push(addRoleCommand(tenant, email, accessOf(role)));
   const choices = [['', 'None yet'] as const, ...all.map(({ id, name }) => [id, name] as const)];
   return (
     <Dialog title="Add a user" onClose={onClose}>
@@ -148,6 +152,37 @@ export function ResetPassword({ user, onClose }: Props) {
   );
 }
 
+export function PasswordLink({ user, onClose }: Props) {
+  const [made, setMade] = useState('');
+  if (made) {
+    return (
+      <ShownOnce
+        title={`Link for ${user.email}`}
+        what="link"
+        secret={wholeLink(made)}
+        onClose={onClose}
+      />
+    );
+  }
+  const request = { params: { path: { id: user.id } }, body: { byMail: false } };
+  const make = async () =>
+    setMade((await call(api.POST('/api/v1/users/{id}/password-link', request))).link);
+  return (
+    <Dialog title={`A password link for ${user.email}`} onClose={onClose}>
+      <Form
+        submit="Make link"
+        command={tern('user password-link', [user.email])}
+        onSubmit={make}
+        onCancel={onClose}
+      >
+        <p>
+          With it the user chooses a password that nobody else sees. It works once, and for a week.
+        </p>
+      </Form>
+    </Dialog>
+  );
+}
+
 export function SwitchUser({ user, onClose }: Props) {
   const isActive = !user.isActive;
   const verb = isActive ? 'Activate' : 'Deactivate';
@@ -179,8 +214,14 @@ export function DeleteUser({ user, onClose }: Props) {
     (signal) => api.GET('/api/tenants', { params: { query }, signal }),
     [query],
   );
+  const params = { path: { id: user.id } };
+  const made = useQuery(
+    (signal) => api.GET('/api/v1/users/{id}/api-keys', { params, signal }),
+    [params],
+  );
+  const keys = made.data?.apiKeys ?? [];
   const remove = async () => {
-    await call(api.DELETE('/api/users/{id}', { params: { path: { id: user.id } } }));
+    await call(api.DELETE('/api/users/{id}', { params }));
     toast('The user is deleted.');
     go(link(['users']));
   };
@@ -196,11 +237,22 @@ export function DeleteUser({ user, onClose }: Props) {
         {({ totalCount }) => (
           <p>
             This ends all logins of the user
-            {totalCount > 0 && `, and their access to ${count(totalCount, 'tenant')}`}. API keys and
-            MQTT accounts that they have added keep working.
+            {totalCount > 0 && `, and their access to ${count(totalCount, 'tenant')}`}. MQTT
+            accounts that they have added keep working.
           </p>
         )}
       </Loaded>
+      {keys.length > 0 && (
+        <Notice tone="warning" title="The API keys that this user has made keep working">
+          <ul class="losses">
+            {keys.map(({ id, name }) => (
+              <li key={id}>
+                <Name value={name} />
+              </li>
+            ))}
+          </ul>
+        </Notice>
+      )}
     </ConfirmDialog>
   );
 }

@@ -1,5 +1,19 @@
 // The list of users, and one user with their roles. For administrators of the server.
-import { Building, KeyRound, Pencil, Plus, Trash2, UserCheck, Users, UserX } from 'lucide-preact';
+
+import {
+  Building,
+  KeyRound,
+  Link,
+  Pencil,
+  Plus,
+  Trash2,
+  UserCheck,
+  Users,
+  UserX,
+} from 'lucide-preact';
+import { Logins } from '../access/Logins.tsx';
+import { Changes } from '../access/Records.tsx';
+import { RemoveSecondFactor } from '../access/SecondFactor.tsx';
 import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { link } from '../app/router.ts';
@@ -21,8 +35,15 @@ import {
   pageQuery,
 } from '../ui/index.ts';
 import { ListCard, listQuery, NameLink, type Open, useDialog } from './parts.tsx';
-import { AddRole, RoleButtons, roleName } from './Roles.tsx';
-import { AddUser, DeleteUser, EditUser, ResetPassword, SwitchUser } from './UserForms.tsx';
+import { AddRole, accessText, RoleButtons } from './Roles.tsx';
+import {
+  AddUser,
+  DeleteUser,
+  EditUser,
+  PasswordLink,
+  ResetPassword,
+  SwitchUser,
+} from './UserForms.tsx';
 
 function State({ isActive }: { isActive: boolean }) {
   return isActive ? <Badge tone="good">Active</Badge> : <Badge>Deactivated</Badge>;
@@ -31,10 +52,16 @@ function State({ isActive }: { isActive: boolean }) {
 const accessOf = (user: { isAdmin: boolean }) =>
   user.isAdmin ? 'Administrator of the server' : 'By role in each tenant';
 
+function loginOf(user: { isFromProvider: boolean; hasSecondFactor: boolean }): string {
+  if (user.isFromProvider) return 'Single sign-on';
+  return user.hasSecondFactor ? 'Password and code' : 'Password';
+}
+
 const COLUMNS: Column<Schema<'UserListItem'>>[] = [
   { title: 'User', cell: (row) => <NameLink name={row.email} href={link(['users', row.id])} /> },
   { title: 'State', cell: (row) => <State isActive={row.isActive} /> },
   { title: 'Access', cell: accessOf },
+  { title: 'Logs in by', cell: loginOf, isMinor: true },
   { title: 'Added', cell: (row) => <Ago time={row.createdAt} />, isMinor: true },
 ];
 
@@ -44,13 +71,20 @@ export function UserList() {
   const list = useQuery((signal) => api.GET('/api/users', { params: { query }, signal }), [query], {
     keepsPrevious: true,
   });
-  const add = (
-    <Button kind="primary" icon={Plus} onClick={() => open((c) => <AddUser onClose={c} />)}>
-      Add user
-    </Button>
+  const actions = (
+    <>
+      <Button href={link(['users', 'sign-on'])}>Single sign-on and second factor</Button>
+      <Button kind="primary" icon={Plus} onClick={() => open((c) => <AddUser onClose={c} />)}>
+        Add user
+      </Button>
+    </>
   );
   return (
-    <Page title="Users" subtitle="The people who can log in. Programs use API keys." actions={add}>
+    <Page
+      title="Users"
+      subtitle="The people who can log in. Programs use API keys."
+      actions={actions}
+    >
       <ListCard
         label="users"
         query={list}
@@ -76,7 +110,7 @@ function RoleIn(props: { tenant: Schema<'TenantListItem'>; userId: string; open:
   if (!data) return <span class="muted">{error?.message ?? '…'}</span>;
   return (
     <span class="row spread">
-      {roleName(data.tenantUser)}
+      {accessText(data.tenantUser)}
       <RoleButtons member={data.tenantUser} name={tenant.name} open={open} />
     </span>
   );
@@ -132,9 +166,19 @@ function Actions({ details, open }: { details: Schema<'UserDetails'>; open: Open
         </Button>
       ) : (
         <>
-          <Button icon={KeyRound} onClick={show(ResetPassword)}>
-            Reset password
-          </Button>
+          {!details.isFromProvider && (
+            <>
+              <Button icon={KeyRound} onClick={show(ResetPassword)}>
+                Reset password
+              </Button>
+              <Button icon={Link} onClick={show(PasswordLink)}>
+                Password link
+              </Button>
+            </>
+          )}
+          {details.hasSecondFactor && (
+            <Button onClick={show(RemoveSecondFactor)}>Remove second factor</Button>
+          )}
           <Button icon={user.isActive ? UserX : UserCheck} onClick={show(SwitchUser)}>
             {user.isActive ? 'Deactivate' : 'Activate'}
           </Button>
@@ -163,19 +207,22 @@ export function UserPage({ id }: { id: string }) {
       actions={details && <Actions details={details} open={open} />}
     >
       <Loaded query={query}>
-        {({ user, createdAt, updatedAt }) => (
+        {({ user, createdAt, updatedAt, ...ways }) => (
           <>
             <TenantsOf user={user} open={open} />
             <Card title="Details">
               <Facts
                 facts={[
                   ['Access', accessOf(user)],
+                  ['Logs in by', loginOf(ways)],
                   ['ID', <Hex key="id" value={user.id} />],
                   ['Added', <Ago key="added" time={createdAt} />],
                   ['Changed', updatedAt !== createdAt && <Ago time={updatedAt} />],
                 ]}
               />
             </Card>
+            <Logins user={user} open={open} />
+            <Changes object={user.id} />
             <Command text={tern('user get', [user.email])} />
           </>
         )}

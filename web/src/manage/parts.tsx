@@ -114,7 +114,7 @@ export function Fold({ title, children }: { title: string; children: ComponentCh
 
 interface OnceProps {
   title: string;
-  what: 'token' | 'password';
+  what: 'token' | 'password' | 'link' | 'list';
   secret: string;
   onClose: () => void;
   children?: ComponentChildren;

@@ -4,7 +4,7 @@ import { api, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { findRegion } from '../app/regions.ts';
 import { link } from '../app/router.ts';
-import { may, tenantId } from '../app/session.ts';
+import { mayChangeDevices, tenantId } from '../app/session.ts';
 import { ListCard, listQuery, NameLink, useDialog } from '../manage/parts.tsx';
 import { tern } from '../text/command.ts';
 import { number } from '../text/format.ts';
@@ -40,7 +40,7 @@ export function GroupList() {
       title="Multicast groups"
       subtitle="One downlink for many devices."
       actions={
-        may('devices') && (
+        mayChangeDevices() && (
           <Button kind="primary" icon={Plus} onClick={add}>
             Add group
           </Button>

@@ -1,9 +1,12 @@
 // One multicast group: its head with the actions, and the tab that the address names.
+
 import { Pencil, Trash2 } from 'lucide-preact';
+import { Changes } from '../access/Records.tsx';
 import { api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { go, link } from '../app/router.ts';
 import { type Open, useDialog } from '../manage/parts.tsx';
+import { useApplication } from '../manage/queries.ts';
 import { tern } from '../text/command.ts';
 import { count } from '../text/format.ts';
 import { className } from '../text/radio.ts';
@@ -81,6 +84,7 @@ export function GroupPage({ id }: { id: string }) {
     { everyMs: EVERY_MS },
   );
   const group = details.data?.multicastGroup;
+  const owner = useApplication(group?.applicationId ?? '').data?.application.tenantId;
   const data = group && status.data && { group, status: status.data };
   const { tab, tabs } = tabsOf(TABS, (name) => link(['multicast', id], { tab: name }));
   return (
@@ -100,6 +104,7 @@ export function GroupPage({ id }: { id: string }) {
           <>
             <Tabs tabs={tabs} />
             {tab === '' && <Overview {...props} />}
+            {tab === '' && <Changes object={props.group.id} tenantId={owner} />}
             {tab === 'members' && <GroupDevices {...props} />}
             {tab === 'gateways' && <GroupGateways {...props} />}
             {tab === 'downlinks' && <Queue {...props} />}

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import { api, call, type Schema } from '../api/client.ts';
 import { link } from '../app/router.ts';
-import { may } from '../app/session.ts';
+import { mayChangeDevices } from '../app/session.ts';
 import { ShortList } from '../gateways/ShortList.tsx';
 import { tern } from '../text/command.ts';
 import { count, sentence } from '../text/format.ts';
@@ -53,10 +53,10 @@ function ForgetNonces({ devEui, name }: { devEui: string; name: string }) {
 export function JoinRemedy({ device }: { device: Heard }) {
   const devEui = device.devEui ?? '';
   const name = device.deviceName ?? devEui;
-  if (device.reason === 'dev_nonce_used' && may('devices')) {
+  if (device.reason === 'dev_nonce_used' && mayChangeDevices()) {
     return <ForgetNonces devEui={devEui} name={name} />;
   }
-  const [, remedy, tab] = (may('devices') && REFUSALS[device.reason]) || [];
+  const [, remedy, tab] = (mayChangeDevices() && REFUSALS[device.reason]) || [];
   const text = remedy ?? 'See its frames';
   const href = remedy ? link(['devices', devEui], { tab }) : link(['frames'], { devEui });
   return (
@@ -107,7 +107,7 @@ export function UnknownDevices({ devices }: { devices: readonly Heard[] }) {
           {one.rssi !== null && ` at ${one.rssi} dBm`}
         </>
       ),
-      action: may('devices') && (
+      action: mayChangeDevices() && (
         <Button isSmall label={`Register ${devEui}`} href={href}>
           Register
         </Button>

@@ -1,14 +1,14 @@
 // Finds pages by their titles: those of the navigation, and those below them.
-import { isAdmin, may } from '../app/session.ts';
+import { isAdmin, may, mayChangeDevices } from '../app/session.ts';
 import type { Group } from './find.ts';
 
 export type PageEntry = readonly [path: string, label: string, isShown?: boolean];
 
 function subpages(): PageEntry[] {
   return [
-    ['/devices/new', 'Add a device', may('devices')],
-    ['/devices/import', 'Import devices', may('devices')],
-    ['/devices/export', 'Export devices', may('devices')],
+    ['/devices/new', 'Add a device', mayChangeDevices()],
+    ['/devices/import', 'Import devices', mayChangeDevices()],
+    ['/devices/export', 'Export devices', mayChangeDevices()],
     ['/gateways/new', 'Add a gateway', may('gateways')],
     ['/frames?tab=past', 'Past frames'],
     ['/alerts?tab=channels', 'Notifications and recipients', may('tenant')],
@@ -19,6 +19,7 @@ function subpages(): PageEntry[] {
     ['/mqtt/clients', 'MQTT clients', isAdmin.value],
     ['/mqtt/sessions', 'MQTT sessions', isAdmin.value],
     ['/mqtt/routes', 'MQTT routes', isAdmin.value],
+    ['/users/sign-on', 'Single sign-on and second factor', isAdmin.value],
     ['/account', 'Your account and password'],
   ];
 }

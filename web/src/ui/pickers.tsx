@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { api } from '../api/client.ts';
 import { type QueryState, useQuery } from '../api/useQuery.ts';
-import { may, type Right, tenantId, tenants } from '../app/session.ts';
+import { may, mayChangeApplication, type Right, tenantId, tenants } from '../app/session.ts';
 import { type FieldProps, SearchBox, SelectField } from './fields.tsx';
 
 /** The most that the API lists at once. Beyond it, a field offers a search. */
@@ -65,7 +65,7 @@ export function ApplicationField({ tenant, ...props }: Props & { tenant?: string
   );
   const isAmbiguous = !query.tenantId && tenants.value.length > 1;
   const result = list.data?.result
-    .filter((one) => may('devices', one.tenantId))
+    .filter((one) => mayChangeApplication(one.id, one.tenantId))
     .map(({ id, name, tenantId: owner }) => {
       const of = isAmbiguous && tenants.value.find((one) => one.id === owner)?.name;
       return { id, name: of ? `${name} (${of})` : name };

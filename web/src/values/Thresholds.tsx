@@ -2,7 +2,7 @@
 import { BellPlus, Plus, Trash2 } from 'lucide-preact';
 import type { Schema } from '../api/client.ts';
 import { link } from '../app/router.ts';
-import { may } from '../app/session.ts';
+import { mayChangeApplication } from '../app/session.ts';
 import type { Open } from '../manage/parts.tsx';
 import { tern } from '../text/command.ts';
 import { timeSpan } from '../text/format.ts';
@@ -139,7 +139,7 @@ export function Thresholds({ application, open }: { application: Application; op
   const known = commonValues(devices);
   const valueOfKey = (key: string) => known.find((one) => one.key === key);
   const nameOf = (devEui: string) => devices.find((one) => one.devEui === devEui)?.name ?? devEui;
-  const mayChange = may('devices', tenantId);
+  const mayChange = mayChangeApplication(application.id, tenantId);
   const columns: (Column<Threshold> | false)[] = [
     { title: 'Value', cell: ({ key }) => <Name value={valueOfKey(key)?.name ?? key} /> },
     {

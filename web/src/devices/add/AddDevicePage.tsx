@@ -1,7 +1,7 @@
 // Adds a device, and then shows its join and its first uplink as they arrive.
 import { Lock, Plus, Upload } from 'lucide-preact';
 import { link, queryParam, setQuery } from '../../app/router.ts';
-import { may } from '../../app/session.ts';
+import { mayChangeDevices } from '../../app/session.ts';
 import { parseHex } from '../../text/hex.ts';
 import { Button, Card, Empty, Page } from '../../ui/index.ts';
 import { AddDeviceForm } from './AddDeviceForm.tsx';
@@ -26,7 +26,8 @@ function Content() {
       </>
     );
   }
-  if (!may('devices')) return <Empty icon={Lock} title="Only a device administrator may add one" />;
+  if (!mayChangeDevices())
+    return <Empty icon={Lock} title="Only a device administrator may add one" />;
   return (
     <AddDeviceForm
       key={`${devEui} ${joinEui}`}
@@ -40,7 +41,7 @@ function Content() {
 }
 
 export function AddDevicePage() {
-  const many = may('devices') && (
+  const many = mayChangeDevices() && (
     <Button icon={Upload} href={link(['devices', 'import'])}>
       Import a file
     </Button>

@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { api, type Schema } from '../../api/client.ts';
 import { useQuery } from '../../api/useQuery.ts';
 import { link } from '../../app/router.ts';
-import { may } from '../../app/session.ts';
+import { mayChangeDevices } from '../../app/session.ts';
 import { sentence } from '../../text/format.ts';
 import { hexOfBase64 } from '../../text/hex.ts';
 import { Ago, Button, Hex, Loaded, Name, Notice } from '../../ui/index.ts';
@@ -50,7 +50,7 @@ function Problem({ frame }: { frame: Frame }) {
   const what = frame.kind === 'join' ? 'join-request' : 'uplink';
   const title = isRefused ? `Its ${what} was refused` : 'The join-accept was not sent';
   const href = link(['devices', frame.devEui ?? ''], { tab: 'keys' });
-  const keys = /key/i.test(remedy ?? '') && may('devices') && (
+  const keys = /key/i.test(remedy ?? '') && mayChangeDevices() && (
     <Button href={href}>Check the keys</Button>
   );
   return (

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { ApiError, api, call, type Schema } from '../../api/client.ts';
 import { useQuery } from '../../api/useQuery.ts';
 import { findRegion, regionOptions } from '../../app/regions.ts';
-import { may, tenantId, tenants } from '../../app/session.ts';
+import { mayChangeApplication, tenantId, tenants } from '../../app/session.ts';
 import { tern } from '../../text/command.ts';
 import { naturalOrder } from '../../text/format.ts';
 import { ApplicationField, SelectField, TenantField, TextField } from '../../ui/index.ts';
@@ -44,7 +44,7 @@ function useApplication(first: string) {
     (signal) => api.GET('/api/applications', { params: { query }, signal }),
     [query],
   );
-  const usable = list.data?.result.filter((one) => may('devices', one.tenantId));
+  const usable = list.data?.result.filter((one) => mayChangeApplication(one.id, one.tenantId));
   const id = chosen || (usable?.length === 1 && usable[0]?.id) || '';
   const listed = usable?.find((one) => one.id === id);
   // A search can find an application beyond the first page.
