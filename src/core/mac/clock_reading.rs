@@ -43,11 +43,16 @@ impl ClockReading {
         Some(Self { time: rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time)?, tmst: rx.tmst? })
     }
 
+    /// Returns the reading of a reception, if its gateway has told both time and counter.
+    #[must_use]
+    pub fn of_reception(reception: &Reception) -> Option<Self> {
+        Some(Self { time: gateway_time(reception)?, tmst: reception.known_tmst()? })
+    }
+
     /// Returns the reading of a reception, if it has agreed with the clock of the receiving node.
     #[must_use]
     pub fn if_right(reception: &Reception) -> Option<Self> {
-        let time = gateway_time(reception).filter(|time| agree(*time, reception.ns_time))?;
-        Some(Self { time, tmst: reception.known_tmst()? })
+        Self::of_reception(reception).filter(|reading| agree(reading.time, reception.ns_time))
     }
 
     /// Returns by how much two clocks can differ that have run from one reading to the other.

@@ -19,6 +19,8 @@ const AFTER_RESTART_MAX: u32 = 16;
 const ARRIVALS_APART_MAX: Duration = Duration::from_secs(2);
 /// Two frames that arrive within this time have waited on their way, as RX1 opens after a second.
 const TOGETHER_WITHIN: Duration = Duration::from_millis(500);
+/// No receive window opens so long after an uplink.
+const MISDATED_AFTER: Duration = Duration::from_secs(20);
 
 /// The latest accepted uplinks of a device, and its latest resets of the frame counter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -47,6 +49,10 @@ struct RecentUplink {
     index: u64,
     #[n(5)]
     is_late: bool,
+    /// When a gateway has heard it, if that is long before `received_at`. The node's clock was
+    /// then ahead, or the node has not noticed a backlog.
+    #[n(6)]
+    heard_at: Option<WallTime>,
 }
 
 /// The best reception of an uplink, as its node has noted it.
@@ -91,7 +97,12 @@ impl RecentUplink {
 }
 
 impl RecentUplinks {
-    pub(crate) fn note_uplink(&mut self, uplink: &AcceptUplink, horizon: GapHorizon) {
+    pub(crate) fn note_uplink(
+        &mut self,
+        uplink: &AcceptUplink,
+        heard_at: Option<WallTime>,
+        horizon: GapHorizon,
+    ) {
         self.uplinks.push(RecentUplink {
             f_cnt: uplink.f_cnt,
             content: uplink.digest.content(),
@@ -99,6 +110,7 @@ impl RecentUplinks {
             arrival: Arrival::of(uplink),
             index: horizon.index,
             is_late: uplink.late,
+            heard_at: heard_at.filter(|at| uplink.received_at.since(*at) > MISDATED_AFTER),
         });
         let unsettled = self.uplinks.iter().filter(|one| one.index > horizon.settled).count();
         let excess = self.uplinks.len().saturating_sub(unsettled.clamp(UPLINKS_MIN, UPLINKS_MAX));
@@ -166,7 +178,17 @@ impl RecentUplinks {
     }
 
     /// Returns whether an uplink was received after `time`. One after `now` had a wrong clock.
-    pub(crate) fn has_newer(&self, time: WallTime, now: WallTime) -> bool {
-        self.uplinks.iter().any(|one| time < one.received_at && one.received_at <= now)
+    ///
+    /// * `heard_at`: the same moment by a gateway's clock, which counts where a node's was wrong.
+    pub(crate) fn has_newer(
+        &self,
+        time: WallTime,
+        heard_at: Option<WallTime>,
+        now: WallTime,
+    ) -> bool {
+        self.uplinks.iter().any(|one| match heard_at.zip(one.heard_at) {
+            Some((heard_at, own)) => heard_at < own,
+            None => time < one.received_at && one.received_at <= now,
+        })
     }
 }

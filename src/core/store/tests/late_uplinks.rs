@@ -153,6 +153,25 @@ fn a_retransmission_from_a_backlog_without_times_is_no_restart() {
 }
 
 #[test]
+fn a_backlog_goes_on_in_the_session_although_the_nodes_clock_is_ahead() {
+    const AHEAD_S: i64 = 72_000;
+    let mut log = Log::with_restarts();
+    log.done(Command::PutGateway(Box::new(create(registry::gateway(1, TENANT)))));
+    let heard = |frame: AcceptUplink, seconds: u32| {
+        let (gw_time, tmst) = (Some(wall(seconds.into())), seconds * 1_000_000);
+        let one = mac::Reception { gw_time, tmst, ns_time: frame.received_at, ..reception(1) };
+        AcceptUplink { receptions: vec![one], ..frame }
+    };
+    assert!(log.takes(heard(uplink(20), 0)));
+    log.now = AHEAD_S + 100;
+    assert!(log.takes(heard(AcceptUplink { received_at: wall(AHEAD_S + 40), ..uplink(22) }, 40)));
+    assert!(log.takes(heard(late_at(23, 60), 60)));
+    assert_eq!(log.session().uplink.last, Some(23), "only the last uplink can be answered");
+    assert!(log.takes(heard(late_at(21, 20), 20)));
+    assert_eq!(log.session().uplink.last, Some(23));
+}
+
+#[test]
 fn a_gap_stays_until_every_member_has_settled_it() {
     let mut log = Log::without_backlogs();
     let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };

@@ -21,6 +21,10 @@ const LIVE_WITHIN: Duration = Duration::from_secs(1);
 const CATCHES_UP_WITHIN: Duration = Duration::from_secs(5);
 /// If a gateway brings nothing but old frames for so long, the node's clock is in doubt, too.
 const BACKLOG_LASTS_MAX: Duration = Duration::from_secs(600);
+/// Two frames that arrive at least so far apart show the pace at which a gateway brings them.
+const PACE_SHOWN_AFTER: Duration = Duration::from_millis(500);
+/// The delays of two live frames differ by no more.
+const JITTER_MAX: Duration = Duration::from_millis(250);
 
 /// What is known of a gateway's clock.
 #[derive(Clone, Copy, Debug)]
@@ -28,9 +32,30 @@ enum GatewayClock {
     /// It has agreed with the cluster's at this reading.
     Right { at: Instant, reading: ClockReading },
     /// It has not agreed with the cluster's since its first frame, which had this time.
-    Unproven { since: Instant, first: WallTime },
+    Unproven { since: Instant, first: WallTime, pace: Pace },
     /// It has put a frame into the past that another gateway brought at the same moment.
     Wrong,
+}
+
+/// Tells whether a gateway's frames arrive as far apart as they were heard.
+#[derive(Clone, Copy, Debug)]
+struct Pace {
+    /// When an earlier frame has arrived, and when it was heard.
+    earlier: (Instant, WallTime),
+    is_live: bool,
+}
+
+impl Pace {
+    fn note(&mut self, now: Instant, heard: WallTime) {
+        let elapsed = now.since(self.earlier.0);
+        let expected = self.earlier.1.saturating_add(elapsed);
+        let fits = expected.since(heard).max(heard.since(expected)) <= JITTER_MAX;
+        if elapsed >= PACE_SHOWN_AFTER {
+            *self = Self { earlier: (now, heard), is_live: fits };
+        } else {
+            self.is_live &= fits;
+        }
+    }
 }
 
 /// How long a frame has taken from a gateway whose clock is right.
@@ -46,6 +71,8 @@ pub(super) struct ProbablyLate {
     pub(super) heard: WallTime,
     /// The gateway's first frame had another delay, which no wrong clock explains.
     pub(super) catches_up: bool,
+    /// The gateway brings frames at the pace at which it hears them, so its backlog seems over.
+    pub(super) has_live_pace: bool,
 }
 
 /// The clocks of the registered gateways.
@@ -114,15 +141,17 @@ impl GatewayClocks {
             heard.continues(stored)
                 && now.wall.since(heard.time) > LATE_AFTER + heard.tolerance(stored)
         })?;
-        let known = self
-            .0
-            .entry(rx.gateway)
-            .or_insert(GatewayClock::Unproven { since: now.instant, first: heard.time });
-        let GatewayClock::Unproven { since, first } = *known else { return None };
-        let elapsed = now.instant.since(since);
+        let known = self.0.entry(rx.gateway).or_insert(GatewayClock::Unproven {
+            since: now.instant,
+            first: heard.time,
+            pace: Pace { earlier: (now.instant, heard.time), is_live: false },
+        });
+        let GatewayClock::Unproven { since, first, pace } = known else { return None };
+        pace.note(now.instant, heard.time);
+        let (elapsed, has_live_pace) = (now.instant.since(*since), pace.is_live);
         let catches_up = !agree(first.saturating_add(elapsed), heard.time);
         let lasts = if catches_up { BACKLOG_LASTS_MAX } else { CATCHES_UP_WITHIN };
-        (elapsed < lasts).then_some(ProbablyLate { heard: heard.time, catches_up })
+        (elapsed < lasts).then_some(ProbablyLate { heard: heard.time, catches_up, has_live_pace })
     }
 
     /// Returns a reception's GPS time and the time of its gateway's own clock, unless that gateway

@@ -45,7 +45,8 @@ impl Mac {
             let uplink = verified.as_ref().ok().filter(|uplink| uplink.may_reset)?;
             let wants_answer = frame.confirmed || !uplink.mac_commands.is_empty();
             let late = self.probably_late(now, devices, rx)?;
-            let is_of_backlog = uplink.resets || uplink.repeat && late.catches_up;
+            let is_of_backlog =
+                uplink.resets || uplink.repeat && late.catches_up && !late.has_live_pace;
             (is_of_backlog || !wants_answer).then_some(late.heard)
         });
         let proven = proven.or_else(|| {

@@ -43,7 +43,7 @@ pub(super) fn apply_unchecked(
             apply_uplink(device, profile, uplink, time)
         };
     if accepted.is_some() {
-        recent.note_uplink(uplink, horizon);
+        recent.note_uplink(uplink, time.heard_at, horizon);
     }
     if let Some((before, session)) = epoch_before.zip(device.session.as_ref())
         && before != session.epoch
@@ -100,7 +100,8 @@ fn accept_late(
         return (UplinkReply::Gone, None);
     };
     let session_epoch = after_resets.map_or(uplink.session_epoch, |(epoch, _)| epoch);
-    let is_newest = !recent.has_newer(uplink.received_at, time.now) && !was_skipped(device, uplink);
+    let is_overtaken = recent.has_newer(uplink.received_at, time.heard_at, time.now);
+    let is_newest = !is_overtaken && !was_skipped(device, uplink);
     let goes_on = |session: &&mut DeviceSession| {
         session.epoch == session_epoch && session.dev_addr == dev_addr
     };

@@ -105,7 +105,8 @@ impl State {
         if personalised && (device.pending_session.is_some() || !device.candidates().is_empty()) {
             self.retire_sessions(uplink.dev_eui);
         }
-        let time = self.frame_time();
+        let heard_at = is_unchecked.then(|| self.heard_at(&uplink.receptions)).flatten();
+        let time = self.frame_time(heard_at);
         self.follow_late_ack(uplink, applied);
         let queue = self.queue_of(uplink.dev_eui);
         let may_send =
@@ -152,9 +153,10 @@ impl State {
         reply
     }
 
-    fn frame_time(&self) -> FrameTime {
+    fn frame_time(&self, heard_at: Option<WallTime>) -> FrameTime {
         FrameTime {
             now: self.time(),
+            heard_at,
             ticks: self.frame_ticks(),
             horizon: self.gap_horizon().filter(|_| !planted_bugs::planted(Bug::GapsForgotten)),
             eager_ranges: self.supports(Feature::EagerFCntRanges),
@@ -245,6 +247,8 @@ impl State {
 pub(crate) struct FrameTime {
     /// The cluster's replicated wall-clock time.
     pub(crate) now: WallTime,
+    /// See [`State::heard_at`]. Only a device with `skipFCntCheck` needs it.
+    pub(crate) heard_at: Option<WallTime>,
     /// The cluster's monotonic time, which is the same on every node: see [`State::frame_ticks`].
     pub(crate) ticks: Option<u64>,
     /// If a device's frame counter skips a value, the missing uplink might still arrive later. The

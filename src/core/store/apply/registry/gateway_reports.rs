@@ -48,6 +48,14 @@ impl State {
         self.gateway_clocks.get(&gateway).copied()
     }
 
+    /// Returns when an uplink was heard, by a gateway whose clock was right and has not jumped.
+    pub(crate) fn heard_at(&self, receptions: &[Reception]) -> Option<clock::WallTime> {
+        receptions.iter().take(RECEPTIONS_MAX).find_map(|reception| {
+            let reading = ClockReading::of_reception(reception)?;
+            reading.continues(self.gateway_clock(reception.gateway)?).then_some(reading.time)
+        })
+    }
+
     /// Returns the locations of the gateways that received an uplink. Returns `None` if none of
     /// those gateways is registered, and without [`Feature::ExtendedMetadata`].
     pub fn locations_of(&self, receptions: &[Reception]) -> Option<Vec<Option<Location>>> {
