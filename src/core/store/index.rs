@@ -46,6 +46,8 @@ pub(crate) struct Index {
     pub(crate) device_counts: OrdMap<Id, u32>,
     /// Number of devices with each profile.
     pub(crate) profile_uses: OrdMap<Id, u32>,
+    /// Number of each tenant's events that wait for a codec.
+    pub(crate) held_counts: OrdMap<Id, u32>,
     pub(crate) gateways_of: OrdSet<(Id, GatewayEui)>,
     pub(crate) multicast_groups_of: OrdSet<(DevEui, Id)>,
     pub(crate) tenant_names: OrdSet<(String, Id)>,
@@ -169,6 +171,14 @@ impl Index {
         fixed.chain(traits.candidates.iter().copied())
     }
 
+    pub(crate) fn event_held(&mut self, tenant: Id) {
+        count(&mut self.held_counts, tenant, true);
+    }
+
+    pub(crate) fn event_released(&mut self, tenant: Id) {
+        count(&mut self.held_counts, tenant, false);
+    }
+
     pub(crate) fn gateway_added(&mut self, gateway: &Gateway) {
         self.gateways_of.insert((gateway.tenant_id, gateway.gateway_id));
     }
@@ -228,6 +238,7 @@ impl Index {
             application_of: OrdMap::new(),
             device_counts: OrdMap::new(),
             profile_uses: OrdMap::new(),
+            held_counts: OrdMap::new(),
             gateways_of: OrdSet::new(),
             multicast_groups_of: state.multicast_members.keys().map(|key| (key.1, key.0)).collect(),
             tenant_names: OrdSet::new(),
@@ -250,6 +261,7 @@ impl Index {
         state.applications.values().for_each(|application| index.application_added(application));
         state.device_profiles.values().for_each(|profile| index.profile_added(profile));
         state.gateways.values().for_each(|gateway| index.gateway_added(gateway));
+        state.held_events.keys().for_each(|(tenant, ..)| index.event_held(*tenant));
         for device in state.devices.values() {
             index.device_changed(device.dev_eui, None, Some(IndexedFields::of(device)));
             index.device_named(None, Some(device));

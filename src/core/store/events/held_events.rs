@@ -19,6 +19,9 @@ use crate::{Applied, Event, EventRecord, Feature, Id, LogCode, LogLevel, Reply, 
 
 /// Maximum number of events that wait, about 60 MB. Further ones are written without values.
 pub const HELD_MAX: usize = 100_000;
+/// A tenant's events fill at most so many times the room that is still free. That is four fifths
+/// of what the others leave, so a slow or throttled codec never takes the room of all.
+const SHARE_OF_FREE: usize = 4;
 /// For so long after the last one, the failures of a codec count.
 const FAILURES_COUNT_FOR: Duration = Duration::from_hours(24);
 const NO_ROOM: &str = "not decoded, because too many uplinks wait for their codecs";
@@ -93,7 +96,8 @@ impl State {
         if !self.supports(Feature::HeldEvents) || !event.awaits_codec && behind.is_none() {
             return self.write_up(event, applied);
         }
-        if self.held_events.len() < HELD_MAX {
+        if self.has_room_to_hold(first.0) {
+            self.index.event_held(first.0);
             self.held_events.insert((first.0, first.1, behind.unwrap_or(0)), Arc::new(event));
             return;
         }
@@ -101,6 +105,11 @@ impl State {
             event.decoded = Some(Decoded::Failed(NO_ROOM.to_owned()));
         }
         self.write_up(event, applied);
+    }
+
+    fn has_room_to_hold(&self, tenant: Id) -> bool {
+        let own = self.index.held_counts.get(&tenant).map_or(0, |count| *count as usize);
+        own < HELD_MAX.saturating_sub(self.held_events.len()) * SHARE_OF_FREE
     }
 
     /// Takes the answers, and writes the events that no longer wait for anything.
@@ -125,6 +134,7 @@ impl State {
     fn take_ready(&mut self, of_device: HeldKey) -> Option<HeldEvent> {
         let (first, event) = self.held_events.range(keys_of_device(of_device)).next()?;
         let first = Some(*first).filter(|_| !event.awaits_codec)?;
+        self.index.event_released(first.0);
         self.held_events.remove(&first).map(Arc::unwrap_or_clone)
     }
 

@@ -15,6 +15,7 @@ mod f_cnt_ranges;
 mod frames;
 mod fuota;
 mod groups;
+mod held_events;
 mod history_layout;
 mod history_rows;
 mod import;
