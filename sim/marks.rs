@@ -133,6 +133,8 @@ marks! {
     BatchSwitchedOff "batch-switched-off": "a batch was refused because an upgrade was unfinished";
     ActiveDevicesDeleted "active-devices-deleted": "devices that send uplinks were deleted";
     TokenRefused "token-refused": "a node refused a token after its logout";
+    RightEnded "right-ended": "a node hid an application after the right to it was taken away";
+    CodeRefused "code-refused": "a node refused a code of a second factor that had been used";
     GatheredWhole "gathered-whole": "all members contributed to a gathered answer";
     MemberMissing "member-missing": "a gathered answer named a member as unreachable";
     UpgradeFinished "upgrade-finished": "the cluster switched on the newest feature level";

@@ -123,6 +123,20 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has no room for its history."
+      - alert: TernAuditBehind
+        expr: max by (job) (tern_alerts{kind="audit_behind"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The audit log does not reach its target or the history."
+      - alert: TernQuotaReached
+        expr: max by (job) (tern_alerts{kind="quota_reached"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Tenants that have used up a quota: {{ $value }}."
       - alert: TernNotificationsFail
         expr: |
           sum by (job, channel)

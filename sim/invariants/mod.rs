@@ -55,6 +55,7 @@ mod s35_multicast;
 mod s36_firmware;
 mod s37_readings_arrive;
 mod s38_audit;
+mod s39_codes;
 mod s3_downlink_order;
 mod s4_dev_nonce;
 mod s5_join_nonce;
@@ -111,6 +112,7 @@ pub use s35_multicast::Multicast;
 pub use s36_firmware::Firmware;
 pub use s37_readings_arrive::ReadingsArrive;
 pub use s38_audit::AuditRecords;
+pub use s39_codes::Codes;
 pub(crate) use tampering::Tampering;
 pub use v3_replicas::Replicas;
 pub use v4_buffered_uplinks::BufferedUplinksCommit;
@@ -212,6 +214,7 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(Firmware::default()),
         Box::new(ReadingsArrive::default()),
         Box::new(AuditRecords::default()),
+        Box::new(Codes::default()),
         Box::new(NotStranded::default()),
         Box::new(DialogueEnds::default()),
         Box::new(BookedAirtime::default()),

@@ -7,6 +7,8 @@
 //! * A logout without an answer holds from the first time that a node refuses the token.
 //! * No node refuses a token whose logout was refused, or not asked for.
 //!
+//! The same holds for the right to an application that is taken away.
+//!
 //! Until an upgrade is finished, only the node that acknowledged the logout is asked. If a majority
 //! loses data from its disks, the logins before that are excused.
 //!

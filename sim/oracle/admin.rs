@@ -30,7 +30,7 @@ pub enum AdminStep {
     },
     /// The API has confirmed that these devices, which have a radio, are deleted.
     Deleted(Vec<DevEui>),
-    /// The logout of the login with this name has ended.
+    /// The logout of the login with this name has ended, or the call that takes its right away.
     LoggedOut(String, CallOutcome),
     /// A node has accepted or refused the token of a login, after a read barrier.
     TokenUsed {
@@ -39,6 +39,13 @@ pub enum AdminStep {
         /// The node that was asked.
         node: String,
         /// Whether the node accepted the token.
+        is_accepted: bool,
+    },
+    /// A login with a code of a second factor has ended.
+    CodeUsed {
+        /// Name of the code.
+        code: String,
+        /// Whether it has given a token.
         is_accepted: bool,
     },
     /// A call that collects answers from all members has ended.

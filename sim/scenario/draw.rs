@@ -88,6 +88,7 @@ impl Scenario {
             (self.admins.count, self.admins.every) = (1, SpanRange::ms(4_000, 12_000));
             self.fault.retain(|fault| self.nodes.count > 1 || fault.kind != FaultKind::WipeDisk);
         }
+        self.admins.access &= !std::mem::take(&mut self.admins.except_seeds).contains(&seed);
         if has("in_ram", draw.in_ram) {
             (self.nodes.count, self.nodes.in_ram) = (self.nodes.count + 1, self.nodes.in_ram + 1);
         }

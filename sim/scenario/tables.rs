@@ -450,7 +450,7 @@ impl Default for Callers {
 pub struct Admins {
     /// Number of simulated administrators (0 to 20), named `admin1`, `admin2` and so on.
     pub count: u32,
-    /// Time between two rounds of an administrator, for each of the four kinds of work.
+    /// Time between two rounds of an administrator, for each kind of work.
     pub every: SpanRange,
     /// Time at which `admin1` deletes the last two devices of `[devices]` in one batch. By default,
     /// only devices without a radio are deleted.
@@ -458,11 +458,23 @@ pub struct Admins {
     /// Time at which `admin1` finishes an upgrade. The cluster then begins at the feature level of
     /// release 0.2.0. By default, it begins at the newest level.
     pub upgrade_at: Option<SpanRange>,
+    /// Whether they also try second factors, and take rights by application away.
+    pub access: bool,
+    /// Seeds that run without `access`, because they were pinned without it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub except_seeds: Vec<u64>,
 }
 
 impl Default for Admins {
     fn default() -> Self {
-        Self { count: 0, every: SpanRange::ms(500, 2_000), delete_at: None, upgrade_at: None }
+        Self {
+            count: 0,
+            every: SpanRange::ms(500, 2_000),
+            delete_at: None,
+            upgrade_at: None,
+            access: false,
+            except_seeds: Vec::new(),
+        }
     }
 }
 

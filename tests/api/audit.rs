@@ -10,7 +10,6 @@ use tests::{Tern, eventually};
 const SOON: Duration = Duration::from_secs(60);
 /// More than the replicated state keeps.
 const CHANGES: usize = 1_300;
-const TRIMMED_WITHIN_S: u64 = 22;
 
 fn prepared() -> Tern {
     Tern::prepare(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[])
@@ -18,6 +17,12 @@ fn prepared() -> Tern {
 
 fn exported(tern: &Tern) -> usize {
     tern.ok(&["audit", "export", "--action", "create_application"]).lines().count() - 1
+}
+
+fn rows_in_state(tern: &Tern) -> Option<u64> {
+    let (_, info) = tern.call("GET", "/api/v1/tables", "");
+    let mut tables = info["tables"].as_array()?.iter();
+    tables.find(|table| table["name"] == "audit_records")?["copies"][0]["rows"].as_u64()
 }
 
 #[test]
@@ -47,10 +52,12 @@ fn every_record_reaches_a_target_that_was_away_and_a_backup() {
         (ids.len() == CHANGES).then_some(())
     });
     // Meanwhile the oldest records leave the replicated state, and only the history has them.
-    for _ in 0..TRIMMED_WITHIN_S / 2 {
+    eventually("the state is trimmed", SOON, || {
+        let is_trimmed = rows_in_state(&tern)? < CHANGES as u64;
         assert_eq!(exported(&tern), CHANGES);
         std::thread::sleep(Duration::from_secs(2));
-    }
+        is_trimmed.then_some(())
+    });
 
     let folder = tempfile::tempdir().unwrap();
     let [file, passphrase] =

@@ -118,6 +118,47 @@ fn groups_class_b_packages_and_sessions_of_1_1_come_along() {
 }
 
 #[test]
+fn users_come_along_with_their_roles_and_a_link_for_the_password() {
+    let [old, new] = singles();
+    provision(&old, 1);
+    for line in [
+        "application add other",
+        "user add anna@example.org",
+        "tenant add-user tern anna@example.org --read-application load",
+    ] {
+        ok(&old, line);
+    }
+    let migrate = format!("migrate chirpstack http://{} --api-key {}", old.http(), admin_key(&old));
+    let said = ok(&new, &migrate);
+    let token = said.split("#/password/").nth(1).and_then(|rest| rest.split_whitespace().next());
+    let (token, password) = (token.expect(&said), "battery staple");
+    let post = |path, body: Value| new.call("POST", path, &body.to_string()).1;
+    post("/api/v1/password/by-link", json!({"token": token, "password": password}));
+    let login =
+        post("/api/internal/login", json!({"email": "anna@example.org", "password": password}));
+    let status = |method, path| new.call_with(login["jwt"].as_str().unwrap(), method, path, "").0;
+    assert_eq!(status("GET", "/api/applications/load"), 200);
+    assert_eq!(status("DELETE", "/api/applications/load"), 403);
+    assert_eq!(status("GET", "/api/applications/other"), 404);
+    assert!(!ok(&new, &migrate).contains("#/password/"), "a second run invites nobody again");
+}
+
+#[test]
+#[ignore = "second tier: needs Python's chirpstack-api"]
+fn each_grpc_method_lets_in_whom_the_table_of_rights_says() {
+    let [node] = singles();
+    let root = tests::root().display();
+    let password = std::fs::read_to_string(node.data().join("admin.password")).unwrap();
+    let output = Command::new("/usr/bin/python3")
+        .arg(format!("{root}/tests/cluster/grpc_rights.py"))
+        .args([node.http().to_string(), password.trim().into(), root.to_string()])
+        .env("PYTHONPATH", format!("{root}/target/python"))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
 #[ignore = "second tier: needs Python's chirpstack-api"]
 fn pythons_chirpstack_api_works_unchanged() {
     let [node] = singles();

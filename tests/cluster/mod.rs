@@ -5,6 +5,7 @@
 //! traffic between nodes, hostile connections and network faults.
 
 mod alerts;
+mod audit;
 mod backlogs;
 mod certificates;
 mod clocks;
@@ -31,6 +32,7 @@ mod names;
 mod network;
 mod past;
 mod quiet;
+mod quotas;
 mod readings;
 mod restart;
 mod retention;

@@ -57,7 +57,7 @@ fn rules_judge_each_message_and_a_change_ends_the_sessions() {
 }
 
 #[test]
-fn each_kind_of_account_subscribes_and_publishes_where_the_table_says() {
+fn each_kind_of_account_receives_and_publishes_where_the_table_says() {
     let tern = start(&[]);
     tern.ok(&["tenant", "add", "farm"]);
     tern.ok(&["tenant", "add", "stranger"]);
@@ -68,26 +68,37 @@ fn each_kind_of_account_subscribes_and_publishes_where_the_table_says() {
             .unwrap()
             .to_owned()
     });
-    // For each of the three applications: `s` for a subscription, and `p` for a command. A
-    // tenant's account may subscribe to any, and is sent only what is its own.
+    let mut all = MqttClient::connect(tern.mqtt(), &account(&tern, "all", &["--all", "--publish"]));
+    // For each of the three applications: `s` if a subscriber gets its messages, and `p` if a
+    // command is taken.
     let table: [(&[&str], &str); 6] = [
         (&["--application", "own"], "s- -- --"),
         (&["--application", "own", "--publish"], "sp -- --"),
-        (&["--tenant", "farm"], "s- s- s-"),
-        (&["--tenant", "farm", "--publish"], "sp sp s-"),
+        (&["--tenant", "farm"], "s- s- --"),
+        (&["--tenant", "farm", "--publish"], "sp sp --"),
         (&["--all"], "s- s- s-"),
         (&["--all", "--publish"], "sp sp sp"),
     ];
     for (number, (options, expected)) in table.into_iter().enumerate() {
         let mut client =
             MqttClient::connect(tern.mqtt(), &account(&tern, &format!("a{number}"), options));
-        let seen = ids.each_ref().map(|id| {
-            let events = client.subscribe(&format!("application/{id}/#"), AtLeastOnce);
+        let commands = ids.each_ref().map(|id| {
             let topic = format!("application/{id}/device/0000000000000001/command/down");
-            let command = client.publish(&topic, r#"{"fPort": 1, "data": "AQ=="}"#, AtLeastOnce);
-            let letter =
-                |(answer, letter)| if answer == Some(NotAuthorized) { '-' } else { letter };
-            [(events, 's'), (command, 'p')].map(letter).iter().collect::<String>()
+            client.publish(&topic, r#"{"fPort": 1, "data": "AQ=="}"#, AtLeastOnce)
+        });
+        // The own application comes last, so that all other messages have arrived before its one.
+        for id in ids.iter().rev() {
+            client.subscribe(&format!("application/{id}/#"), AtLeastOnce);
+            let topic = format!("application/{id}/device/0000000000000001/note");
+            assert_eq!(all.publish(&topic, id, AtLeastOnce).map(|it| it.is_error()), Some(false));
+        }
+        let mut received = Vec::new();
+        while !received.contains(&ids[0]) {
+            received.extend(client.take(1));
+        }
+        let seen = [0, 1, 2].map(|at| {
+            let gets = if received.contains(&ids[at]) { 's' } else { '-' };
+            format!("{gets}{}", if commands[at] == Some(NotAuthorized) { '-' } else { 'p' })
         });
         assert_eq!(seen.join(" "), expected, "{options:?}");
     }

@@ -142,17 +142,8 @@ impl Released {
         holds(&self.then["events"], &today["events"], "events").unwrap();
     }
 
-    fn with_token(&self, method: &str, path: &str, token: &str, body: &str) -> u16 {
-        let mut stream = TcpStream::connect(self.tern.http()).unwrap();
-        let length = body.len();
-        let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: tern\r\nConnection: close\r\n\
-             Authorization: Bearer {token}\r\nContent-Length: {length}\r\n\r\n{body}"
-        );
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer.split(' ').nth(1).unwrap().parse().unwrap()
+    fn status_with(&self, token: &str, path: &str) -> u16 {
+        self.tern.call_with(token, "GET", path, "").0
     }
 
     /// Checks that API keys and passwords grant the same access as they did in the previous
@@ -161,9 +152,9 @@ impl Released {
         let (admin, reader) = (self.text("/adminToken"), self.text("/readerToken"));
         let office = format!("/api/devices?limit=1&applicationId={}", self.text("/office"));
         let garden = format!("/api/devices?limit=1&applicationId={}", self.text("/garden"));
-        assert_eq!(self.with_token("GET", &office, reader, ""), 200);
-        assert!(self.with_token("GET", &garden, reader, "") >= 400, "another tenant's");
-        assert_eq!(self.with_token("GET", &garden, admin, ""), 200);
+        assert_eq!(self.status_with(reader, &office), 200);
+        assert!(self.status_with(reader, &garden) >= 400, "another tenant's");
+        assert_eq!(self.status_with(admin, &garden), 200);
         for (name, password) in self.then["passwords"].as_object().unwrap() {
             let body = json!({"email": name, "password": password}).to_string();
             let (status, answer) = self.tern.call("POST", "/api/internal/login", &body);
@@ -327,6 +318,22 @@ impl Released {
         assert_eq!(watcher.take(1), ["no more"]);
     }
 
+    /// Logs in at the released program that runs now, and then upgrades the node.
+    fn keeps_a_login_across_the_upgrade(&mut self) {
+        let body = json!({"email": "admin", "password": self.text("/passwords/admin")});
+        let (_, login) = self.tern.call("POST", "/api/internal/login", &body.to_string());
+        let token = login["jwt"].as_str().unwrap();
+        self.tern.stop();
+        self.tern.use_binary(BINARY.as_ref());
+        self.tern.start_again();
+        assert_eq!(self.status_with(token, "/api/users"), 200);
+        self.finish_the_upgrade_from(LEVEL_V0_3);
+        assert_eq!(self.status_with(token, "/api/users"), 200);
+        self.lets_the_same_people_in();
+        self.tern.ok(&["user", "end-logins", "admin"]);
+        assert_eq!(self.status_with(token, "/api/users"), 401);
+    }
+
     /// Checks that an MQTT session expires on time, even if nothing else is written to the Raft
     /// log.
     fn ends_a_session_in_time(&self) {
@@ -413,6 +420,9 @@ fn the_released_version_runs_again_until_the_finish() {
     released.lets_the_same_people_in();
     let absent = ClientConfig::new(Version::V5, "absent-5").persistent(u32::MAX);
     released.client_gets(absent, None, &[("notes/one", "first"), ("notes/three", "third")]);
+    if level == LEVEL_V0_3 {
+        released.keeps_a_login_across_the_upgrade();
+    }
 }
 
 #[test]

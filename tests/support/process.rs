@@ -147,18 +147,24 @@ impl Tern {
     /// Calls the API over the local socket. Returns the HTTP status and the JSON body.
     pub fn call(&self, method: &str, path: &str, body: &str) -> (u16, serde_json::Value) {
         let socket = self.data().join("tern.sock");
-        let mut stream = UnixStream::connect(socket).expect("the local socket");
-        let length = body.len();
-        let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: tern\r\nConnection: close\r\n\
-             Content-Length: {length}\r\n\r\n{body}"
-        );
-        stream.write_all(request.as_bytes()).expect("the local socket");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("an answer");
-        let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok());
-        let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-        (status.expect("a status"), serde_json::from_str(body).unwrap_or_default())
+        let stream = UnixStream::connect(socket).expect("the local socket");
+        exchange(stream, &format!("{method} {path} HTTP/1.1"), body)
+    }
+
+    /// Like [`Self::call`], over TCP and with the token of a login or of an API key.
+    pub fn call_with(
+        &self,
+        token: &str,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> (u16, serde_json::Value) {
+        let stream = TcpStream::connect(self.http()).expect("the HTTP port");
+        exchange(
+            stream,
+            &format!("{method} {path} HTTP/1.1\r\nAuthorization: Bearer {token}"),
+            body,
+        )
     }
 
     /// Starts the process with the same data folder and ports, and waits until it is ready.
@@ -366,4 +372,18 @@ pub fn eventually<T>(what: &str, within: Duration, mut condition: impl FnMut() -
         assert!(since.elapsed() < within, "{what}: not within {within:?}");
         std::thread::sleep(Duration::from_millis(5));
     }
+}
+
+/// Sends a request that begins with the lines of `head`. Returns the status and the JSON body.
+fn exchange(mut stream: impl Read + Write, head: &str, body: &str) -> (u16, serde_json::Value) {
+    let length = body.len();
+    let request = format!(
+        "{head}\r\nHost: tern\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
+    );
+    stream.write_all(request.as_bytes()).expect("an open connection");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("an answer");
+    let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok());
+    let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    (status.expect("a status"), serde_json::from_str(body).unwrap_or_default())
 }

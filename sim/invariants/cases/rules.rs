@@ -101,6 +101,7 @@ rules! {
     Told "S37 alerts" 100 "a look at an integration that lists events as set aside" [];
     Ways "S37 ways" 100 "a try at rest to reach a target that a node has missed" [];
     Records "S38" 100 "a change that a node applies" [];
+    Codes "S39" 90 "a login with a code of a second factor" [LostMajority];
     Starts "V1" 90 "the start of the nodes at rest" [DamagedNode];
     Routes "V2" 90 "a comparison of the route tables" [DamagedNode];
     Failures "V3" 100 "a look at a member's history" [];

@@ -2,8 +2,9 @@
 //! move and delete devices in batches, log out, and read what is gathered from all nodes.
 //!
 //! Each administrator does each kind of [`Work`] in a task of its own, in rounds, and sends each
-//! call to a random node. The checkers S24 to S27 judge what the tasks report.
+//! call to a random node. The checkers S24 to S27 and S39 judge what the tasks report.
 
+mod access;
 mod batches;
 mod gathering;
 mod logouts;
@@ -57,6 +58,7 @@ enum Work {
     Batches,
     Logouts,
     Gathering,
+    Access,
 }
 
 /// One task of an administrator.
@@ -133,7 +135,8 @@ impl World {
         };
         let admins = &self.scenario.admins;
         for number in 0..admins.count {
-            for work in [Work::Updates, Work::Batches, Work::Logouts, Work::Gathering] {
+            let usual = [Work::Updates, Work::Batches, Work::Logouts, Work::Gathering];
+            for work in usual.into_iter().chain(admins.access.then_some(Work::Access)) {
                 let admin = admin(number, &format!("{work:?}"));
                 madsim::task::spawn(admin.run(work, admins.every.0.clone(), end));
             }
@@ -164,6 +167,7 @@ impl Admin {
                 Work::Batches => self.change_batch().await,
                 Work::Logouts => self.log_in_and_out(&mut logins).await,
                 Work::Gathering => self.gather(&mut reader).await,
+                Work::Access => self.admit_guest().await,
             }
         }
     }

@@ -1,6 +1,8 @@
 //! Observes what the audit log has of each change that a node applies (invariant S38).
 
 use store::access::AccessCommand;
+use store::fuota::FuotaCommand;
+use store::multicast::MulticastCommand;
 use store::{Command, Feature, Proposal, Reply, State};
 
 use crate::oracle::AppliedChange;
@@ -9,7 +11,16 @@ use crate::oracle::AppliedChange;
 /// own list is what is checked.
 fn is_change(command: &Command) -> bool {
     if let Command::Access(access) = command {
-        return matches!(**access, AccessCommand::LogIn { .. });
+        return !matches!(**access, AccessCommand::NoteKeyUse(_) | AccessCommand::NoteLogin(_));
+    }
+    if let Command::Multicast(change) = command {
+        return !matches!(**change, MulticastCommand::Step(..) | MulticastCommand::MergeFCnts(_));
+    }
+    if let Command::Fuota(change) = command {
+        return !matches!(**change, FuotaCommand::Step { .. });
+    }
+    if let Command::PublishQos2(publish) = command {
+        return publish.downlink.is_some();
     }
     matches!(
         command,
@@ -26,9 +37,15 @@ fn is_change(command: &Command) -> bool {
             | Command::Activate { .. }
             | Command::ImportDevices(_)
             | Command::MoveDevices { .. }
+            | Command::SetTenantUser { .. }
+            | Command::DeleteUser(_)
+            | Command::DeleteApplication(_)
+            | Command::DeleteGateway(_)
+            | Command::DeleteIntegration(_)
             | Command::DeleteDevice(_)
             | Command::DeleteDeviceBatch(_)
             | Command::Enqueue { .. }
+            | Command::CancelItem { .. }
             | Command::FlushQueue(_)
             | Command::LogOut { .. }
     )

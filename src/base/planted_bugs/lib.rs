@@ -251,6 +251,8 @@ bugs! {
     BatchNotAudited: "batch-not-audited", ["S38"], "admins_netsplit";
     /// A node does not say who has asked for a command.
     CallerForgotten: "caller-forgotten", ["S38"], "admins_netsplit";
+    /// Only the node that takes a code checks that it is unused, and `apply` does not.
+    CodeCheckedByNode: "code-checked-by-node", ["S39"], "admins_access";
     /// A logout goes into the log before the upgrade has enabled that command.
     LogoutBeforeLevel: "logout-before-level", ["S28"], "admins_upgrade";
     /// A node does not record in the log that it has sent an alert.

@@ -15,6 +15,10 @@ use crate::tables::{AUDIT, AUDIT_FREQUENT};
 const TEXT_BYTES_MAX: usize = 400;
 /// The bits of a key's detail below the microseconds of the record's time.
 const ORDER_BITS: u32 = 44;
+/// The stamp of a record that the Raft log has.
+const LOGGED: Stamp = Stamp { count: 2, writer: 0 };
+/// The stamp of a record that waits for a quorum at its node. It is lower, so the row is replaced.
+const WAITING: Stamp = Stamp { count: 1, writer: 1 };
 
 /// What kind of caller has acted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -190,7 +194,12 @@ impl Record {
     /// Returns its row.
     pub fn to_row(&self) -> Row {
         let value = minicbor::to_vec(self).expect("writing to a vector cannot fail");
-        Row { key: self.key(), stamp: Stamp { count: 1, writer: 0 }, value: Some(value.into()) }
+        Row { key: self.key(), stamp: LOGGED, value: Some(value.into()) }
+    }
+
+    /// Returns its row for as long as the Raft log lacks it.
+    pub fn to_waiting_row(&self) -> Row {
+        Row { stamp: WAITING, ..self.to_row() }
     }
 
     /// Reads a row of either table.
@@ -220,6 +229,9 @@ pub struct Filter {
     /// The outcome.
     #[n(5)]
     pub outcome: Option<Outcome>,
+    /// Whether the row is one that waits for the Raft log.
+    #[n(6)]
+    pub is_waiting: Option<bool>,
 }
 
 impl Filter {
@@ -249,5 +261,8 @@ impl Filter {
 /// Implements [`eventual_store::Rules::matches`] for both tables.
 pub(crate) fn matches(filter: &[u8], row: &Row) -> bool {
     let filter = minicbor::decode::<Filter>(filter).ok();
-    filter.zip(Record::from_row(row)).is_some_and(|(filter, record)| filter.matches(&record))
+    let fits = |filter: &Filter| filter.is_waiting.is_none_or(|is| is == (row.stamp == WAITING));
+    filter
+        .filter(fits)
+        .is_some_and(|filter| Record::from_row(row).is_some_and(|one| filter.matches(&one)))
 }

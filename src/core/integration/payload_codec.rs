@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::WallTime;
-use codec::{Input, Job, Output, Report, Scope, Task, cayenne_lpp};
+use codec::{Input, Job, Output, Quota, Report, Scope, Task, cayenne_lpp};
 use store::model::{Device, PayloadCodec, Tags};
 use store::{DeviceInfo, Event, EventRecord, Id, State};
 
@@ -21,9 +21,12 @@ pub enum Step {
 }
 
 impl Step {
-    fn within_quota(mut self, state: &State, tenant: Id) -> Self {
+    /// Counts a script's time against the quota of a tenant, if it has one.
+    #[must_use]
+    pub fn within_quota(mut self, state: &State, tenant: Id) -> Self {
+        let ms_per_minute = state.quotas(tenant).codec_ms_per_minute;
         if let Self::Script(job) = &mut self {
-            job.quota_ms = state.quotas(tenant).codec_ms_per_minute;
+            job.quota = (ms_per_minute > 0).then_some(Quota { tenant: tenant.0, ms_per_minute });
         }
         self
     }
@@ -79,7 +82,7 @@ pub fn begin(
                 script: Arc::clone(script),
                 input,
                 is_urgent: false,
-                quota_ms: 0,
+                quota: None,
             }))
         }
     }

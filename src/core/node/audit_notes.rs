@@ -2,13 +2,15 @@
 //! replicated state.
 //!
 //! Such a note goes through the Raft log like a change, so that the log's target gets it. Until a
-//! quorum takes it, it waits here, and the host copies it into the history.
+//! quorum takes it, it waits here, and the host copies it into the history. A login without a
+//! quorum waits beside its note, so that the cluster lists it and uses its code up.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use broker::Incident;
 use clock::{Duration, Instant, Now};
 use reports::metrics::ReasonCounts;
+use store::access::{AccessCommand, LocalLogin};
 use store::audit::{
     ADDED_MAX, ActorKind, AuditCommand, Channel, Object, Origin, Outcome, Record, Subject,
 };
@@ -19,6 +21,8 @@ use crate::metrics::drops::DropReason;
 
 /// Maximum number of notes that wait for a quorum.
 const WAITING_MAX: usize = 10_000;
+/// Maximum number of logins that wait. A further one pushes out the oldest, which stays valid.
+const LOGINS_MAX: usize = 256;
 /// Anybody can cause refusals, so only this many are recorded in [`REFUSAL_PERIOD`].
 const REFUSALS_MAX: u32 = 60;
 const REFUSAL_PERIOD: Duration = Duration::from_secs(60);
@@ -44,6 +48,8 @@ pub(crate) struct AuditNotes {
     stored: usize,
     /// The proposal that has the first ones, and their number.
     proposed: Option<(RequestId, usize)>,
+    /// Each with whether it was proposed before those notes.
+    logins: VecDeque<(LocalLogin, bool)>,
     again_at: Option<Instant>,
     refusals: Option<Refusals>,
     pub(crate) counts: ReasonCounts,
@@ -60,10 +66,19 @@ impl AuditNotes {
         let Some((_, count)) = self.proposed.take_if(|(own, _)| *own == request) else { return };
         if is_applied {
             self.waiting.drain(..count);
+            self.logins.retain(|(_, is_proposed)| !is_proposed);
             self.stored = self.stored.saturating_sub(count);
         } else {
             self.again_at = Some(now + AGAIN_AFTER);
         }
+    }
+
+    /// Keeps a login, which is proposed with the next notes.
+    pub(crate) fn add_login(&mut self, login: LocalLogin) {
+        if self.logins.len() >= LOGINS_MAX {
+            self.logins.pop_front();
+        }
+        self.logins.push_back((login, false));
     }
 
     /// Returns the notes that the history lacks.
@@ -122,6 +137,17 @@ impl Context {
         notes.waiting.push_back(record.shortened());
     }
 
+    /// Takes up those of the records that had waited at this node before its restart.
+    pub(crate) fn restore_notes(&mut self, records: Vec<Record>) {
+        let waiting = &mut self.audit_notes.waiting;
+        let logged = self.state.audit_records(0).map(|(_, record)| record.id);
+        let known: BTreeSet<_> = logged.chain(waiting.iter().map(|note| note.id)).collect();
+        let is_lost =
+            |one: &Record| one.origin.node == self.identity.name && !known.contains(&one.id);
+        let room = WAITING_MAX.saturating_sub(waiting.len());
+        waiting.extend(records.into_iter().filter(is_lost).take(room));
+    }
+
     fn end_refusal_period(&mut self, now: Now) {
         let ended = self.audit_notes.refusals.take_if(|period| period.ends <= now.instant);
         if let Some(Refusals { left_out: left_out @ 1.., .. }) = ended {
@@ -164,6 +190,10 @@ impl Context {
         }
         let first: Vec<_> = notes.waiting.iter().take(ADDED_MAX).cloned().collect();
         let count = first.len();
+        notes.logins.iter_mut().for_each(|(_, is_proposed)| *is_proposed = true);
+        for (login, _) in notes.logins.clone() {
+            self.propose(AccessCommand::NoteLogin(login).into());
+        }
         let request = self.propose(AuditCommand::Add(first).into());
         self.audit_notes.proposed = Some((request, count));
     }

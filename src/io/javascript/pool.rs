@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use codec::{Job, Report, Scope};
+use codec::{Job, Quota, Report, Scope};
 
 use crate::process::{KILL_AFTER, Process, is_same};
 
@@ -43,8 +43,9 @@ struct State {
     /// The queues of which no job runs, in the order of their turns.
     turns: VecDeque<QueueId>,
     suspended: BTreeMap<Scope, (Arc<str>, Instant)>,
-    /// For each tenant with a quota, when its period began, and how long its scripts have run.
-    used: BTreeMap<QueueId, (Instant, Duration)>,
+    /// For each tenant with a quota, and each queue that it uses: when its period began, and how
+    /// long its scripts have run.
+    used: BTreeMap<([u8; 16], QueueId), (Instant, Duration)>,
     workers: usize,
     busy: usize,
     is_closed: bool,
@@ -109,13 +110,15 @@ impl State {
     }
 
     fn is_over_quota(&self, id: QueueId, job: &Job) -> bool {
-        let used = self.used.get(&id).filter(|(since, _)| since.elapsed() < QUOTA_PERIOD);
-        job.quota_ms > 0 && used.is_some_and(|(_, used)| used.as_millis() >= job.quota_ms.into())
+        let Some(Quota { tenant, ms_per_minute }) = job.quota else { return false };
+        self.used.get(&(tenant, id)).is_some_and(|(since, used)| {
+            since.elapsed() < QUOTA_PERIOD && used.as_millis() >= ms_per_minute.into()
+        })
     }
 
-    fn count_time(&mut self, id: QueueId, begun: Instant) {
+    fn count_time(&mut self, id: QueueId, quota: Quota, begun: Instant) {
         self.used.retain(|_, (since, _)| since.elapsed() < QUOTA_PERIOD);
-        self.used.entry(id).or_insert((begun, Duration::ZERO)).1 += begun.elapsed();
+        self.used.entry((quota.tenant, id)).or_insert((begun, Duration::ZERO)).1 += begun.elapsed();
     }
 
     fn suspension(&self, job: &Job) -> Option<String> {
@@ -148,8 +151,8 @@ impl Shared {
                 None if is_over_quota || since.elapsed() > patience => Report::busy(),
                 None => self.run(&mut process, &job),
             };
-            if job.quota_ms > 0 && !report.is_busy {
-                self.lock().count_time(id, begun);
+            if let Some(quota) = job.quota.filter(|_| !report.is_busy) {
+                self.lock().count_time(id, quota, begun);
             }
             self.end_turn(id);
             done(report);

@@ -143,7 +143,17 @@ impl RelyingParty {
         }
         let form = form.into_iter().map(|(name, value)| format!("{name}={}", encode(value)));
         request.form = Some(form.collect::<Vec<_>>().join("&"));
-        self.fetcher(provider).json(request).await.map_err(unusable)
+        self.fetcher(provider).json(request).await.map_err(|why| {
+            // RFC 6749 §5.2.
+            let is_unknown = why.contains("invalid_client")
+                || why.contains("unauthorized_client")
+                || why.contains("status 401");
+            unusable(if is_unknown {
+                format!("{why}: check the client id and secret")
+            } else {
+                why
+            })
+        })
     }
 
     async fn check(

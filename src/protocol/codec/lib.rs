@@ -85,8 +85,17 @@ pub struct Job {
     pub input: Input,
     /// Whether its answer is of no use after a deduplication window.
     pub is_urgent: bool,
-    /// How many milliseconds the scripts of its tenant may run in a minute; 0 for no limit.
-    pub quota_ms: u32,
+    /// The quota against which its time counts.
+    pub quota: Option<Quota>,
+}
+
+/// How long the scripts of a tenant may run. Its trials have as much time again.
+#[derive(Clone, Copy, Debug)]
+pub struct Quota {
+    /// The ID of the tenant.
+    pub tenant: [u8; 16],
+    /// The milliseconds in each minute.
+    pub ms_per_minute: u32,
 }
 
 /// What a codec has made.

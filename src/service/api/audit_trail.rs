@@ -42,6 +42,9 @@ pub(crate) struct Action {
 impl Action {
     pub(crate) fn of(operation: &Operation) -> Self {
         use Operation as O;
+        if let O::Locally(inner) = operation {
+            return Self::of(inner);
+        }
         let (name, changes) = operation.name_and_changes();
         // These only compute or ask, or they change by commands alone, unless it is a dry run.
         let is_harmless = matches!(
@@ -67,7 +70,7 @@ impl Action {
         let is_login = matches!(operation, O::Login(_) | O::FinishSignOn(_) | O::RedeemSignOn(_));
         let changes = is_login || changes && !is_harmless && !leaves_cluster;
         let name = match name {
-            _ if is_login => "log_in",
+            _ if is_login || matches!(operation, O::BeginSignOn(_)) => "log_in",
             "back_up" => "create_backup",
             // A refusal has the word that `apply` gives the change.
             "enqueue" => "enqueue_downlink",
@@ -203,7 +206,10 @@ impl Trail {
             Some(ApiError::UnknownOutcome) if is_unrecorded => (Outcome::Begun, false),
             Some(ApiError::Unauthenticated(_)) if has_claimed => (Outcome::Refused, !is_login),
             Some(ApiError::PermissionDenied(_)) => (Outcome::Refused, true),
-            Some(ApiError::Throttled(..)) if is_login => (Outcome::Refused, true),
+            // An identity provider that cannot be used is a conflict.
+            Some(ApiError::Throttled(..) | ApiError::Conflict(_)) if is_login => {
+                (Outcome::Refused, true)
+            }
             Some(_) | None => return None,
         };
         let mut record = self.record(state, action, outcome);

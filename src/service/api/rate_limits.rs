@@ -34,8 +34,12 @@ pub(crate) enum Limit {
 impl Limit {
     const fn period(self) -> Duration {
         Duration::from_secs(match self {
-            Self::KeyCalls | Self::UserCalls | Self::AnonymousCalls | Self::KeyUses => 60,
-            Self::CodeUses | Self::PasswordMails | Self::EqualRecords => 300,
+            Self::KeyCalls
+            | Self::UserCalls
+            | Self::AnonymousCalls
+            | Self::KeyUses
+            | Self::PasswordMails => 60,
+            Self::CodeUses | Self::EqualRecords => 300,
             Self::WrongCodes => 900,
             Self::InvitationMails => 3_600,
         })

@@ -3,7 +3,8 @@
 //! Codes have the parameters that every app knows: SHA-1, six digits and 30 s. One step before and
 //! after the node's clock counts, too. The Raft log uses a code up, so it works once in the whole
 //! cluster. A node without a quorum takes a code once by itself, because its operator must be able
-//! to look at it. It takes no recovery code, which would stay valid for the others.
+//! to look at it, and tells the cluster afterwards. It takes no recovery code, which would stay
+//! valid for the others until then.
 
 use clock::WallTime;
 use secrets::aad_second_factor;

@@ -249,6 +249,38 @@ fn mailing_tenants() -> (Arc<Inbox>, Files, Tern) {
 }
 
 #[test]
+fn people_get_invitations_and_links_for_forgotten_passwords_by_mail() {
+    reproduce("alerts::people_get_invitations");
+    let (inbox, _files, node) = mailing_tenants();
+    let (email, url) = ("anna@example.org", "https://lora.example.org");
+    let post = |path, body: Value| node.call("POST", path, &body.to_string()).0;
+    let token_in = |number: usize| {
+        let mail =
+            eventually("a mail", PATIENCE, || inbox.mails.lock().unwrap().get(number).cloned());
+        assert!(mail.contains(&format!("To: {email}")), "{mail}");
+        // Quoted-printable breaks long lines.
+        let mail = mail.replace("=\r\n", "").replace("=\n", "");
+        let link = mail.split_whitespace().find(|word| word.starts_with(url)).expect(&mail);
+        link.rsplit('/').next().unwrap().to_owned()
+    };
+    node.ok(&["login-settings", "set", "--public-url", url]);
+    assert!(!node.ok(&["tenant", "invite", "tern", email, "--mail"]).contains(url));
+    let first = json!({"token": token_in(0), "password": "battery staple"});
+    assert_eq!(post("/api/v1/invitation/register", first), 200);
+
+    for name in ["nobody@example.org", email, email] {
+        assert_eq!(post("/api/v1/password/forgotten", json!({"email": name})), 200);
+    }
+    let second = json!({"token": token_in(1), "password": "another staple"});
+    assert_eq!(post("/api/v1/password/by-link", second.clone()), 200);
+    assert_eq!(post("/api/v1/password/by-link", second), 404);
+    let login =
+        |password| post("/api/internal/login", json!({"email": email, "password": password}));
+    assert_eq!([login("battery staple"), login("another staple")], [401, 200]);
+    assert_eq!(inbox.mails.lock().unwrap().len(), 2);
+}
+
+#[test]
 fn the_recipients_of_a_tenant_get_its_alerts_and_no_others() {
     reproduce("alerts::the_recipients_of_a_tenant");
     let (inbox, _files, node) = mailing_tenants();

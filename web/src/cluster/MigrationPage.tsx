@@ -135,7 +135,8 @@ function Migration({ status }: { status: Status }) {
         >
           <p>
             Tern copies tenants, profiles, gateways and devices with their sessions, and changes
-            nothing there. Repeat it until you move the gateways.
+            nothing there. Repeat it until you move the gateways. Users come with their roles, and
+            each needs a link for a new password from the list of users.
           </p>
           <div class="field-row">
             <TextField

@@ -12,19 +12,23 @@ use super::fleet::Search;
 
 /// An uplink that waits so long for its codec has used up more than one minute's quota.
 const HELD_MAX: Duration = Duration::from_secs(30);
+const DOWNLINKS_REFUSED: &str = "Its downlinks are refused until the next full hour.";
+const UPLINKS_WAIT: &str = "Its uplinks are safe, but they wait until its codecs have time again.";
 
 impl Search<'_> {
     pub(super) fn quotas(&mut self) {
         let state = self.state;
         for tenant in state.tenants().filter(|one| one.quotas.is_some()).map(|one| one.id) {
-            let detail = if state.check_downlink_quota(tenant, self.now).is_err() {
-                "Its downlinks are refused until the next full hour."
-            } else if state.quotas(tenant).codec_ms_per_minute > 0 && self.awaits_codec(tenant) {
-                "Its uplinks are safe, but they wait until its codecs have time again."
-            } else {
-                continue;
-            };
-            self.add_to_group(AlertKind::QuotaReached, Some(tenant), || detail.to_owned());
+            let is_throttled =
+                state.quotas(tenant).codec_ms_per_minute > 0 && self.awaits_codec(tenant);
+            let effects = [
+                (state.check_downlink_quota(tenant, self.now).is_err(), DOWNLINKS_REFUSED),
+                (is_throttled, UPLINKS_WAIT),
+            ];
+            let effects: Vec<_> = effects.iter().filter(|it| it.0).map(|it| it.1).collect();
+            if !effects.is_empty() {
+                self.add_to_group(AlertKind::QuotaReached, Some(tenant), || effects.join(" "));
+            }
         }
     }
 

@@ -79,6 +79,17 @@ impl Node {
         self.settle(now);
     }
 
+    /// Takes records that the history has as waiting for the Raft log, and proposes its own.
+    pub fn restore_notes(&mut self, now: Now, records: Vec<Record>) {
+        self.cx.restore_notes(records);
+        self.settle(now);
+    }
+
+    /// Has the cluster learn of a login that this node has granted without a quorum.
+    pub fn note_login(&mut self, login: store::access::LocalLogin) {
+        self.cx.audit_notes.add_login(login);
+    }
+
     /// Returns the notes that wait for the Raft log, and that the history lacks.
     pub fn unstored_notes(&self) -> Vec<Record> {
         self.cx.audit_notes.unstored()

@@ -1,6 +1,8 @@
 //! The list of each user's logins, and the second factor that a login uses up.
 
-use super::{Login, Proof, SecondFactor};
+use planted_bugs::Bug;
+
+use super::{LocalLogin, Login, Proof, SecondFactor};
 use crate::apply::ApplyResult;
 use crate::apply::registry::logouts::of_user;
 use crate::{Id, Refusal, Reply, State};
@@ -24,12 +26,35 @@ impl State {
         proof: Option<Proof>,
     ) -> ApplyResult {
         if let Some(factor) = self.need_user(user_id)?.second_factor() {
-            let factor = proof.and_then(|proof| factor.after(proof));
+            let unchecked =
+                || planted_bugs::planted(Bug::CodeCheckedByNode).then(|| factor.clone());
+            let factor = proof.and_then(|proof| factor.after(proof)).or_else(unchecked);
             let factor = factor.ok_or_else(|| Refusal::InUse("this code has been used".into()))?;
             self.change_user(user_id, |user| {
                 user.auth.get_or_insert_default().second_factor = Some(factor);
             });
         }
+        self.list_login(user_id, id, login);
+        Ok(Reply::Done)
+    }
+
+    /// The token is out already, so a code that is used up refuses nothing here.
+    pub(super) fn note_login(&mut self, local: &LocalLogin) -> ApplyResult {
+        let LocalLogin { user_id, id, login, proof } = local;
+        let user = self.need_user(*user_id)?;
+        let is_valid = user.generation == login.generation && !self.is_logged_out(*user_id, *id);
+        if let Some(factor) = proof.and_then(|proof| user.second_factor()?.after(proof)) {
+            self.change_user(*user_id, |user| {
+                user.auth.get_or_insert_default().second_factor = Some(factor);
+            });
+        }
+        if is_valid {
+            self.list_login(*user_id, *id, login);
+        }
+        Ok(Reply::Done)
+    }
+
+    fn list_login(&mut self, user_id: Id, id: Id, login: &Login) {
         let now = self.time();
         let valid = self.logins_of(user_id).filter(|(_, login)| login.ends > now);
         let mut kept: Vec<_> = valid.map(|(id, login)| (login.began_at, id)).collect();
@@ -37,7 +62,6 @@ impl State {
         kept.truncate(LISTED_MAX - 1);
         self.unlist_logins(user_id, |id| kept.iter().all(|(_, kept)| *kept != id));
         self.logins.insert((user_id, id), login.clone());
-        Ok(Reply::Done)
     }
 
     pub(crate) fn unlist_logins(&mut self, user_id: Id, is_meant: impl Fn(Id) -> bool) {

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use minicbor::{Decode, Encode};
 
 pub use self::model::{
-    Grants, GroupRule, Identity, Invitation, Login, LoginSettings, Maker, Proof, Provider, Quotas,
-    SecondFactor, SecondFactorRule, UserAuth,
+    Grants, GroupRule, Identity, Invitation, LocalLogin, Login, LoginSettings, Maker, Proof,
+    Provider, Quotas, SecondFactor, SecondFactorRule, UserAuth,
 };
 pub use self::provider::ProviderUser;
 use crate::apply::ApplyResult;
@@ -86,6 +86,9 @@ pub enum AccessCommand {
     /// Note that an API key is in use.
     #[n(9)]
     NoteKeyUse(#[n(0)] Id),
+    /// Note a login that a node has granted without a quorum, and has recorded itself.
+    #[n(10)]
+    NoteLogin(#[n(0)] LocalLogin),
 }
 
 impl User {
@@ -140,6 +143,7 @@ impl State {
                 self.core.login_settings = Some(Box::new(settings.clone()));
                 Ok(Reply::Done)
             }
+            C::NoteLogin(local) => self.note_login(local),
             C::NoteKeyUse(id) => {
                 let now = self.time();
                 if let Some(key) = self.api_keys.get_mut(id) {

@@ -91,6 +91,23 @@ pub struct Login {
     pub channel: crate::audit::Channel,
 }
 
+/// A login that a node has granted without a quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LocalLogin {
+    /// The user.
+    #[n(0)]
+    pub user_id: Id,
+    /// The first half of the SHA-256 of its token.
+    #[n(1)]
+    pub id: Id,
+    /// The login.
+    #[n(2)]
+    pub login: Login,
+    /// What the user has shown of a second factor.
+    #[n(3)]
+    pub proof: Option<Proof>,
+}
+
 /// Who has made an API key or an invitation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Maker {

@@ -42,8 +42,16 @@ impl State {
         let now = self.time();
         self.check_downlink_quota(tenant, now)?;
         let reply = enqueue(self)?;
-        let count = self.downlinks_in_hour(tenant, now) + 1;
-        self.downlink_counts.insert(tenant, (now.unix_micros() / HOUR_MICROS, count));
+        self.count_downlink(tenant, now);
         Ok(reply)
+    }
+
+    /// Counts a downlink, if it was queued in this hour and its tenant has a quota.
+    pub(crate) fn count_downlink(&mut self, tenant: Id, queued_at: clock::WallTime) {
+        let (now, hour) = (self.time(), queued_at.unix_micros() / HOUR_MICROS);
+        if self.quotas(tenant).downlinks_per_hour > 0 && hour == now.unix_micros() / HOUR_MICROS {
+            let count = self.downlinks_in_hour(tenant, now).saturating_add(1);
+            self.downlink_counts.insert(tenant, (hour, count));
+        }
     }
 }

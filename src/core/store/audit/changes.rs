@@ -385,11 +385,15 @@ impl State {
                     of(action, &new.id).named(old.map_or(&new.email, |it| &it.email), None);
                 Change { fields, ..change.with_detail("as the identity provider says") }
             }
-            C::SetLoginSettings(new) => Change {
-                fields: self.login_settings().cloned().unwrap_or_default().changed_to(new),
-                ..self.change("set_login_settings", S::Cluster)
-            },
-            C::NoteKeyUse(_) => return None,
+            C::SetLoginSettings(new) => {
+                let old = self.login_settings().cloned().unwrap_or_default();
+                let mut fields = old.changed_to(new);
+                if let Some((old, new)) = old.provider.as_ref().zip(new.provider.as_ref()) {
+                    fields.extend(old.changed_to(new));
+                }
+                Change { fields, ..self.change("set_login_settings", S::Cluster) }
+            }
+            C::NoteKeyUse(_) | C::NoteLogin(_) => return None,
         })
     }
 }

@@ -6,7 +6,7 @@
 use mac::{ChannelPlan, MacProfile};
 
 use crate::ClusterSettings;
-use crate::access::LoginSettings;
+use crate::access::{LoginSettings, Provider};
 use crate::fuota::Settings;
 use crate::integrations::Integration;
 use crate::model::{
@@ -125,4 +125,9 @@ fields! {
         mqtt_limits: "mqttLimits", late_max_s: "lateMax", region: "region";
     }
     LoginSettings { public_url: "publicUrl", second_factor: "secondFactor", provider: "provider"; }
+    Provider {
+        name: "name", issuer: "issuer", client_id: "clientId", client_secret: "clientSecret",
+        scopes: "scopes", group_claims: "groupClaims", hosted_domains: "hostedDomains",
+        ca_certificate: "caCertificate", rules: "rules";
+    }
 }

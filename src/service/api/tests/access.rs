@@ -28,6 +28,9 @@ pub(super) fn operation(route: &Route, ids: &Ids) -> Operation {
         body: serde_json::from_str(route.body_example().unwrap_or("{}")).unwrap(),
         ..Params::default()
     };
+    if route.path == "/api/internal/api-keys" {
+        params.query.insert("tenantId".to_owned(), "acme".to_owned());
+    }
     // The example is a global profile, which all tenants can see.
     if let Some(profile) = params.body.get_mut("deviceProfile") {
         profile["tenantId"] = "acme".into();

@@ -98,3 +98,33 @@ fn a_wrong_login_is_recorded_without_a_name_that_nobody_has() {
     names.sort_unstable();
     assert_eq!(names, ["", "admin"]);
 }
+
+#[test]
+fn logins_without_a_quorum_are_recorded_and_listed_and_use_their_codes_up() {
+    const SECRET: &[u8] = b"12345678901234567890";
+    let mut world = Fixture::new();
+    let anna = world.user("anna", wire::UserTenant::default());
+    let code = |seconds| second_factor::totp(SECRET).unwrap().generate(seconds).to_string();
+    let secret = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ".to_owned();
+    let (first, next) = (code(world.seconds), code(world.seconds + 30));
+    let activation =
+        wire::SecondFactorActivation { secret, code: first, password: "long enough".into() };
+    world.call(&anna, ops::ActivateSecondFactor(activation)).unwrap();
+    let login = |password: &str| {
+        let [password, code] = [password, &next].map(|text| Secret::new(text.to_owned()));
+        Operation::from(ops::Login { email: "anna".into(), password, code })
+    };
+
+    world.input(Input::Quorum { available: false, disk_full: false, leader: None });
+    for password in ["wrong", "wrong", "long enough"] {
+        let result =
+            world.call(&Credentials::Anonymous, Operation::Locally(Box::new(login(password))));
+        assert_eq!(result.is_ok(), password != "wrong");
+    }
+    world.find_quorum();
+
+    assert_eq!(world.ok(ops::ListLogins("anna".into()))["totalCount"], 2);
+    let found = records(&mut world, &Credentials::Local, "anna");
+    assert_eq!(found.iter().filter(|one| one["action"] == "log_in").count(), 4);
+    assert_eq!(world.error(&Credentials::Anonymous, login("long enough")).http_status(), 401);
+}

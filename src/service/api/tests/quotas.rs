@@ -45,3 +45,17 @@ fn downlinks_over_the_quota_are_refused_until_the_next_hour() {
     world.seconds = 3_600;
     world.ok(enqueue);
 }
+
+#[test]
+fn a_user_of_two_tenants_uses_up_the_calls_of_neither() {
+    let mut world = Fixture::new();
+    world.ok(ops::CreateTenant(wire::Tenant { name: "loud".into(), ..Default::default() }));
+    set_quotas(&mut world, "home", &json!({"callsPerMinute": 3}));
+    set_quotas(&mut world, "loud", &json!({"callsPerMinute": 1}));
+    let [both, calm] = ["both", "calm"].map(|name| world.user(name, wire::UserTenant::default()));
+    let (tenant_id, user_id) = ("loud".into(), "both".into());
+    world.ok(ops::AddTenantUser(wire::TenantUser { tenant_id, user_id, ..Default::default() }));
+    let answers = [(); 4].map(|()| world.call(&both, ops::GetTenant("loud".into())).is_ok());
+    assert_eq!(answers, [true, true, true, false]);
+    world.call(&calm, ops::GetTenant("home".into())).unwrap();
+}

@@ -1,7 +1,7 @@
 //! Calls every route as each kind of caller, and compares the answers with `rights.txt`.
 //!
-//! gRPC methods are served by these routes, so each needs a row, too. No proposal is committed, so
-//! all callers meet the same objects.
+//! No proposal is committed, so all callers meet the same objects. `tests/cluster/grpc_rights.py`
+//! walks the gRPC methods of a real node against the same table.
 
 use serde_json::json;
 
@@ -68,13 +68,27 @@ fn ends_login(route: &Route) -> bool {
     ["POST /api/v1/logout", "DELETE /api/v1/session"].contains(&name(route).as_str())
 }
 
-#[test]
-fn each_caller_is_let_in_where_the_table_says() {
+/// Returns a node that commits nothing more, with its objects and its callers.
+fn frozen() -> (Fixture, Ids, Vec<(char, Credentials)>) {
     let (mut world, ids) = filled();
+    let activate = ops::routes().into_iter().find(|route| route.path.ends_with("/activate"));
+    world.ok(operation(&activate.unwrap(), &ids));
     let callers = callers(&mut world, &ids);
     world.fail = Some(ProposalError::NoQuorum);
+    (world, ids, callers)
+}
+
+/// Returns the rows of the table whose action is a stream of gRPC, or else the others.
+fn rows(of_streams: bool) -> Vec<&'static str> {
+    let all = TABLE.lines().filter(|line| !line.starts_with('#'));
+    all.filter(|line| line.contains(" STREAM ") == of_streams).collect()
+}
+
+#[test]
+fn each_caller_is_let_in_where_the_table_says() {
+    let (mut world, mut ids, mut callers) = frozen();
     let mut seen = Vec::new();
-    for route in ops::routes().iter().filter(|route| !ends_login(route)) {
+    for route in &ops::routes() {
         let statuses = callers.iter().map(|(_, who)| status(&mut world, who, route, &ids));
         let statuses: Vec<_> = statuses.collect();
         let usual = statuses[callers.len() - 1];
@@ -88,8 +102,11 @@ fn each_caller_is_let_in_where_the_table_says() {
         };
         let letters: String = callers.iter().zip(statuses).map(letter).collect();
         seen.push(format!("{letters} {}", name(route)));
+        if ends_login(route) {
+            (world, ids, callers) = frozen();
+        }
     }
-    let rows: Vec<_> = TABLE.lines().filter(|line| !line.starts_with('#')).collect();
+    let rows = rows(false);
     let unlisted: Vec<_> =
         seen.iter().filter(|row| !rows.contains(&row.as_str())).cloned().collect();
     assert!(unlisted.is_empty(), "rights.txt lacks these rows:\n{}", unlisted.join("\n"));
@@ -97,13 +114,15 @@ fn each_caller_is_let_in_where_the_table_says() {
 }
 
 #[test]
-fn each_grpc_method_is_served_by_a_route() {
+fn each_grpc_method_has_a_row_of_its_own_or_that_of_its_route() {
     let routes = ops::routes();
     for method in proto::methods::bindings() {
         let serves =
             |route: &Route| name(route).starts_with(method.verb) && method.fits(route.path);
         assert!(routes.iter().any(serves), "{method:?}");
     }
+    let streams = rows(true).into_iter().filter_map(|row| row.rsplit(' ').next());
+    assert_eq!(streams.collect::<Vec<_>>(), proto::methods::STREAMS);
 }
 
 #[test]
@@ -145,4 +164,14 @@ fn a_key_names_its_maker_and_ends_when_it_expires() {
     assert_eq!(left["apiKeys"][0]["createdBy"], "maker");
     world.seconds = 3_601;
     assert_eq!(world.error(&key, ops::GetTenant("home".into())).http_status(), 401);
+}
+
+#[test]
+fn the_case_of_a_login_name_counts_only_where_two_differ_in_nothing_else() {
+    let mut world = Fixture::new();
+    world.user("anna@example.org", wire::UserTenant::default());
+    world.login("Anna@example.org", "long enough").unwrap();
+    world.user("ANNA@example.org", wire::UserTenant::default());
+    world.login("anna@example.org", "long enough").unwrap();
+    world.login("Anna@example.org", "long enough").unwrap_err();
 }

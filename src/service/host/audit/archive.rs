@@ -2,14 +2,18 @@
 //!
 //! Every node copies all of them, and its store passes them on to the members that hold the
 //! tables. A record therefore lies on several disks before the leader trims it from the state.
+//!
+//! A note that waits for a quorum is copied, too. After a restart its node proposes it from there,
+//! because the log's target gets only what the state has.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use clock::{Duration, Instant};
+use clock::{Duration, Instant, WallTime};
+use eventual_store::{Query, Row, Span};
 use history::tables::AUDITS;
 use store::State;
-use store::audit::{AuditCommand, RECORDS_KEPT, Record, TRIMMED_MAX};
+use store::audit::{AuditCommand, Filter, RECORDS_KEPT, Record, TRIMMED_MAX};
 
 use super::POLL_EVERY;
 use crate::alerts::search::commit;
@@ -21,6 +25,8 @@ use crate::peer::rpc::MemberContext;
 const ROWS_MAX: usize = 500;
 /// The time that the other members get to make their copies, after the leader has made its own.
 const TRIM_AFTER: Duration = Duration::from_secs(15);
+/// How far back a node that has started looks for its notes that wait.
+const RESTORED_FOR: Duration = Duration::from_hours(14 * 24);
 
 /// How far this node has come since its start. Copying a record again changes nothing.
 #[derive(Default)]
@@ -35,18 +41,22 @@ struct Archive {
 
 /// Runs until the node stops.
 pub(crate) async fn run<W: World>(world: W, context: Arc<MemberContext<W>>) {
-    let mut archive = Archive::default();
+    let (mut archive, mut has_restored) = (Archive::default(), false);
     loop {
         W::Runtime::sleep(POLL_EVERY).await;
-        let look = context
-            .with_node(|node, _| (node.state().clone(), node.unstored_notes(), node.leads()));
-        let Some((state, notes, leads)) = look.await else { return };
+        let look = context.with_node(|node, _| {
+            (node.state().clone(), node.unstored_notes(), node.leads(), node.has_quorum())
+        });
+        let Some((state, notes, leads, has_quorum)) = look.await else { return };
         if let Some(last) = notes.last().map(|note| note.id)
-            && put(&context, notes.iter()).await
+            && put(&context, notes.iter(), Record::to_waiting_row).await
         {
             context.with_node(move |node, _| node.handle_notes_stored(last)).await;
         }
         archive.copy(&context, &state).await;
+        if !has_restored && has_quorum && state.audit_target().is_some() {
+            has_restored = restore_notes(&context, world.now().wall).await;
+        }
         archive.settle(world.now().instant);
         for _ in 0..if leads { archive.trims_due(&state) } else { 0 } {
             commit(&world, &context, AuditCommand::Trim(archive.trim_below(&state)).into()).await;
@@ -54,12 +64,35 @@ pub(crate) async fn run<W: World>(world: W, context: Arc<MemberContext<W>>) {
     }
 }
 
+/// Gives the node the notes that the history has as waiting. Returns whether it has read all.
+async fn restore_notes<W: World>(context: &MemberContext<W>, now: WallTime) -> bool {
+    let filter = Filter { is_waiting: Some(true), ..Filter::default() }.to_bytes();
+    let time = WallTime::UNIX_EPOCH
+        .saturating_add(now.since(WallTime::UNIX_EPOCH).saturating_sub(RESTORED_FOR));
+    let from = Record { time, ..Record::default() }.key();
+    for table in AUDITS {
+        let mut rest = Some(Span { from, ..Span::ALL });
+        while let Some(span) = rest {
+            let (filter, limit) = (filter.clone(), ROWS_MAX);
+            let query = Query { table, subject: None, span, newest_first: false, limit, filter };
+            let Ok(answer) = context.history.read(query).await else { return false };
+            let notes: Vec<_> = answer.rows.iter().filter_map(Record::from_row).collect();
+            if !notes.is_empty() {
+                context.with_node(|node, now| node.restore_notes(now, notes)).await;
+            }
+            rest = answer.rest;
+        }
+    }
+    true
+}
+
 /// Returns whether the records are on this node's disk now.
 async fn put<'a, W: World>(
     context: &MemberContext<W>,
     records: impl Iterator<Item = &'a Record>,
+    to_row: fn(&Record) -> Row,
 ) -> bool {
-    let all: Vec<_> = records.map(|one| (one.table(), one.to_row())).collect();
+    let all: Vec<_> = records.map(|one| (one.table(), to_row(one))).collect();
     for table in AUDITS {
         let rows: Vec<_> =
             all.iter().filter(|(of, _)| *of == table).map(|it| it.1.clone()).collect();
@@ -78,7 +111,9 @@ impl Archive {
             let part: Vec<_> = state.audit_records(self.next).take(ROWS_MAX).collect();
             let records: Vec<&Record> = part.iter().map(|(_, record)| record.as_ref()).collect();
             match part.last() {
-                Some((last, _)) if put(context, records.into_iter()).await => self.next = last + 1,
+                Some((last, _)) if put(context, records.into_iter(), Record::to_row).await => {
+                    self.next = last + 1
+                }
                 Some(_) | None => return,
             }
         }

@@ -84,8 +84,13 @@ pub(crate) fn user(command: UserCommand, client: &Client, out: &Printer) -> Resu
     match command {
         C::List(list) => {
             let page = client.call(ops::ListUsers(list.query()))?;
-            out.page(&page, ["ID", "USER", "ADMIN", "ACTIVE"], |user| {
-                cells![user.id, user.email, user.is_admin, user.is_active]
+            out.page(&page, ["ID", "USER", "ADMIN", "ACTIVE", "LOGIN"], |user| {
+                let login = match (user.is_from_provider, user.has_second_factor) {
+                    (true, _) => "single sign-on",
+                    (false, true) => "password and code",
+                    (false, false) => "password",
+                };
+                cells![user.id, user.email, user.is_admin, user.is_active, login]
             })
         }
         C::Get { user } => out.object(&client.call(ops::GetUser(user))?.json),

@@ -3,14 +3,15 @@
 use std::path::PathBuf;
 
 use api::ops;
-use api::wire::{GroupRule, LoginSettings, Provider};
+use api::wire::{GroupRule, ListQuery, LoginSettings, Provider, Roles};
 use clap::{Args, Subcommand};
 use client::{CliError, Client};
+use serde_json::Value;
 
 use super::login::ask;
-use super::roles::RoleArgs;
+use super::roles::{RoleArgs, reach};
 use crate::args::options::set;
-use crate::print::Printer;
+use crate::print::{Printer, cells};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SettingsCommand {
@@ -101,6 +102,47 @@ fn rules_of(settings: &mut LoginSettings) -> Result<&mut Vec<GroupRule>, CliErro
     Ok(&mut settings.provider.as_mut().ok_or_else(none)?.rules)
 }
 
+/// Prints the settings, and below them the rules as a table.
+fn show(
+    mut json: Value,
+    settings: &LoginSettings,
+    client: &Client,
+    out: &Printer,
+) -> Result<(), CliError> {
+    let Some(provider) = &settings.provider else { return out.object(&json) };
+    json["provider"].as_object_mut().map(|fields| fields.remove("rules"));
+    out.object(&json)?;
+    out.line("")?;
+    let tenants = client.all(ops::ListTenants, ListQuery::default())?;
+    out.table(&provider.rules, ["GROUP", "TENANT", "ROLE", "APPLICATIONS"], |rule| {
+        let tenant = tenants.iter().find(|one| one.id == rule.tenant_id);
+        let tenant = tenant.map_or(&rule.tenant_id, |one| &one.name);
+        let Roles { is_admin, is_device_admin, is_gateway_admin, grants } = &rule.roles;
+        let role = match (is_admin, is_device_admin, is_gateway_admin) {
+            _ if tenant.is_empty() => "global admin",
+            (true, ..) => "admin",
+            (false, true, true) => "device and gateway admin",
+            (false, true, false) => "device admin",
+            (false, false, true) => "gateway admin",
+            (false, false, false) => "member",
+        };
+        cells![rule.group, tenant, role, reach(grants)]
+    })
+}
+
+impl SettingsCommand {
+    /// Says what the command has done.
+    const fn outcome(&self) -> &'static str {
+        match self {
+            Self::Get | Self::Set { .. } => "the settings of logins are changed",
+            Self::Provider(_) => "the provider is set",
+            Self::RemoveProvider => "single sign-on has ended",
+            Self::AddRule { .. } => "the rule is added, and counts from each user's next login",
+            Self::RemoveRule { .. } => "the rules are removed, from each user's next login on",
+        }
+    }
+}
+
 pub(crate) fn run(
     command: SettingsCommand,
     client: &Client,
@@ -108,9 +150,11 @@ pub(crate) fn run(
 ) -> Result<(), CliError> {
     use SettingsCommand as C;
     let read = client.call(ops::GetLoginSettings)?;
-    let mut settings = read.body;
+    let (mut settings, mut text) = (read.body, command.outcome().to_owned());
+    let shows_uri = matches!(command, C::Provider(_) | C::Set { public_url: Some(_), .. });
     match command {
-        C::Get => return out.object(&read.json),
+        C::Get if out.json => return out.object(&read.json),
+        C::Get => return show(read.json, &settings, client, out),
         C::Set { public_url, second_factor } => {
             set(&mut settings.public_url, public_url);
             set(&mut settings.second_factor, second_factor);
@@ -133,8 +177,7 @@ pub(crate) fn run(
     }
     client.call(ops::SetLoginSettings(Box::new(settings)))?;
     let now = client.call(ops::GetLoginSettings)?;
-    let mut text = "the settings of logins are changed".to_owned();
-    if !now.redirect_uri.is_empty() {
+    if !now.redirect_uri.is_empty() && shows_uri {
         text += &format!("\nthe redirect URI for an identity provider: {}", now.redirect_uri);
     }
     out.done(&text, &now.json)

@@ -88,6 +88,9 @@ impl State {
             }
         }
         self.change_device(dev_eui, |stored| *stored = device);
+        if let Some(tenant) = self.tenant_of(before.application_id) {
+            local.items.iter().for_each(|item| self.count_downlink(tenant, item.created_at));
+        }
         self.fill_ranges(dev_eui, None);
         applied.changes.push(Change::DeviceQueue(dev_eui));
         for message in local.messages.iter().filter_map(|bytes| minicbor::decode(bytes).ok()) {

@@ -62,8 +62,10 @@ async fn list_invitations(cx: RequestContext, tenant: String) -> ApiResult<List<
 })]
 async fn delete_invitation(cx: RequestContext, tenant: String, email: String) -> ApiResult<Empty> {
     let mut all = cx.state.invitations_of(cx.tenant_to_administer(&tenant)?);
-    let id =
-        all.find(|one| one.email == email).ok_or_else(|| missing("invitation for", &email))?.id;
+    let id = all
+        .find(|one| one.email.eq_ignore_ascii_case(&email))
+        .ok_or_else(|| missing("invitation for", &email))?
+        .id;
     cx.commit([AccessCommand::Uninvite(id).into()]).await
 }
 
@@ -95,7 +97,7 @@ async fn register_by_invitation(cx: RequestContext, given: wire::LinkUse) -> Api
     cx.take_anonymous_turn()?;
     let one = cx.invitation_of(&given.token)?;
     let password = cx.hash_password(uncommon_password(given.password, &one.email)?).await?;
-    if cx.state.user_named(&one.email).is_some() {
+    if cx.user_logging_in(&one.email).is_some() {
         let why = "this name cannot be registered: if it is yours, log in and open the link again";
         return Err(ApiError::PermissionDenied(why.to_owned()));
     }
@@ -139,7 +141,8 @@ impl RequestContext {
         // The mail goes first, so that one that fails leaves no invitation which nobody has.
         if is_mailed {
             let tenant = self.state.tenant(tenant_id).map_or("", |one| &one.name);
-            let (by, tenant) = (one_line(&maker.name), one_line(tenant));
+            let by = if maker.user.is_some() { &maker.name } else { "An administrator" };
+            let (by, tenant) = (one_line(by), one_line(tenant));
             let text = format!(
                 "{by} invites you to the tenant {tenant} of a LoRaWAN network.\n\n\
                  This link works once, and for a week:\n{link}"

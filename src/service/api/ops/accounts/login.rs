@@ -3,7 +3,7 @@
 use planted_bugs::Bug;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use secrets::Secret;
-use store::access::{AccessCommand, Proof};
+use store::access::{AccessCommand, LocalLogin, Proof};
 use store::audit::{Origin, Subject};
 use store::model::{PasswordHash, TenantUser, User};
 use store::{Command, Feature, Id};
@@ -125,11 +125,17 @@ impl RequestContext {
         self.trail.acts_as(user.id, &user.email);
         self.trail.concerns(Subject::User(user.id));
         self.trail.set_recorded(false);
-        if !self.is_stale && self.state.supports(Feature::AccessControl) {
-            let Origin { address, channel, .. } = self.trail.origin();
-            let login = store::access::Login { generation, began_at, ends, address, channel };
-            let command =
-                AccessCommand::LogIn { user_id: user.id, id: login_id(&hash), login, proof };
+        let Origin { address, channel, .. } = self.trail.origin();
+        let login = store::access::Login { generation, began_at, ends, address, channel };
+        let (user_id, id) = (user.id, login_id(&hash));
+        let is_listed = self.state.supports(Feature::AccessControl);
+        if is_listed && self.is_stale {
+            let factor = if proof.is_some() { "with a second factor, " } else { "" };
+            self.trail.details(format!("{factor}without a quorum"));
+            let local = LocalLogin { user_id, id, login, proof };
+            self.backend.with_node(|node, _| node.note_login(local)).await?;
+        } else if is_listed {
+            let command = AccessCommand::LogIn { user_id, id, login, proof };
             match self.backend.propose(vec![command.into()], self.trail.caller()).await {
                 Ok(_) => self.trail.set_recorded(true),
                 Err(ApiError::Conflict(why)) => {
@@ -146,22 +152,36 @@ impl RequestContext {
 
     /// Returns the calling user. An API key and the local socket have none.
     pub(super) fn own_user(&self) -> ApiResult<&User> {
-        let none = || ApiError::PermissionDenied("this needs a user who has logged in".to_owned());
+        let why = "this needs a user who has logged in, on the web page or by `tern login`";
+        let none = || ApiError::PermissionDenied(why.to_owned());
         self.caller.user.and_then(|id| self.state.user(id)).ok_or_else(none)
+    }
+
+    /// Like [`Self::own_user`], for what a user of the identity provider does there.
+    pub(super) fn own_password_user(&self) -> ApiResult<&User> {
+        let elsewhere = || ApiError::Conflict("you log in at the identity provider".to_owned());
+        Some(self.own_user()?).filter(|user| user.identity().is_none()).ok_or_else(elsewhere)
     }
 
     /// Checks the calling user's password again. A wrong one must not look like an ended login.
     pub(super) async fn confirm_password(&self, field: &str, password: String) -> ApiResult<&User> {
-        let user = self.own_user()?;
-        if user.identity().is_some() {
-            return Err(ApiError::Conflict("you log in at the identity provider".to_owned()));
-        }
+        let user = self.own_password_user()?;
         match self.user_with_password(&user.email, Secret::new(password)).await {
             Err(ApiError::Unauthenticated(_)) => {
                 Err(ApiError::invalid(field, "this is not your password"))
             }
             result => result,
         }
+    }
+
+    /// Finds the user whose name somebody has typed. Phones begin it with a capital, so the case
+    /// counts only where two names differ in nothing else.
+    pub(super) fn user_logging_in(&self, typed: &str) -> Option<&User> {
+        let typed = typed.trim();
+        self.state.user_named(typed).or_else(|| {
+            let mut like = self.state.users().filter(|one| one.email.eq_ignore_ascii_case(typed));
+            like.next().filter(|_| like.next().is_none())
+        })
     }
 
     /// Returns the active user with this name and password. Failures are counted and limited.
@@ -171,7 +191,7 @@ impl RequestContext {
         password: Secret,
     ) -> ApiResult<&User> {
         let attempt = LoginAttempt::new(self.client_ip, email);
-        self.state.user_named(email.trim()).inspect(|user| self.trail.claims(user));
+        let user = self.user_logging_in(email).inspect(|user| self.trail.claims(user));
         if let Some(wait) = self.memory.failed_logins().must_wait(&attempt, self.now.instant) {
             let why = "too many failed logins from this address (the command line on the server's \
                        own host needs none)";
@@ -181,7 +201,7 @@ impl RequestContext {
         if password.expose().len() > 1_024 {
             return Err(ApiError::invalid("password", "at most 1,024 bytes"));
         }
-        let user = self.state.user_named(email.trim()).filter(|user| user.is_active);
+        let user = user.filter(|user| user.is_active);
         let fits = match user.map(|user| &user.password) {
             Some(PasswordHash::Phc(phc)) => {
                 self.verify_password(password, Some(phc.clone())).await?

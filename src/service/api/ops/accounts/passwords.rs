@@ -124,7 +124,7 @@ async fn request_password_link(cx: RequestContext, email: String) -> ApiResult<E
         let mut limits = cx.memory.rate_limits();
         limits.take(Limit::PasswordMails, &user.id.to_string(), 1, cx.now.instant).is_ok()
     };
-    let user = cx.state.user_named(email.trim());
+    let user = cx.user_logging_in(&email);
     let user = user.filter(|user| user.is_active && user.identity().is_none() && is_first(user));
     cx.trail.set_recorded(user.is_none());
     if let Some(user) = user {

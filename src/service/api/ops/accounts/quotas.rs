@@ -71,8 +71,9 @@ impl RequestContext {
         self.need_feature(Feature::AccessControl).map(|()| Some(quotas))
     }
 
-    /// Counts a call against the quota of the caller's tenant. A user of several tenants is refused
-    /// only if none of them has room. The pages of a stream do not count, so none is cut short.
+    /// Counts a call against the quota of the caller's tenant. A user of several tenants has a
+    /// count of its own, up to the highest quota, so that it uses up the calls of none of them.
+    /// The pages of a stream do not count, so none is cut short.
     pub(crate) fn take_call_quota(&self, operation: &Operation) -> ApiResult<()> {
         let is_free = operation.timeout_response().is_some()
             || matches!(operation, Operation::ListFrames(list) if !list.0.cursor.is_empty())
@@ -82,18 +83,13 @@ impl RequestContext {
         }
         let limit = if self.caller.key.is_some() { Limit::KeyCalls } else { Limit::UserCalls };
         let of_user = self.caller.user.into_iter().flat_map(|id| self.state.tenants_of(id));
-        let mut refusal = None;
-        for tenant in of_user.map(|(id, _)| id).chain(self.caller.key_tenant) {
-            let most = self.state.quotas(tenant).calls_per_minute;
-            let take = || {
-                self.memory.rate_limits().take(limit, &tenant.to_string(), most, self.now.instant)
-            };
-            match if most == 0 { Ok(()) } else { take() } {
-                Ok(()) => return Ok(()),
-                Err(wait) => refusal = Some((tenant, most, wait)),
-            }
-        }
-        let Some((tenant, most, wait)) = refusal else { return Ok(()) };
+        let tenants: Vec<_> = of_user.map(|(id, _)| id).chain(self.caller.key_tenant).collect();
+        let quotas = tenants.iter().map(|id| (self.state.quotas(*id).calls_per_minute, *id));
+        let highest = quotas.max_by_key(|(most, _)| (*most == 0, *most));
+        let Some((most @ 1.., tenant)) = highest else { return Ok(()) };
+        let key = self.caller.user.filter(|_| tenants.len() > 1).unwrap_or(tenant).to_string();
+        let taken = self.memory.rate_limits().take(limit, &key, most, self.now.instant);
+        let Err(wait) = taken else { return Ok(()) };
         self.backend.run_in_loop(Box::new(move |node, _| node.count_call_over_quota(tenant)));
         let why = format!("the tenant has used up its quota of {most} calls in a minute");
         Err(ApiError::Throttled(why, wait))

@@ -26,7 +26,7 @@ const SECRET_BYTES: usize = 20;
     example: "{}",
 })]
 async fn begin_second_factor(cx: RequestContext) -> ApiResult<wire::SecondFactorOffer> {
-    let user = cx.own_user()?;
+    let user = cx.own_password_user()?;
     cx.need_feature(Feature::AccessControl)?;
     let secret = totp_rs::Secret::new_stack(cx.random_bytes::<SECRET_BYTES>()).to_base32();
     let cluster = cx.state.cluster().map_or("tern", |cluster| &cluster.name);

@@ -211,6 +211,7 @@ impl RequestContext {
             device,
             action: text("action", &call.action)?.to_lowercase().replace([' ', '-'], "_"),
             outcome,
+            is_waiting: None,
         })
     }
 

@@ -15,6 +15,9 @@ use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
 use crate::wire::{self, CodecResult, CodecTrial};
 
+/// After so many seconds at the latest, a tenant's codecs have time again.
+const QUOTA_PERIOD_S: u32 = 60;
+
 /// Decode a payload or encode an object, to see what a codec does.
 #[endpoint(PerObject, Read, POST "/api/v1/codecs/try" {
     summary: "Try a payload codec.",
@@ -25,9 +28,9 @@ use crate::wire::{self, CodecResult, CodecTrial};
 async fn try_codec(cx: RequestContext, trial: Box<CodecTrial>) -> ApiResult<CodecResult> {
     let state = &cx.state;
     let may = |id| cx.manages_devices(id) || state.profiles_of(id).any(|one| cx.is_granted(one));
-    if !cx.caller.is_writing_admin() && !state.tenants().any(|one| may(one.id)) {
-        return Err(denied("a device administrator"));
-    }
+    let own =
+        || state.tenants().find(|one| may(one.id)).ok_or_else(|| denied("a device administrator"));
+    let tenant = (!cx.caller.is_writing_admin()).then(own).transpose()?.map(|one| one.id);
     let named = |text: &'_ String| Some(text.clone()).filter(|text| !text.is_empty());
     let device = named(&trial.dev_eui).map(|id| cx.device_to_change(&id)).transpose()?;
     let profile = named(&trial.device_profile_id).map(|id| cx.profile(&id, None)).transpose()?;
@@ -41,7 +44,15 @@ async fn try_codec(cx: RequestContext, trial: Box<CodecTrial>) -> ApiResult<Code
     let mut variables = device.map(|one| one.variables.clone()).unwrap_or_default();
     variables.extend(trial.variables.clone());
     let step = payload_codec::begin(codec, Scope::Trial, task_of(*trial)?, &variables, cx.now.wall);
-    cx.run_codec(step).await.map(result_of)
+    let Some(tenant) = tenant.filter(|id| state.quotas(*id).codec_ms_per_minute > 0) else {
+        return cx.run_codec(step).await.map(result_of);
+    };
+    let report = cx.run_codec(step.within_quota(state, tenant)).await?;
+    if report.is_busy {
+        let why = "the tenant has used up its time for codecs in this minute";
+        return Err(ApiError::Throttled(why.to_owned(), QUOTA_PERIOD_S));
+    }
+    Ok(result_of(report))
 }
 
 /// Decode a part of the history's uplinks anew, with the codecs that their devices have now.

@@ -1,0 +1,33 @@
+//! Tests that the target of the audit log gets what a node has recorded without a quorum.
+
+use serde_json::json;
+use tests::eventually;
+use tests::webhook::Webhook;
+
+use super::{SOON, cluster_of};
+
+#[test]
+fn a_refusal_without_a_quorum_reaches_the_target_although_its_node_restarts() {
+    let ([mut first, mut second], hook) = (cluster_of::<2>(), Webhook::start(|_| 200));
+    first.ok(&["audit", "target", &hook.url()]);
+    second.stop();
+    let stored_refusals = || {
+        let (_, info) = first.call("GET", "/api/v1/tables", "");
+        let table = info["tables"].as_array()?.iter().find(|it| it["name"] == "audit_frequent")?;
+        table["copies"].as_array()?.iter().filter_map(|copy| copy["rows"].as_u64()).max()
+    };
+    let login = json!({"email": "admin", "password": "not this one"}).to_string();
+    eventually("the login is refused", SOON, || {
+        (first.call("POST", "/api/internal/login", &login).0 == 401).then_some(())
+    });
+    eventually("the history has the record", SOON, || stored_refusals().filter(|rows| *rows > 0));
+
+    first.stop();
+    first.spawn();
+    second.start_again();
+    eventually("the target has the record", 2 * SOON, || {
+        let endpoint = hook.endpoint();
+        let mut records = endpoint.taken.iter().flat_map(|post| post.body.as_array().unwrap());
+        records.any(|one| one["action"] == "log_in" && one["outcome"] == "refused").then_some(())
+    });
+}

@@ -1,0 +1,67 @@
+//! Tests the quota on codec time with a real node and its scripts.
+
+use std::net::UdpSocket;
+
+use serde_json::{Value, json};
+use tests::traffic::{self, GATEWAY};
+use tests::{Tern, eventually};
+
+use super::integrations::provision;
+use super::{SOON, singles};
+
+const UPLINKS: u32 = 5;
+/// It needs more than a millisecond on any machine.
+const SCRIPT: &str = "function decodeUplink(input) {
+    let sum = 0;
+    for (let turn = 0; turn < 300000; turn++) sum += 1;
+    return {data: {sum}};
+}";
+
+fn objects(node: &Tern) -> Vec<Value> {
+    let (_, page) = node.call("GET", "/api/v1/events?after=0&event=up", "");
+    page["events"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|one| one["body"]["object"].clone())
+        .collect()
+}
+
+fn set_quota(node: &Tern, milliseconds: &str) {
+    node.ok(&["tenant", "update", "tern", "--codec-ms-per-minute", milliseconds]);
+}
+
+#[test]
+fn over_the_codec_quota_uplinks_wait_for_their_values_and_tries_are_refused() {
+    let [node] = singles();
+    provision(&node, 1);
+    let (_, mut profile) = node.call("GET", "/api/device-profiles/load", "");
+    profile["deviceProfile"]["payloadCodecRuntime"] = "JS".into();
+    profile["deviceProfile"]["payloadCodecScript"] = SCRIPT.into();
+    assert_eq!(node.call("PUT", "/api/device-profiles/load", &profile.to_string()).0, 200);
+    set_quota(&node, "1");
+
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for f_cnt in 1..=UPLINKS {
+        let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, f_cnt, false));
+        socket.send_to(&push, node.udp()).unwrap();
+    }
+    eventually("uplinks wait", SOON, || {
+        let (_, metrics) = node.get("/metrics")?;
+        let line = metrics.lines().find(|line| line.starts_with("tern_events_awaiting_codec"))?;
+        (line.rsplit(' ').next()?.parse::<u32>().ok()? >= UPLINKS - 1).then_some(())
+    });
+
+    let key = node.json(&["api-key", "add", "editor", "--tenant", "tern"]);
+    let trial = json!({"deviceProfileId": "load", "fPort": 1, "data": "AQ=="}).to_string();
+    let tried =
+        || node.call_with(key["token"].as_str().unwrap(), "POST", "/api/v1/codecs/try", &trial).0;
+    assert_eq!([tried(), tried()], [200, 429], "tries have a time of their own");
+    assert!(objects(&node).len() <= 1);
+
+    set_quota(&node, "0");
+    let all = eventually("all uplinks arrive", SOON, || {
+        Some(objects(&node)).filter(|all| all.len() == UPLINKS as usize)
+    });
+    assert!(all.iter().all(|object| object["sum"] == 300_000), "{all:?}");
+}
