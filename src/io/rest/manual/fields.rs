@@ -112,7 +112,13 @@ impl Types {
             let lacks = |field: &Field| !names.contains(&field.name.as_str());
             names.iter().all(has) && fields.iter().all(|field| field.may_lack || !lacks(field))
         };
-        let found = self.objects.values().filter(fits).min_by_key(|fields| fields.len());
+        // An empty map would pass for a type whose fields may all be lacking.
+        let found = self
+            .objects
+            .values()
+            .filter(|_| !names.is_empty())
+            .filter(fits)
+            .min_by_key(|fields| fields.len());
         found.map(Vec::as_slice)
     }
 
