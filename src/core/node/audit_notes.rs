@@ -137,15 +137,18 @@ impl Context {
         notes.waiting.push_back(record.shortened());
     }
 
-    /// Takes up those of the records that had waited at this node before its restart.
-    pub(crate) fn restore_notes(&mut self, records: Vec<Record>) {
+    /// Takes up those of the records that had waited at this node before its restart. Returns
+    /// whether all of them had room.
+    pub(crate) fn restore_notes(&mut self, records: Vec<Record>) -> bool {
         let waiting = &mut self.audit_notes.waiting;
         let logged = self.state.audit_records(0).map(|(_, record)| record.id);
         let known: BTreeSet<_> = logged.chain(waiting.iter().map(|note| note.id)).collect();
         let is_lost =
             |one: &Record| one.origin.node == self.identity.name && !known.contains(&one.id);
         let room = WAITING_MAX.saturating_sub(waiting.len());
-        waiting.extend(records.into_iter().filter(is_lost).take(room));
+        let mut lost = records.into_iter().filter(is_lost);
+        waiting.extend(lost.by_ref().take(room));
+        lost.next().is_none()
     }
 
     fn end_refusal_period(&mut self, now: Now) {
@@ -196,5 +199,22 @@ impl Context {
         }
         let request = self.propose(AuditCommand::Add(first).into());
         self.audit_notes.proposed = Some((request, count));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::SingleNode;
+
+    #[test]
+    fn restored_notes_without_room_are_asked_for_again() {
+        let mut alone = SingleNode::new();
+        let note =
+            |number: usize| Record { id: (number as u128).to_be_bytes(), ..Record::default() };
+        let notes = |count| (0..count).map(note).collect();
+        assert!(alone.node.restore_notes(alone.now(), notes(WAITING_MAX)));
+        assert!(alone.node.restore_notes(alone.now(), notes(WAITING_MAX)), "it has them");
+        assert!(!alone.node.restore_notes(alone.now(), notes(WAITING_MAX + 1)));
     }
 }

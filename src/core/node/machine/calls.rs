@@ -80,9 +80,11 @@ impl Node {
     }
 
     /// Takes records that the history has as waiting for the Raft log, and proposes its own.
-    pub fn restore_notes(&mut self, now: Now, records: Vec<Record>) {
-        self.cx.restore_notes(records);
+    /// Returns whether all of them had room. If not, the caller brings them again.
+    pub fn restore_notes(&mut self, now: Now, records: Vec<Record>) -> bool {
+        let had_room = self.cx.restore_notes(records);
         self.settle(now);
+        had_room
     }
 
     /// Has the cluster learn of a login that this node has granted without a quorum.

@@ -64,7 +64,7 @@ pub(crate) async fn run<W: World>(world: W, context: Arc<MemberContext<W>>) {
     }
 }
 
-/// Gives the node the notes that the history has as waiting. Returns whether it has read all.
+/// Gives the node the notes that the history has as waiting. Returns whether it has taken all.
 async fn restore_notes<W: World>(context: &MemberContext<W>, now: WallTime) -> bool {
     let filter = Filter { is_waiting: Some(true), ..Filter::default() }.to_bytes();
     let time = WallTime::UNIX_EPOCH
@@ -77,8 +77,13 @@ async fn restore_notes<W: World>(context: &MemberContext<W>, now: WallTime) -> b
             let query = Query { table, subject: None, span, newest_first: false, limit, filter };
             let Ok(answer) = context.history.read(query).await else { return false };
             let notes: Vec<_> = answer.rows.iter().filter_map(Record::from_row).collect();
-            if !notes.is_empty() {
-                context.with_node(|node, now| node.restore_notes(now, notes)).await;
+            if !notes.is_empty()
+                && context.with_node(|node, now| node.restore_notes(now, notes)).await != Some(true)
+            {
+                return false;
+            }
+            if answer.is_incomplete {
+                return false;
             }
             rest = answer.rest;
         }

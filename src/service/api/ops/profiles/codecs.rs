@@ -35,6 +35,9 @@ async fn try_codec(cx: RequestContext, trial: Box<CodecTrial>) -> ApiResult<Code
     let device = named(&trial.dev_eui).map(|id| cx.device_to_change(&id)).transpose()?;
     let profile = named(&trial.device_profile_id).map(|id| cx.profile(&id, None)).transpose()?;
     let profile = profile.or_else(|| state.device_profile(device?.device_profile_id));
+    // A user of several tenants spends the time of the one whose device or profile it tries.
+    let of_device = device.and_then(|one| state.tenant_of(one.application_id));
+    let tenant = tenant.map(|first| of_device.or_else(|| profile?.tenant_id).unwrap_or(first));
     let own = codec_of_wire(&trial.payload_codec_runtime, &trial.payload_codec_script)?;
     let codec = own.as_ref().or_else(|| profile?.codec.as_ref()).ok_or_else(|| {
         let why = "name a codec, or a profile or a device that has one";
