@@ -13,6 +13,7 @@ mod cookie;
 mod discovery;
 mod disks;
 mod drops;
+mod event_log;
 mod fleet;
 mod folders;
 mod frames;

@@ -103,7 +103,11 @@ fn devices(model: &Model, state: &State) {
     for (dev_eui, device) in seen {
         let essence = |device: &Device| Device {
             session: device.session.as_ref().map(without_negotiation),
-            pending_session: device.pending_session.as_ref().map(without_negotiation),
+            pending_session: device
+                .pending_session
+                .as_deref()
+                .map(without_negotiation)
+                .map(Box::new),
             replaced_sessions: device
                 .replaced_sessions
                 .as_ref()
@@ -118,7 +122,7 @@ fn devices(model: &Model, state: &State) {
         assert_eq!(earlier, model.earlier.get(&dev_eui).cloned().unwrap_or_default());
         assert_eq!(essence(device), essence(&model.devices[&dev_eui]), "device {dev_eui}");
         assert!(device.queue.len() <= DEVICE_QUEUE_MAX);
-        for session in [&device.session, &device.pending_session].into_iter().flatten() {
+        for session in device.current_and_pending() {
             assert!(session.epoch <= device.last_epoch);
             for counter in [session.n_f_cnt_down, session.a_f_cnt_down] {
                 assert!(counter.range.is_none_or(|range| range.hi == counter.next));
@@ -168,11 +172,11 @@ fn addresses(state: &State) {
         let mut wanted = Vec::new();
         for device in state.devices() {
             let slots = [
-                (&device.session, SessionSlot::Current),
-                (&device.pending_session, SessionSlot::Pending),
+                (device.session.as_ref(), SessionSlot::Current),
+                (device.pending_session.as_deref(), SessionSlot::Pending),
             ];
             for (session, slot) in slots {
-                if session.as_ref().is_some_and(|session| session.dev_addr == dev_addr) {
+                if session.is_some_and(|session| session.dev_addr == dev_addr) {
                     wanted.push((device.dev_eui, slot));
                 }
             }
@@ -310,8 +314,8 @@ fn differing<K: Ord + Clone, T: PartialEq>(
 /// Returns a device's registration data, keys and sessions, for comparison. If any of these change,
 /// a node must refresh its decrypted copy of the device's keys.
 fn identity(device: &Device) -> impl PartialEq {
-    let sessions = [&device.session, &device.pending_session].map(|session| {
-        session.as_ref().map(|session| (session.epoch, session.dev_addr, session.keys.clone()))
+    let sessions = [device.session.as_ref(), device.pending_session.as_deref()].map(|session| {
+        session.map(|session| (session.epoch, session.dev_addr, session.keys.clone()))
     });
     let without_nonces = |keys: &DeviceKeys| DeviceKeys {
         next_join_nonce: JoinNonce(0),

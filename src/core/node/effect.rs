@@ -131,6 +131,8 @@ pub enum Effect {
 pub struct AppliedEvents {
     /// New records for the event log.
     pub events: Vec<EventRecord>,
+    /// Each of `events` as the event log stores it.
+    pub encoded_events: Vec<Vec<u8>>,
     /// The I/O layer is allowed to delete all event records whose sequence number is below this
     /// value.
     pub drop_below: Option<u64>,

@@ -153,6 +153,14 @@ pub struct ClusterSettings {
     /// The default region, like `EU868`. If it is empty, each node uses its setting `region`. Omit
     /// this field to keep the current value.
     pub region: Option<String>,
+    /// The most bytes of events that the event log keeps, from 64 MiB to 16 GiB. Omit this field to
+    /// keep the current value.
+    pub max_event_bytes: Option<u64>,
+    /// For how long the event log keeps an event, from `1h` to `90d`. Omit this field to keep the
+    /// current value.
+    pub max_event_age: Option<String>,
+    /// How full the event log is. A change ignores this field.
+    pub event_log: Option<EventLogUsage>,
     /// The most topics with a retained message.
     pub max_retained_messages: Option<u64>,
     /// The most bytes of all retained messages.
@@ -202,6 +210,26 @@ impl ClusterSettings {
             (L::Wills, "maxWills", &mut self.max_wills),
             (L::WillBytes, "maxWillBytes", &mut self.max_will_bytes),
         ]
+    }
+}
+
+/// How full the event log is, and how long an outage it covers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct EventLogUsage {
+    /// The size of the events that it has now.
+    pub bytes: u64,
+    /// Its growth, measured over the last day.
+    pub bytes_per_day: u64,
+    /// For how long an event stays at that rate. An integration whose target is away for longer
+    /// loses events.
+    pub covers_seconds: u64,
+}
+
+impl From<store::EventLogUsage> for EventLogUsage {
+    fn from(usage: store::EventLogUsage) -> Self {
+        let store::EventLogUsage { bytes, bytes_per_day, covers } = usage;
+        Self { bytes, bytes_per_day, covers_seconds: covers.as_secs() }
     }
 }
 

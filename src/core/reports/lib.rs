@@ -33,8 +33,8 @@ pub use self::alert::{
 };
 pub use self::backup::BackupStatus;
 pub use self::cluster::{
-    Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, MemberInfo, MembershipResponse,
-    PartitionInfo, PartitionView,
+    Autoheal, BufferedUplinks, ClusterInfo, ClusterSettings, EventLogUsage, MemberInfo,
+    MembershipResponse, PartitionInfo, PartitionView,
 };
 pub use self::db::{
     CopyChange, CopyRequest, CopyType, DbCopy, DbInfo, DbMember, DbTable, HistoryReport,

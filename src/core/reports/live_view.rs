@@ -96,21 +96,31 @@ impl WatchLine {
             gateway_id: None,
             dev_eui: None,
             dev_addr: None,
-            verdict: printable(&verdict),
+            verdict: printable(verdict),
             remedy: None,
         }
     }
 
     /// Prefixes the message with the name of the device or gateway.
     pub fn name(&mut self, who: &str) {
-        self.verdict = printable(&format!("{who}: {}", self.verdict));
+        self.verdict = printable([who, ": ", &self.verdict].concat());
     }
 }
 
 /// Truncates a string to [`VERDICT_MAX`] characters, and replaces its control characters.
-fn printable(text: &str) -> String {
+fn printable(text: String) -> String {
+    // Each frame has a line, and nearly all of them are fine as they are.
+    if text.len() <= VERDICT_MAX && !has_control(&text) {
+        return text;
+    }
     let shown = |letter: char| if letter.is_control() { '\u{FFFD}' } else { letter };
     text.chars().take(VERDICT_MAX).map(shown).collect()
+}
+
+/// The controls from U+0080 on begin with the byte 0xC2, like a few signs such as `°`.
+fn has_control(text: &str) -> bool {
+    let may_have = text.bytes().any(|byte| byte.is_ascii_control() || byte == 0xC2);
+    may_have && text.contains(char::is_control)
 }
 
 #[cfg(test)]
@@ -134,5 +144,7 @@ mod tests {
         let mut line = WatchLine::new(NOW, "uplink", WatchLevel::Note, "x".into());
         line.name("room-5\u{7}");
         assert_eq!(line.verdict, "room-5\u{FFFD}: x");
+        line.name("5 °C\u{9b}");
+        assert_eq!(line.verdict, "5 °C\u{FFFD}: room-5\u{FFFD}: x");
     }
 }

@@ -32,11 +32,12 @@ impl Id {
 
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut digits = [0; 32];
-        hex::encode_to_slice(self.0, &mut digits).map_err(|_| fmt::Error)?;
-        let digits = str::from_utf8(&digits).map_err(|_| fmt::Error)?;
-        let [a, b, c, d, e] = [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &digits[group]);
-        write!(f, "{a}-{b}-{c}-{d}-{e}")
+        let mut text = [b'-'; 36];
+        for (dashes, group) in [0..4, 4..6, 6..8, 8..10, 10..16].into_iter().enumerate() {
+            let digits = &mut text[2 * group.start + dashes..2 * group.end + dashes];
+            hex::encode_to_slice(&self.0[group], digits).map_err(|_| fmt::Error)?;
+        }
+        f.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 }
 

@@ -85,8 +85,9 @@ pub(crate) struct IndexedFields {
 impl IndexedFields {
     pub(crate) fn of(device: &Device) -> Self {
         let replaced = device.replaced_sessions.iter().flatten().map(Some);
-        let mut sessions =
-            [device.session.as_ref(), device.pending_session.as_ref()].into_iter().chain(replaced);
+        let mut sessions = [device.session.as_ref(), device.pending_session.as_deref()]
+            .into_iter()
+            .chain(replaced);
         let mut ended = device.kept_sessions();
         let candidates = device.candidates().iter();
         Self {

@@ -210,6 +210,8 @@ features! {
         AccessControl: "single sign-on, second factors, invitations, rights by application, quotas",
         /// [`crate::audit`], and its tables in the history.
         AuditLog: "the audit log",
+        /// [`crate::Retention`].
+        EventRetention: "setting the size and the age of the event log",
     }
 }
 

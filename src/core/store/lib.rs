@@ -75,6 +75,7 @@ pub use events::event::{
 pub use events::held_events;
 pub use events::history_registry::HistoryRegistry;
 pub use events::missing_events::MissingEvents;
+pub use events::retention::{EventLogUsage, Retention};
 pub use id::{Id, ParseIdError};
 pub use index::SessionSlot;
 pub use levels::Feature;

@@ -64,9 +64,9 @@ pub const DOWNLINK_BYTES_MAX: usize = 242;
 /// The maximum number of ended device sessions that the cluster remembers. The cluster keeps an
 /// ended session's downlink frame counters in case the same keys are used again.
 pub const RETIRED_MAX: usize = 100_000;
-/// Age at which event records are deleted.
+/// Age at which event records are deleted, unless an operator has set a [`crate::Retention`].
 pub const EVENT_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
-/// Maximum size of all stored event records, in bytes.
+/// Maximum size of all stored event records, in bytes, unless an operator has set another.
 pub const EVENT_BYTES_MAX: u64 = 1 << 30;
 /// Size in bytes at which a segment of the event log is full and the next one begins. Event records
 /// are deleted in whole segments.

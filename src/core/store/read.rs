@@ -326,7 +326,7 @@ impl State {
     /// used. Returns `None` if no downlink frame counters of the device are reserved for any node.
     pub fn owner_of(&self, dev_eui: DevEui) -> Option<NodeId> {
         let device = self.device(dev_eui)?;
-        let session = device.session.as_ref().or(device.pending_session.as_ref())?;
+        let session = device.session.as_ref().or(device.pending_session.as_deref())?;
         session.n_f_cnt_down.range.map(|range| range.owner)
     }
 
@@ -422,7 +422,7 @@ impl State {
             let device = self.device(*dev_eui)?;
             let session = match slot {
                 SessionSlot::Current => device.session.as_ref(),
-                SessionSlot::Pending => device.pending_session.as_ref(),
+                SessionSlot::Pending => device.pending_session.as_deref(),
                 SessionSlot::Candidate(epoch) => {
                     device.candidates().iter().find(|one| one.epoch == *epoch)
                 }

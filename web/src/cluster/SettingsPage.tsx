@@ -4,7 +4,7 @@ import { api, call, type Schema } from '../api/client.ts';
 import { useQuery } from '../api/useQuery.ts';
 import { regionOptions } from '../app/regions.ts';
 import { type CommandOptions, tern } from '../text/command.ts';
-import { size } from '../text/format.ts';
+import { size, timeSpan } from '../text/format.ts';
 import {
   Card,
   Form,
@@ -19,14 +19,16 @@ import {
 import { ClusterTabs } from './ClusterTabs.tsx';
 
 type Settings = Schema<'ClusterSettings'>;
-type Setting = keyof Settings;
-type TextSetting = 'autoclean' | 'lateMax' | 'region' | 'sharedStrategy';
+type Setting = Exclude<keyof Settings, 'eventLog'>;
+type TextSetting = 'autoclean' | 'lateMax' | 'maxEventAge' | 'region' | 'sharedStrategy';
 
 const FIELDS: Record<Setting, [label: string, option: keyof CommandOptions<'cluster set'>]> = {
   autoclean: ['Wait for an unreachable node', 'autoclean'],
   minMembers: ['Smallest number of nodes', 'min-members'],
   region: ['Default region', 'region'],
   lateMax: ['Accept late uplinks for', 'late-max'],
+  maxEventAge: ['Keep events for', 'max-event-age'],
+  maxEventBytes: ['Bytes of events', 'max-event-bytes'],
   sharedStrategy: ['A shared subscription delivers to', 'shared-strategy'],
   maxSessions: ['Persistent sessions', 'max-sessions'],
   maxSubscriptions: ['Persistent subscriptions', 'max-subscriptions'],
@@ -101,6 +103,23 @@ function SettingsForm({ stored }: { stored: Settings }) {
             hint="For gateways that were offline. Like 1d, up to 7d."
           />
         </div>
+      </Card>
+      <Card title="Event log">
+        {stored.eventLog && (
+          <p>
+            The event log has {size(stored.eventLog.bytes)}, and grows by{' '}
+            {size(stored.eventLog.bytesPerDay)} a day. At this rate, the target of an integration
+            can be away for <strong>{timeSpan(stored.eventLog.coversSeconds)}</strong> before events
+            are lost.
+          </p>
+        )}
+        <div class="field-row">
+          <TextField {...text('maxEventAge')} hint="From 1h to 90d." />
+          <NumberField {...whole('maxEventBytes')} />
+        </div>
+        <p class="muted small">
+          Every node needs this much room. Lower bounds delete the oldest events.
+        </p>
       </Card>
       <Card title="MQTT broker">
         <SelectField {...text('sharedStrategy')} options={STRATEGIES} />

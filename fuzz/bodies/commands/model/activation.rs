@@ -99,7 +99,7 @@ impl Model {
         }
         let device = self.device(dev_eui)?;
         device.replaced_sessions = None;
-        let earlier = [device.session.take(), device.pending_session.take()];
+        let earlier = [device.session.take(), device.pending_session.take().map(|one| *one)];
         let earlier = earlier.iter().flatten().filter(|old| old.dev_addr == given.dev_addr);
         let mut session = given.clone();
         session.traffic = None;

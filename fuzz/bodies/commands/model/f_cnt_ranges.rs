@@ -9,7 +9,7 @@ use mac::{
     AcceptUplink, DeviceSession, DownlinkCounter, FCntRange, NodeId, RecordTxAck, RequestId,
     Traffic,
 };
-use store::model::Tags;
+use store::model::{LastReply, Tags};
 use store::{Event, LogCode, LogLevel, Reply};
 
 use super::Model;
@@ -32,9 +32,9 @@ const REPLIES_KEPT: usize = 2;
 impl Model {
     /// If the request is a retry, returns the original reply from the device's reply cache.
     pub(super) fn frame_answer(&self, dev_eui: DevEui, request: RequestId) -> Option<Reply> {
-        let last = self.devices.get(&dev_eui)?.last_reply.iter();
+        let last = self.devices.get(&dev_eui)?.last_reply.as_ref().map(LastReply::to_pair);
         let earlier = self.earlier.get(&dev_eui).into_iter().flatten();
-        let mut all = last.chain(earlier);
+        let mut all = last.iter().chain(earlier);
         all.find(|(asked, _)| *asked == request).map(|(_, reply)| reply.clone())
     }
 
@@ -43,9 +43,9 @@ impl Model {
     /// two replies to `AcceptUplink` or `AcceptJoin`.
     pub(super) fn remember(&mut self, dev_eui: DevEui, request: RequestId, given: &Reply) {
         let Some(device) = self.devices.get_mut(&dev_eui) else { return };
-        let before = device.last_reply.replace((request, given.clone()));
+        let before = device.last_reply.replace(LastReply::new(request, given));
         let earlier = self.earlier.entry(dev_eui).or_default();
-        before.into_iter().for_each(|before| earlier.insert(0, before));
+        before.into_iter().for_each(|before| earlier.insert(0, before.to_pair()));
         let is_plan = |reply: &Reply| matches!(reply, Reply::Plan(_));
         let mut kept = [is_plan(given)].to_vec();
         earlier.retain(|(_, reply)| {

@@ -65,7 +65,8 @@ impl Model {
         let has_epoch = |session: &&DeviceSession| session.epoch == uplink.session_epoch;
         let pending = device
             .pending_session
-            .iter()
+            .as_deref()
+            .into_iter()
             .chain(device.replaced_sessions.iter().flatten())
             .find(has_epoch);
         let Some(session) = pending.or(device.session.as_ref()) else { return UplinkReply::Gone };
@@ -250,12 +251,12 @@ impl Model {
         keys.dev_nonces.sort_by_key(|used| used.join_eui);
         keys.next_join_nonce = JoinNonce(next.0 + 1);
         device.last_epoch = session_epoch;
-        let unused = device.pending_session.replace(session);
+        let unused = device.pending_session.replace(Box::new(session));
         if let Some(unused) =
             unused.filter(|_| !rises && Feature::ReplacedSessions.is_in(self.level))
         {
             let replaced = device.replaced_sessions.get_or_insert_default();
-            replaced.push(unused);
+            replaced.push(*unused);
             replaced.drain(..replaced.len().saturating_sub(7));
         }
         device.last_join_eui = Feature::FlushAtJoin.is_in(self.level).then_some(join.join_eui);
@@ -562,5 +563,5 @@ fn take_unused(device: &mut Device, epoch: SessionEpoch) -> Option<DeviceSession
     let found = replaced.iter().find(|one| one.epoch == epoch).cloned();
     replaced.retain(|one| one.epoch > epoch);
     device.replaced_sessions = Some(replaced).filter(|all| !all.is_empty());
-    found.or_else(|| device.pending_session.take())
+    found.or_else(|| device.pending_session.take().map(|one| *one))
 }

@@ -295,8 +295,7 @@ impl Model {
     /// Invalidates all downlink frame counter ranges that are reserved for a node.
     fn void(&mut self, node: NodeId) {
         for device in self.devices.values_mut() {
-            for session in [&mut device.session, &mut device.pending_session].into_iter().flatten()
-            {
+            for session in device.session.iter_mut().chain(device.pending_session.as_deref_mut()) {
                 for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
                     if counter.range.is_some_and(|range| range.owner == node) {
                         f_cnt_ranges::end_range(counter);

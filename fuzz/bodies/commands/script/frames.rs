@@ -50,7 +50,7 @@ impl<'a> StoredDevice<'a> {
     }
 
     fn pending(&self) -> Option<&'a DeviceSession> {
-        self.0?.pending_session.as_ref()
+        self.0?.pending_session.as_deref()
     }
 
     /// Returns the `SessionEpoch` that identifies one of the device's sessions. The `choice`

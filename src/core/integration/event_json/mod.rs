@@ -41,8 +41,11 @@ pub fn topic(record: &EventRecord) -> String {
 
 /// Returns the topic and the payload of the MQTT message for an event.
 pub fn topic_and_json(record: &EventRecord) -> (String, Vec<u8>) {
-    let json = serde_json::to_vec(&EventJson::of(record));
-    (topic(record), json.expect("text keys and finite numbers always have a JSON"))
+    // Room for an uplink with one reception, so that the vector need not grow.
+    let mut json = Vec::with_capacity(1_024);
+    serde_json::to_writer(&mut json, &EventJson::of(record))
+        .expect("text keys and finite numbers always have a JSON");
+    (topic(record), json)
 }
 
 /// Converts an event to a `serde_json::Value`.

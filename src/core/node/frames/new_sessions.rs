@@ -15,7 +15,7 @@ pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
         let Change::Device(dev_eui) = change else { return None };
         cx.state.device(*dev_eui)
     });
-    let sessions = changed.flat_map(|device| device.session.iter().chain(&device.pending_session));
+    let sessions = changed.flat_map(store::model::Device::current_and_pending);
     let error_us = if cx.is_leader() { 0 } else { CLOCK_ERROR_US };
     let devices =
         state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);

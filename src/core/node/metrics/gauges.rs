@@ -26,6 +26,7 @@ const STATUSES: [MemberStatus; 6] = [
 pub(crate) fn export(cx: &Context, now: Now) -> Vec<Metric> {
     let state = &cx.state;
     let buffer = cx.mac.buffer_stats();
+    let events = state.event_log_usage();
     let uptime_s = number(now.instant.as_micros()) / 1e6;
     vec![
         catalog::UPTIME_SECONDS.single(uptime_s),
@@ -34,6 +35,8 @@ pub(crate) fn export(cx: &Context, now: Now) -> Vec<Metric> {
         catalog::LEADER.single(f64::from(cx.is_leader())),
         members_by_status(cx),
         catalog::LOG_APPLIED_INDEX.single(number(state.applied_index())),
+        catalog::EVENT_LOG_BYTES.single(number(events.bytes)),
+        catalog::EVENT_LOG_COVERS_SECONDS.single(events.covers.as_secs_f64()),
         catalog::DEVICES.single(number(state.device_count())),
         gateways_by_state(cx, now),
         catalog::GATEWAY_CONNECTIONS.export(

@@ -74,6 +74,10 @@ metrics! {
         "1 if this node leads the cluster, else 0.";
     LOG_APPLIED_INDEX: Gauge<0> = "tern_log_applied_index" []
         "Index of the last log entry that this node has applied.";
+    EVENT_LOG_BYTES: Gauge<0> = "tern_event_log_bytes" []
+        "Size of the events in the event log.";
+    EVENT_LOG_COVERS_SECONDS: Gauge<0> = "tern_event_log_covers_seconds" []
+        "For how long the event log keeps an event, at the rate of the last day.";
     DEVICES: Gauge<0> = "tern_devices" []
         "Registered devices.";
     MQTT_CLIENTS: Gauge<0> = "tern_mqtt_clients" []

@@ -69,10 +69,7 @@ impl<'a> EventWriter<'a> {
     /// Appends a record under the next sequence number.
     pub(crate) fn append(&mut self, record: EventRecord) {
         let record = EventRecord { sequence: self.state.events.next, ..record };
-        let now = self.state.clocks();
-        self.state.events.append(&codec::encode_event_record(&record), now);
-        self.state.queue_event(&record, self.applied);
-        self.applied.events.push(record);
+        self.state.append_event(record, self.applied);
     }
 
     /// The ID of the device's event of this kind and source.
@@ -116,6 +113,15 @@ impl<'a> EventWriter<'a> {
 }
 
 impl State {
+    /// Appends a record that has the next sequence number.
+    pub(crate) fn append_event(&mut self, record: EventRecord, applied: &mut Applied) {
+        let (encoded, now) = (codec::encode_event_record(&record), self.clocks());
+        self.events.append(&encoded, now);
+        self.queue_event(&record, applied);
+        applied.events.push(record);
+        applied.encoded_events.push(encoded);
+    }
+
     /// Writes a `log` event about a device.
     pub(crate) fn warn_of_device(
         &mut self,

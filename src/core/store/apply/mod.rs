@@ -46,6 +46,8 @@ pub struct Applied {
     /// New records for the event log. The node must store the new event records and the index of
     /// the applied log entry atomically.
     pub events: Vec<EventRecord>,
+    /// Each of `events` as the event log stores it.
+    pub encoded_events: Vec<Vec<u8>>,
     /// Event log records with a sequence number below this value can be deleted.
     pub drop_below: Option<u64>,
     /// A chronological list of the state changes that the node might need to react to.
@@ -212,7 +214,7 @@ impl State {
             applied.replies.push((proposal.request, reply));
         }
         self.follow_members_in_history(&applied, self.core.feature_level != level);
-        applied.drop_below = self.events.trim(self.clocks());
+        applied.drop_below = self.trim_events(elapsed);
         if planted_bugs::planted(Bug::HashOrder) {
             planted_bugs::as_hashed(&mut applied.changes);
         }

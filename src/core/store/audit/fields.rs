@@ -122,7 +122,8 @@ fields! {
     }
     ClusterSettings {
         autoclean_ms: "autoclean", min_members: "minMembers", share_strategy: "shareStrategy",
-        mqtt_limits: "mqttLimits", late_max_s: "lateMax", region: "region";
+        mqtt_limits: "mqttLimits", late_max_s: "lateMax", region: "region",
+        retention: "eventLog";
     }
     LoginSettings { public_url: "publicUrl", second_factor: "secondFactor", provider: "provider"; }
     Provider {

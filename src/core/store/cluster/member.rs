@@ -146,4 +146,7 @@ pub struct ClusterSettings {
     /// The default region, in place of each node's own. Needs [`crate::Feature::DefaultRegion`].
     #[n(5)]
     pub region: Option<String>,
+    /// See [`crate::State::retention`]. Needs [`crate::Feature::EventRetention`].
+    #[n(6)]
+    pub retention: Option<crate::Retention>,
 }

@@ -23,7 +23,7 @@ pub(crate) struct EventBounds {
     pub(crate) segment_age_micros: u64,
 }
 
-fn micros(duration: Duration) -> u64 {
+pub(super) fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
@@ -116,7 +116,7 @@ pub(crate) struct EventLog {
     pub(crate) hash: [u8; 32],
     /// Encoded size of all stored records in bytes.
     #[n(3)]
-    bytes: u64,
+    pub(super) bytes: u64,
     #[n(4)]
     segments: VecDeque<Segment>,
     #[n(5)]
@@ -176,16 +176,31 @@ impl EventLog {
         sequence < self.next && (bytes > self.bounds.bytes / 2 || age > self.bounds.age_micros / 2)
     }
 
+    /// Returns the bytes that were written in about the last `period`, and the time that they took.
+    pub(super) fn recent_bytes(&self, now: Clocks, period: Duration) -> (u64, Duration) {
+        let is_recent = |one: &&Segment| now.micros_since(one.last()) <= micros(period);
+        let recent = self.segments.iter().rev().take_while(is_recent);
+        recent.fold((0, Duration::ZERO), |(bytes, _), one| {
+            (bytes + one.bytes, Duration::from_micros(now.micros_since(one.opened())))
+        })
+    }
+
     /// Deletes the oldest segments if they are too old, or if the event log is too large. The
     /// newest segment is never deleted.
     ///
     /// * If any records were deleted, returns the sequence number of the oldest remaining record.
     ///   Otherwise returns `None`.
     pub(crate) fn trim(&mut self, now: Clocks) -> Option<u64> {
-        let before = self.first;
+        self.trim_some(now, u64::MAX)
+    }
+
+    /// Like [`Self::trim`], but stops when it has deleted `enough_bytes`.
+    pub(super) fn trim_some(&mut self, now: Clocks, enough_bytes: u64) -> Option<u64> {
+        let (before, bytes_before) = (self.first, self.bytes);
         while let (Some(oldest), Some(following)) = (self.segments.front(), self.segments.get(1)) {
             let old = now.micros_since(oldest.last()) > self.bounds.age_micros;
-            if !old && self.bytes <= self.bounds.bytes {
+            if !old && self.bytes <= self.bounds.bytes || bytes_before - self.bytes >= enough_bytes
+            {
                 break;
             }
             self.bytes = self.bytes.saturating_sub(oldest.bytes);

@@ -5,3 +5,4 @@ pub(super) mod event_log;
 pub mod held_events;
 pub(super) mod history_registry;
 pub(super) mod missing_events;
+pub(crate) mod retention;

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use clock::WallTime;
 use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
-use mac::{DeviceSession, MacVersion, RequestId, Sealed, SessionEpoch};
+use mac::{DeviceSession, MacVersion, Sealed, SessionEpoch};
 use minicbor::{Decode, Encode};
 use planted_bugs::Bug;
 
-use super::{EarlierReplies, EndedSession, Tags};
-use crate::{Id, Reply};
+use super::{EarlierReplies, EndedSession, LastReply, Tags};
+use crate::Id;
 
 /// A registered device with its replicated data.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -51,9 +51,9 @@ pub struct Device {
     #[n(11)]
     pub session: Option<DeviceSession>,
     /// The session created by the last accepted join-request. The session remains pending until its
-    /// first uplink arrives.
+    /// first uplink arrives. It is boxed, because few devices have one.
     #[n(12)]
-    pub pending_session: Option<DeviceSession>,
+    pub pending_session: Option<Box<DeviceSession>>,
     /// The number that identifies the device's most recent session. This number, called the epoch,
     /// increases each time the device is activated.
     #[n(13)]
@@ -71,7 +71,7 @@ pub struct Device {
     /// The cached reply to the most recent uplink, join or downlink command for this device. A
     /// retry of the same request receives this cached reply.
     #[n(17)]
-    pub last_reply: Option<(RequestId, Reply)>,
+    pub last_reply: Option<LastReply>,
     /// The node that proposed the device's last accepted uplink.
     #[n(18)]
     pub last_owner: Option<mac::NodeId>,

@@ -123,7 +123,7 @@ impl Device {
         self.end_candidates(|_| true, horizon);
         self.drop_kept_sessions(|_| false);
         let Some(now) = horizon else { return };
-        let sessions = [&self.session, &self.pending_session].map(Option::as_ref);
+        let sessions = [self.session.as_ref(), self.pending_session.as_deref()];
         for ended in sessions.map(|session| session.map(|one| EndedSession::of(one, now))) {
             self.remember_ended(ended, horizon);
         }

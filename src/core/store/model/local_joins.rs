@@ -187,16 +187,16 @@ impl Device {
         if self.precedes(pending.epoch, used) {
             self.remember_ended(Some(EndedSession::of(&pending, horizon)), Some(horizon));
         } else {
-            self.keep_candidate(pending, Some(horizon));
+            self.keep_candidate(*pending, Some(horizon));
         }
     }
 
     /// Returns the session of the latest join-accept, if the device has not used it yet.
     pub fn unused_session(&self) -> Option<&DeviceSession> {
-        let known = self.pending_session.as_ref().or(self.session.as_ref());
+        let known = self.pending_session.as_deref().or(self.session.as_ref());
         let is_newer =
             |one: &&DeviceSession| known.is_none_or(|known| self.precedes(known.epoch, one.epoch));
-        self.candidates().iter().rfind(is_newer).or(self.pending_session.as_ref())
+        self.candidates().iter().rfind(is_newer).or(self.pending_session.as_deref())
     }
 
     /// Notes that a merge has brought the session of a local join, which goes on under another
@@ -214,7 +214,8 @@ impl Device {
 
     /// Makes the pending session, which had this epoch, the current one. Ends those before it.
     pub(crate) fn activate_pending(&mut self, epoch: SessionEpoch, horizon: Option<GapHorizon>) {
-        if let Some(old) = core::mem::replace(&mut self.session, self.pending_session.take()) {
+        let pending = self.pending_session.take().map(|session| *session);
+        if let Some(old) = core::mem::replace(&mut self.session, pending) {
             if (old.epoch.is_local() || epoch.is_local()) && !self.precedes(old.epoch, epoch) {
                 self.keep_candidate(old, horizon);
             } else {

@@ -9,6 +9,7 @@ mod earlier_replies;
 mod ended_sessions;
 mod gateway;
 mod gateway_credentials;
+mod last_reply;
 mod latest_values;
 mod local_joins;
 mod local_queues;
@@ -30,6 +31,7 @@ pub use gateway::{Gateway, GatewayPlan, GatewayReport};
 pub use gateway_credentials::{
     Credential, CredentialChange, CredentialCheck, CredentialKind, GatewayCredentials,
 };
+pub use last_reply::LastReply;
 pub(crate) use latest_values::Reading;
 pub use latest_values::{Crossing, LatestValue, LatestValues, VALUES_MAX};
 pub use local_joins::{LocalJoin, LocalJoins};

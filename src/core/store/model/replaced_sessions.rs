@@ -19,13 +19,23 @@ impl Device {
     /// replaced ones, and the candidates that local joins have left.
     pub fn sessions(&self) -> impl Iterator<Item = &DeviceSession> + Clone {
         let replaced = self.replaced_sessions.iter().flatten();
-        self.session.iter().chain(&self.pending_session).chain(replaced).chain(self.candidates())
+        self.current_and_pending().chain(replaced).chain(self.candidates())
     }
 
     pub(crate) fn sessions_mut(&mut self) -> impl Iterator<Item = &mut DeviceSession> {
         let replaced = self.replaced_sessions.iter_mut().flatten();
         let candidates = self.local_joins.iter_mut().flat_map(|local| &mut local.candidates);
-        self.session.iter_mut().chain(&mut self.pending_session).chain(replaced).chain(candidates)
+        let pending = self.pending_session.as_deref_mut();
+        self.session.iter_mut().chain(pending).chain(replaced).chain(candidates)
+    }
+
+    /// Returns the session in use, and then the pending one.
+    pub fn current_and_pending(&self) -> impl Iterator<Item = &DeviceSession> + Clone {
+        self.session.iter().chain(self.pending_session.as_deref())
+    }
+
+    pub(crate) fn current_and_pending_mut(&mut self) -> impl Iterator<Item = &mut DeviceSession> {
+        self.session.iter_mut().chain(self.pending_session.as_deref_mut())
     }
 
     /// Returns whether the next join ends a session that the device has not used.

@@ -84,8 +84,8 @@ pub(crate) fn read<T: Encode<()> + for<'b> Decode<'b, ()>>(bytes: &[u8]) -> Resu
 }
 
 fn versioned<T: Encode<()>>(value: &T) -> Vec<u8> {
-    // Room for an ordinary uplink, so that the vector does not grow five times.
-    let mut out = Vec::with_capacity(256);
+    // Room for an ordinary uplink or its event, so that the vector need not grow.
+    let mut out = Vec::with_capacity(512);
     out.push(VERSION);
     write(value, &mut out);
     out

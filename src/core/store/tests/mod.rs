@@ -37,6 +37,7 @@ mod rejoins;
 mod renew;
 mod replaced_sessions;
 mod retained;
+mod retention;
 mod schema;
 mod snapshots;
 mod time;

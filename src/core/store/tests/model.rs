@@ -342,8 +342,7 @@ impl Seen {
 
 /// Checks that the indexes and counts match the objects in the state.
 fn assert_consistent(state: &State) {
-    let sessions = state.devices().flat_map(|one| [&one.session, &one.pending_session]);
-    let sessions = sessions.flatten().count();
+    let sessions = state.devices().flat_map(|one| one.current_and_pending()).count();
     let found: usize = (0..2).map(|n| state.sessions_by_addr(DevAddr::from_u32(n)).count()).sum();
     assert_eq!(sessions, found);
     let devices = u64::try_from(state.device_count()).unwrap();
@@ -351,7 +350,7 @@ fn assert_consistent(state: &State) {
     let places = state.client_sessions().flat_map(|one| one.queue.values());
     assert!(places.into_iter().all(|place| state.is_there(place.pointer)));
     for device in state.devices() {
-        for session in [&device.session, &device.pending_session].into_iter().flatten() {
+        for session in device.current_and_pending() {
             assert!(session.epoch <= device.last_epoch);
             for counter in [session.n_f_cnt_down, session.a_f_cnt_down] {
                 assert!(counter.range.is_none_or(|range| range.hi == counter.next));

@@ -188,9 +188,9 @@ impl<W: World> EventLoop<W> {
             if decoded.proposals.iter().any(|one| matches!(one.command, Command::Boot { .. })) {
                 self.peers.record_boots(self.node.state());
             }
-            for record in &applied.events {
-                let bytes = store::encode_event_record(record).into();
-                outcome.batch.push(Op::PutEvent { sequence: record.sequence, record: bytes });
+            for (event, encoded) in applied.events.iter().zip(applied.encoded_events) {
+                let (sequence, record) = (event.sequence, encoded.into());
+                outcome.batch.push(Op::PutEvent { sequence, record });
             }
             if let Some(sequence) = applied.drop_below {
                 outcome.batch.push(Op::DropEventsBelow { sequence });

@@ -110,10 +110,12 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// that the leader last reported.
     pub(crate) fn lacks_disk_space(&self) -> bool {
         let status = self.status();
-        if status.leader == Some(status.id) {
-            return leader_ranking::lacks_disk_space(&self.voters());
-        }
         let alive = self.inner.members.alive();
+        if status.leader == Some(status.id) {
+            // Each proposal asks, and the list of voters is costly to make.
+            let is_any_full = self.is_full() || alive.values().any(|member| member.disk_full);
+            return is_any_full && leader_ranking::lacks_disk_space(&self.voters());
+        }
         status.leader.and_then(|leader| alive.get(&leader)).is_some_and(|leader| leader.refuses)
     }
 }

@@ -33,8 +33,10 @@ pub(crate) const CLUSTER_SET: &str = "\
   tern cluster set                     shows the settings
   tern cluster set --autoclean 10m     for all members at once, until the next change
   tern cluster set --max-retained-messages 5000000 --max-retained-bytes 4GiB
+  tern cluster set --max-event-bytes 8GiB --max-event-age 30d
 These take precedence over cluster.autoclean and cluster.min_members in each node's configuration.
-A limit below what is stored deletes nothing: it only stops growth.";
+A limit of the broker below what is stored deletes nothing: it only stops growth.
+Lower bounds of the event log delete its oldest events.";
 
 pub(crate) const CLUSTER_RECOVER: &str = "\
   tern cluster recover --accept-data-loss

@@ -37,7 +37,7 @@ pub(crate) struct BackupArgs {
     /// Replace FILE if it exists
     #[arg(long)]
     replace: bool,
-    /// Leave out the event log of the last seven days, which can make up most of the file
+    /// Leave out the event log, which can make up most of the file
     #[arg(long)]
     without_events: bool,
     /// Leave out the frames of the past, the graphs and the notes

@@ -150,6 +150,12 @@ pub(crate) enum ClusterCommand {
         /// The default region, like EU868. With "", each node uses its own setting again.
         #[arg(long)]
         region: Option<String>,
+        /// The most bytes of events that the event log keeps, from 64MiB to 16GiB.
+        #[arg(long, value_name = "SIZE", value_parser = crate::mqtt::limits::size)]
+        max_event_bytes: Option<u64>,
+        /// For how long the event log keeps an event, from 1h to 90d.
+        #[arg(long, value_name = "DURATION")]
+        max_event_age: Option<String>,
         #[command(flatten)]
         limits: Box<MqttLimits>,
     },
@@ -208,6 +214,8 @@ pub(crate) fn cluster(
             shared_strategy,
             late_max,
             region,
+            max_event_bytes,
+            max_event_age,
             limits,
         } => {
             let change = ClusterSettings {
@@ -216,6 +224,8 @@ pub(crate) fn cluster(
                 shared_strategy,
                 late_max: late_max.map(with_unit),
                 region,
+                max_event_bytes,
+                max_event_age,
                 ..limits.to_settings()
             };
             netsplit::set(change, client, out)

@@ -60,10 +60,27 @@ pub(crate) fn set(change: ClusterSettings, client: &Client, out: &Printer) -> Re
         format!("shared_strategy: {}", text(&now.shared_strategy)),
         format!("late_max: {}", text(&now.late_max)),
     ];
+    let event_log = event_log_lines(&now);
     let region = now.region.clone().filter(|region| !region.is_empty());
     lines.extend(limits::lines(now.body));
     lines.extend(region.map(|region| format!("region: {}", clean(&region))));
+    lines.extend(event_log.into_iter().flatten());
     out.done(&lines.join("\n"), &now.json)
+}
+
+/// An older server does not tell these.
+fn event_log_lines(settings: &ClusterSettings) -> Option<[String; 3]> {
+    let usage = settings.event_log?;
+    let covers = match usage.covers_seconds {
+        seconds @ ..7_200 => format!("{} minutes", seconds / 60),
+        seconds @ 7_200..172_800 => format!("{} hours", seconds / 3_600),
+        seconds => format!("{} days", seconds / 86_400),
+    };
+    Some([
+        format!("max_event_bytes: {}", limits::size_text(settings.max_event_bytes?)),
+        format!("max_event_age: {}", clean(settings.max_event_age.as_deref()?)),
+        format!("event_log: {} MiB, covers an outage of {covers}", usage.bytes >> 20),
+    ])
 }
 
 #[cfg(test)]

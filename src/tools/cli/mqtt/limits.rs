@@ -63,7 +63,7 @@ impl MqttLimits {
 const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 /// Reads a number of bytes, or a size like `512MiB`.
-fn size(text: &str) -> Result<u64, String> {
+pub(crate) fn size(text: &str) -> Result<u64, String> {
     let text = text.trim().to_lowercase();
     let in_unit =
         |(name, bytes): &(&str, u64)| Some((text.strip_suffix(&name.to_lowercase())?, *bytes));
@@ -72,16 +72,21 @@ fn size(text: &str) -> Result<u64, String> {
     bytes.ok_or_else(|| "write a whole number of bytes, KiB, MiB or GiB, like 512MiB".to_owned())
 }
 
+/// Writes a number of bytes in the largest unit that gives a whole number.
+pub(crate) fn size_text(bytes: u64) -> String {
+    let fits = |(_, unit): &(&str, u64)| bytes.is_multiple_of(*unit);
+    let (name, unit) = UNITS.into_iter().find(fits).unwrap_or(("", 1));
+    format!("{}{name}", bytes / unit)
+}
+
 /// One line for each limit in the cluster's `settings`, named like its option.
 pub(crate) fn lines(mut settings: ClusterSettings) -> Vec<String> {
     let line = |field: &str, value: u64| {
         let words = field.chars().flat_map(|letter| {
             letter.is_uppercase().then_some('_').into_iter().chain(letter.to_lowercase())
         });
-        let fits =
-            |(_, bytes): &(&str, u64)| field.ends_with("Bytes") && value.is_multiple_of(*bytes);
-        let (unit, bytes) = UNITS.into_iter().find(fits).unwrap_or(("", 1));
-        format!("{}: {}{unit}", words.collect::<String>(), value / bytes)
+        let value = if field.ends_with("Bytes") { size_text(value) } else { value.to_string() };
+        format!("{}: {value}", words.collect::<String>())
     };
     let mut limits = settings.limits();
     limits.sort_by_key(|(_, field, _)| *field);

@@ -97,7 +97,7 @@ fn is_to_claim(cx: &Context, now: Now, device: &Device) -> bool {
         None => view.owner(device.dev_eui) == Owner::Local,
     };
     cx.state.has_local_downlinks(device.dev_eui)
-        && device.session.iter().chain(&device.pending_session).any(|one| {
+        && device.current_and_pending().any(|one| {
             with_ranges_ahead(one, cx.node) != [one.n_f_cnt_down, one.a_f_cnt_down]
                 && one.n_f_cnt_down.range.map_or_else(is_nearest, |range| range.owner == cx.node)
         })

@@ -97,10 +97,8 @@ impl State {
             let ranges = [session.n_f_cnt_down.range, session.a_f_cnt_down.range];
             ranges.into_iter().flatten().any(|range| range.owner == node)
         };
-        let holders = self.devices.values().filter(|device| {
-            let sessions = [&device.session, &device.pending_session];
-            sessions.into_iter().flatten().any(holds)
-        });
+        let holders =
+            self.devices.values().filter(|device| device.current_and_pending().any(holds));
         let holders: Vec<_> = holders.map(|device| device.dev_eui).collect();
         let reclaims = planted_bugs::planted(Bug::TwoAllocators)
             && self.member(node).is_some_and(|one| one.status == crate::MemberStatus::Down);
@@ -110,8 +108,7 @@ impl State {
                     let counter = &mut session.n_f_cnt_down;
                     counter.next = counter.range.map_or(counter.next, |range| range.lo);
                 }
-                let sessions = [&mut device.session, &mut device.pending_session];
-                sessions.into_iter().flatten().for_each(|session| void_ranges(session, node));
+                device.current_and_pending_mut().for_each(|session| void_ranges(session, node));
             });
         }
     }

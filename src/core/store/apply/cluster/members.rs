@@ -158,6 +158,9 @@ impl State {
         if settings.region.is_some() {
             self.require(Feature::DefaultRegion)?;
         }
+        if let Some(retention) = settings.retention {
+            self.set_retention(retention)?;
+        }
         self.core.settings = Some(settings.clone());
         Ok(Reply::Done)
     }

@@ -15,7 +15,6 @@ use crate::apply::{Applied, ApplyResult, Change};
 use crate::levels::level_too_low;
 use crate::limits::MERGE_ITEMS_MAX;
 use crate::model::{Device, DeviceKeys, EndedSession, GapHorizon, ItemState, QueueItem};
-use crate::raft_log::codec;
 use crate::state::RetiredFCnts;
 use crate::{Event, EventRecord, Feature, MergedDevice, Refusal, Reply, State, UpEvent};
 
@@ -69,7 +68,7 @@ impl State {
         let Some(ours) = self.devices.get(&dev_eui).cloned() else { return };
         // A session that this cluster has ended stays ended, and so does one from another root key.
         let is_new = |one: &&DeviceSession| {
-            !ours.session.iter().chain(&ours.pending_session).any(|known| is_same(known, one))
+            !ours.current_and_pending().any(|known| is_same(known, one))
                 && !self.retired.contains_key(&(dev_eui, one.dev_addr))
                 && (has_same_root || one.abp)
         };
@@ -104,7 +103,7 @@ impl State {
             device.end_replaced(|epoch| ended.contains(&epoch), Some(horizon));
             for one in theirs.session.iter().chain(&theirs.pending_session) {
                 let may_reset = device.skip_f_cnt_check;
-                let mut known = device.session.iter_mut().chain(&mut device.pending_session);
+                let mut known = device.current_and_pending_mut();
                 if let Some(known) = known.find(|known| is_same(known, one)) {
                     catch_up(known, one, may_reset, horizon);
                 }
@@ -120,7 +119,7 @@ impl State {
                 );
             }
             if let Some(session) = pending.map(|one| device.adopt(one, horizon)) {
-                let ended = device.pending_session.replace(session);
+                let ended = device.pending_session.replace(Box::new(session));
                 device.remember_ended(
                     ended.map(|one| EndedSession::of(&one, horizon)),
                     Some(horizon),
@@ -181,10 +180,7 @@ impl State {
             {
                 applied.changes.push(Change::DeviceQueue(dev_eui));
             }
-            let now = self.clocks();
-            self.events.append(&codec::encode_event_record(&record), now);
-            self.queue_event(&record, applied);
-            applied.events.push(record);
+            self.append_event(record, applied);
         }
         Ok(Reply::Done)
     }
@@ -261,7 +257,7 @@ impl Device {
             a_f_cnt_down: DownlinkCounter::default(),
             ..theirs.clone()
         };
-        let earlier = self.session.iter().chain(&self.pending_session).chain(self.candidates());
+        let earlier = self.current_and_pending().chain(self.candidates());
         let session = install(session, self.last_epoch, earlier);
         if theirs.epoch.is_local() && horizon.has_local_joins {
             self.note_merged_join(theirs, horizon);
@@ -271,7 +267,7 @@ impl Device {
 
     /// Keeps a buffered copy of a merged uplink from becoming a second event.
     fn mark_accepted(&mut self, up: &UpEvent, horizon: GapHorizon) {
-        let mut live = self.session.iter_mut().chain(&mut self.pending_session);
+        let mut live = self.session.iter_mut().chain(self.pending_session.as_deref_mut());
         let mut ended = self.ended_sessions.iter_mut().flatten();
         if let Some(session) = live.find(|one| one.dev_addr == up.dev_addr) {
             fill_gap(&mut session.gaps, up.f_cnt, horizon.settled);

@@ -60,7 +60,7 @@ impl State {
             let reply = Reply::Join(accept(device, &profile, join, next.unwrap_or_default(), now));
             if matches!(reply, Reply::Join(JoinReply::Accepted { .. })) {
                 match unused {
-                    Some(unused) if keeps_unused => device.keep_replaced(unused, horizon),
+                    Some(unused) if keeps_unused => device.keep_replaced(*unused, horizon),
                     Some(unused) => {
                         let ended = horizon.map(|horizon| EndedSession::of(&unused, horizon));
                         device.remember_ended(ended, horizon);
@@ -171,7 +171,7 @@ fn accept(
         keys.next_join_nonce = JoinNonce(next.0 + 1);
     }
     device.last_epoch = session_epoch;
-    device.pending_session = Some(session);
+    device.pending_session = Some(Box::new(session));
     device.session.iter_mut().for_each(transition::forget_gateways);
     device.saw(join.received_at, now);
     JoinReply::Accepted { session_epoch }
@@ -187,7 +187,7 @@ impl State {
             return Err(Refusal::Invalid(text.into()));
         }
         self.change_device(dev_eui, |device| {
-            let sessions = device.session.iter_mut().chain(&mut device.pending_session);
+            let sessions = device.current_and_pending_mut();
             sessions
                 .filter(|one| one.mac_version.is_1_1())
                 .for_each(|one| transition::force_rejoin(one, request));

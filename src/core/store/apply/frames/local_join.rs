@@ -185,10 +185,10 @@ pub(super) fn accept_of_candidate(
         return Some((reply, Some(Accepted::event_only(epoch, session.dev_addr, 0))));
     }
     let candidate = device.take_candidate(epoch)?;
-    let pending = device.pending_session.replace(candidate);
+    let pending = device.pending_session.replace(Box::new(candidate));
     let result = accept(device, profile, uplink, time);
     match core::mem::replace(&mut device.pending_session, pending) {
-        Some(refused) => device.keep_candidate(refused, time.horizon),
+        Some(refused) => device.keep_candidate(*refused, time.horizon),
         None => device.pass_over_pending(epoch, horizon),
     }
     Some(result)

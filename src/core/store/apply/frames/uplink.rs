@@ -25,7 +25,7 @@ use crate::apply::{Applied, Change};
 use crate::held_events::HeldEvent;
 use crate::model::{
     Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, GapHorizon, ItemState,
-    QueueItem, Tags,
+    LastReply, QueueItem, Tags,
 };
 use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, UpEvent};
 
@@ -282,10 +282,10 @@ pub(super) fn apply_uplink(
     }
     if let Some(replaced) = device.take_replaced(uplink.session_epoch) {
         // The pending session stays pending: this uplink may be older than its join-request.
-        let pending = device.pending_session.replace(replaced);
+        let pending = device.pending_session.replace(Box::new(replaced));
         let result = accept(device, profile, uplink, time);
         if let Some(still_unused) = core::mem::replace(&mut device.pending_session, pending) {
-            device.keep_replaced(still_unused, time.horizon);
+            device.keep_replaced(*still_unused, time.horizon);
         }
         return result;
     }
@@ -311,8 +311,9 @@ pub(crate) fn accept(
     let FrameTime { now, ticks, horizon, eager_ranges, .. } = *time;
     let spoke = |session: &mac::DeviceSession| session.epoch == uplink.session_epoch;
     let is_current = device.session.as_ref().is_some_and(spoke);
-    let activates = !is_current && device.pending_session.as_ref().is_some_and(spoke);
-    let slot = if activates { &mut device.pending_session } else { &mut device.session };
+    let activates = !is_current && device.pending_session.as_deref().is_some_and(spoke);
+    let slot =
+        if activates { device.pending_session.as_deref_mut() } else { device.session.as_mut() };
     let Some(session) = slot else { return (UplinkReply::Gone, None) };
     // A range that was claimed before the first uplink gives way to a node that hears the device.
     let is_misplaced = session.traffic.is_none() && uplink.received_by.is_some();
@@ -477,10 +478,8 @@ impl Device {
     /// Returns the cached reply to `request`, if the device's cache of recent replies still
     /// contains it.
     pub(super) fn reply_to(&self, request: RequestId) -> Option<Reply> {
-        match &self.last_reply {
-            Some((requested, reply)) if *requested == request => Some(reply.clone()),
-            Some(_) | None => self.earlier_replies.as_ref()?.find(request),
-        }
+        let last = self.last_reply.as_ref().and_then(|last| last.to(request));
+        last.or_else(|| self.earlier_replies.as_ref()?.find(request))
     }
 
     /// Caches the reply to a command that concerns this device, so that a retry of the command
@@ -488,9 +487,9 @@ impl Device {
     /// replies. The cache has a separate quota for `PlanDownlink` replies, so planning downlinks
     /// never evicts an uplink reply or a join reply.
     pub(super) fn cache_reply(&mut self, request: RequestId, reply: &Reply) {
-        if let Some(before) = self.last_reply.replace((request, reply.clone())) {
+        if let Some(before) = self.last_reply.replace(LastReply::new(request, reply)) {
             let earlier = self.earlier_replies.take();
-            self.earlier_replies = EarlierReplies::with(reply, before, earlier);
+            self.earlier_replies = EarlierReplies::with(reply, before.to_pair(), earlier);
         }
     }
 }

@@ -231,7 +231,7 @@ impl State {
         let lost = self.change_device(dev_eui, |device| {
             device.remember_sessions(horizon);
             let epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
-            let earlier = [device.session.take(), device.pending_session.take()];
+            let earlier = [device.session.take(), device.pending_session.take().map(|one| *one)];
             let mut session = transition::install(given.clone(), epoch, earlier.iter().flatten());
             if let Some(retired) = retired {
                 retired.raise(&mut session);

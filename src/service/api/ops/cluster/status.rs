@@ -1,7 +1,7 @@
 //! Operations that show the cluster, and on the settings that it keeps.
 
 use store::limits::MEMBERS_MAX;
-use store::{Command, Feature, ShareStrategy};
+use store::{Command, Feature, Retention, ShareStrategy};
 
 use crate::ApiError;
 use crate::context::{RequestContext, unfinished_upgrade};
@@ -33,12 +33,16 @@ async fn get_partitions(cx: RequestContext) -> ApiResult<wire::PartitionInfo> {
 async fn get_cluster_settings(cx: RequestContext) -> ApiResult<ClusterSettings> {
     let rules = cx.backend.with_node(|node, _| node.autoclean_rules()).await?;
     let late_max = clock::Duration::from_secs(cx.state.late_max_s().into());
+    let retention = cx.state.retention();
     let mut settings = ClusterSettings {
         autoclean: Some(user_text::duration_text(rules.after)),
         min_members: u32::try_from(rules.min_members).ok(),
         shared_strategy: Some(cx.state.share_strategy().name().to_owned()),
         late_max: Some(user_text::duration_text(late_max)),
         region: Some(cx.state.cluster_settings().region.unwrap_or_default()),
+        max_event_bytes: Some(retention.bytes),
+        max_event_age: Some(user_text::duration_text(clock::Duration::from_secs(retention.age_s))),
+        event_log: Some(cx.state.event_log_usage().into()),
         ..ClusterSettings::default()
     };
     for (limit, _, value) in settings.limits() {
@@ -95,6 +99,11 @@ async fn set_cluster_settings(
     if now.region.is_some() {
         cx.need_feature(Feature::DefaultRegion)?;
     }
+    let retention = read_retention(&settings, cx.state.retention())?;
+    if retention != cx.state.retention() {
+        cx.need_feature(Feature::EventRetention)?;
+        now.retention = Some(retention);
+    }
     for (limit, field, value) in settings.limits() {
         let Some(value) = *value else { continue };
         if !limit.range().contains(&value) {
@@ -120,4 +129,19 @@ fn read_late_max(text: &str) -> Result<u32, String> {
     let seconds = if text.trim() == "0" { 0 } else { user_text::duration(text)?.as_secs() };
     let seconds = u32::try_from(seconds).ok().filter(|it| *it <= store::limits::LATE_MAX_S);
     seconds.ok_or_else(|| "at most 7d".to_owned())
+}
+
+/// Returns `current` with the bounds that `settings` names.
+fn read_retention(settings: &ClusterSettings, current: Retention) -> ApiResult<Retention> {
+    let bytes = settings.max_event_bytes.unwrap_or(current.bytes);
+    if !Retention::BYTES.contains(&bytes) {
+        return Err(ApiError::invalid("maxEventBytes", "a size from 64 MiB to 16 GiB is needed"));
+    }
+    let age = settings.max_event_age.as_deref().map(user_text::duration).transpose();
+    let age = age.map_err(|why| ApiError::invalid("maxEventAge", why))?;
+    let age_s = age.map_or(current.age_s, |age| age.as_secs());
+    if !Retention::AGE_S.contains(&age_s) {
+        return Err(ApiError::invalid("maxEventAge", "a time from 1h to 90d is needed"));
+    }
+    Ok(Retention { bytes, age_s })
 }

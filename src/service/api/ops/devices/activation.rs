@@ -156,7 +156,7 @@ impl RequestContext {
     pub(crate) fn seal_session(&self, device: &Device, keys: &SessionKeys) -> Sealed {
         let aad = aad_session(device.dev_eui);
         let secret = zeroize::Zeroizing::new(keys.to_bytes());
-        let known = [&device.session, &device.pending_session].into_iter().flatten();
+        let known = device.current_and_pending();
         for session in known {
             let opened = self.vault.open(&aad, &session.keys);
             if opened.is_some_and(|opened| *opened == *secret) {

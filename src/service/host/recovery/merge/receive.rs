@@ -114,8 +114,7 @@ impl<W: World> Resealer<'_, W> {
             (keys.app_key, keys.gen_app_key) = (None, None);
         }
         for session in device.session.iter_mut().chain(&mut device.pending_session) {
-            let all =
-                known.into_iter().flat_map(|one| one.session.iter().chain(&one.pending_session));
+            let all = known.into_iter().flat_map(store::model::Device::current_and_pending);
             let same = all.filter(|one| one.dev_addr == session.dev_addr).map(|one| &one.keys);
             session.keys = self.reseal(&aad_session(dev_eui), &session.keys, same)?;
         }
