@@ -1,4 +1,4 @@
-//! Tests the quota on codec time with a real node and its scripts.
+//! Tests the quotas of tenants with a real node and its scripts.
 
 use std::net::UdpSocket;
 
@@ -64,4 +64,21 @@ fn over_the_codec_quota_uplinks_wait_for_their_values_and_tries_are_refused() {
         Some(objects(&node)).filter(|all| all.len() == UPLINKS as usize)
     });
     assert!(all.iter().all(|object| object["sum"] == 300_000), "{all:?}");
+}
+
+#[test]
+fn a_tenant_gets_no_more_integrations_than_its_quota() {
+    let [node] = singles();
+    node.ok(&["tenant", "add", "farm"]);
+    node.ok(&["tenant", "update", "farm", "--max-integrations", "1"]);
+    let add = |tenant: &str, name: &str| {
+        let id = node.json(&["application", "add", name, "--tenant", tenant])["id"].clone();
+        let path = format!("/api/applications/{}/integrations/http", id.as_str().unwrap());
+        let hook = json!({"integration": {"eventEndpointUrl": "http://127.0.0.1:9/"}});
+        node.call("POST", &path, &hook.to_string())
+    };
+    assert_eq!([add("tern", "office").0, add("farm", "barn").0], [200, 200]);
+    let (_, refusal) = add("farm", "field");
+    assert!(refusal.to_string().contains("quota of 1 integrations"), "{refusal}");
+    assert_eq!(add("tern", "yard").0, 200);
 }

@@ -76,6 +76,8 @@ impl AuditNotes {
     /// Keeps a login, which is proposed with the next notes.
     pub(crate) fn add_login(&mut self, login: LocalLogin) {
         if self.logins.len() >= LOGINS_MAX {
+            // Its record stays, and so does the login itself.
+            tracing::warn!("too many logins without a quorum: the oldest will not be listed");
             self.logins.pop_front();
         }
         self.logins.push_back((login, false));

@@ -12,6 +12,7 @@ export const QUOTA_LABELS = {
   callsPerMinute: 'API calls a minute',
   downlinksPerHour: 'Downlinks an hour',
   codecMsPerMinute: 'Codec time a minute (ms)',
+  integrations: 'Integrations',
 };
 
 const seconds = (ms: number) => amount(Math.round(ms / 100) / 10, 's');
@@ -34,6 +35,7 @@ function Quotas({ quotas, downlinksThisHour }: Schema<'Usage'>) {
           [QUOTA_LABELS.callsPerMinute, shown(quotas.callsPerMinute)],
           [QUOTA_LABELS.downlinksPerHour, shown(quotas.downlinksPerHour) + used],
           [QUOTA_LABELS.codecMsPerMinute, shown(quotas.codecMsPerMinute)],
+          [QUOTA_LABELS.integrations, shown(quotas.integrations)],
         ]}
       />
     </Card>

@@ -32,7 +32,7 @@ const BLANK: Fields = {
   tags: {},
   quotas: null,
 };
-const NO_QUOTAS = { callsPerMinute: 0, downlinksPerHour: 0, codecMsPerMinute: 0 };
+const NO_QUOTAS = { callsPerMinute: 0, downlinksPerHour: 0, codecMsPerMinute: 0, integrations: 0 };
 const LABELS = {
   canHaveGateways: 'May own gateways',
   privateGatewaysUp: 'Its gateways hear only its own devices',
@@ -64,7 +64,10 @@ function TenantFields({ bind }: Pick<ReturnType<typeof useValues<Fields>>, 'bind
           <NumberField {...limit} {...quota('callsPerMinute')} />
           <NumberField {...limit} {...quota('downlinksPerHour')} />
         </div>
-        <NumberField {...limit} {...quota('codecMsPerMinute')} />
+        <div class="field-row">
+          <NumberField {...limit} {...quota('codecMsPerMinute')} />
+          <NumberField {...limit} {...quota('integrations')} />
+        </div>
         <CheckField label={LABELS.privateGatewaysUp} {...bind('privateGatewaysUp')} />
         <CheckField label={LABELS.privateGatewaysDown} {...bind('privateGatewaysDown')} />
         <TagsField label="Tags" {...bind('tags')} />

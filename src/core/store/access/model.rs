@@ -237,4 +237,7 @@ pub struct Quotas {
     /// Milliseconds that scripts run in a minute, on each node.
     #[n(2)]
     pub codec_ms_per_minute: u32,
+    /// Integrations of all its applications. `None` means no limit.
+    #[n(3)]
+    pub integrations: Option<u32>,
 }

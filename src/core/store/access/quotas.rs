@@ -29,6 +29,17 @@ impl State {
         Ok(())
     }
 
+    /// Refuses a further integration of a tenant that has as many as its quota allows.
+    pub(crate) fn check_integration_quota(&self, tenant: Id) -> Result<(), Refusal> {
+        let Some(most) = self.quotas(tenant).integrations else { return Ok(()) };
+        let tenants = self.integrations().filter_map(|one| self.tenant_of(one.application_id));
+        if tenants.filter(|of| *of == tenant).count() >= most as usize {
+            let text = format!("the tenant has used up its quota of {most} integrations");
+            return Err(Refusal::LimitReached(text));
+        }
+        Ok(())
+    }
+
     /// Lets `enqueue` queue a downlink of an application, if the quota of its tenant has room.
     pub(crate) fn within_downlink_quota(
         &mut self,

@@ -164,8 +164,11 @@ impl State {
         let Put { must_exist, value } = put;
         let old = self.integration(value.id);
         check_put(*must_exist, old.is_some(), || format!("integration {}", value.id))?;
-        if self.application(value.application_id).is_none() {
+        let Some(tenant) = self.tenant_of(value.application_id) else {
             return Err(Refusal::NotFound(format!("application {}", value.application_id)));
+        };
+        if old.is_none() {
+            self.check_integration_quota(tenant)?;
         }
         let others = self.integrations().filter(|one| one.id != value.id);
         let siblings: Vec<_> =

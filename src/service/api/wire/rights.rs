@@ -120,6 +120,8 @@ pub struct Quotas {
     pub downlinks_per_hour: u32,
     /// Milliseconds that its codecs run in a minute, on each node. Further uplinks wait.
     pub codec_ms_per_minute: u32,
+    /// Integrations of all its applications.
+    pub integrations: u32,
 }
 
 /// What a tenant has used.

@@ -1,7 +1,7 @@
 //! Runs the commands `tern tenant`.
 
 use api::ops;
-use api::wire::{Invitation, ListQuery, Quotas, Roles, Tenant, TenantDetails, TenantUser};
+use api::wire::{Invitation, ListQuery, Roles, Tenant, TenantDetails, TenantUser};
 use clap::Subcommand;
 use client::{CliError, Client};
 
@@ -106,10 +106,23 @@ pub(crate) struct QuotaArgs {
     /// Milliseconds that its codecs run in a minute, on each node; 0 for no limit.
     #[arg(long, value_name = "MS")]
     codec_ms_per_minute: Option<u32>,
+    /// Integrations of all its applications; 0 for no limit.
+    #[arg(long, value_name = "COUNT")]
+    max_integrations: Option<u32>,
+    /// Devices that it can own; 0 for no limit.
+    #[arg(long, value_name = "COUNT")]
+    max_devices: Option<u32>,
+    /// Gateways that it can own; 0 for no limit.
+    #[arg(long, value_name = "COUNT")]
+    max_gateways: Option<u32>,
 }
 
 impl QuotaArgs {
-    fn change(self, quotas: &mut Quotas) {
+    fn change(self, tenant: &mut Tenant) {
+        set(&mut tenant.max_device_count, self.max_devices);
+        set(&mut tenant.max_gateway_count, self.max_gateways);
+        let quotas = tenant.quotas.get_or_insert_default();
+        set(&mut quotas.integrations, self.max_integrations);
         set(&mut quotas.calls_per_minute, self.calls_per_minute);
         set(&mut quotas.downlinks_per_hour, self.downlinks_per_hour);
         set(&mut quotas.codec_ms_per_minute, self.codec_ms_per_minute);
@@ -152,7 +165,7 @@ pub(crate) fn run(command: TenantCommand, client: &Client, out: &Printer) -> Res
                 set(&mut tenant.description, description);
                 set(&mut tenant.private_gateways_up, private_gateways_up);
                 set(&mut tenant.private_gateways_down, private_gateways_down);
-                quotas.change(tenant.quotas.get_or_insert_default());
+                quotas.change(&mut tenant);
                 tenant.tags.extend(tags.to_map());
                 Ok(ops::UpdateTenant(tenant, updated_at))
             })?;

@@ -50,9 +50,10 @@ async fn get_usage(cx: RequestContext, tenant: String) -> ApiResult<wire::Usage>
     })
 }
 
-pub(super) const fn quotas_to_wire(quotas: Quotas) -> wire::Quotas {
-    let Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute } = quotas;
-    wire::Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute }
+pub(super) fn quotas_to_wire(quotas: Quotas) -> wire::Quotas {
+    let Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute, integrations } = quotas;
+    let integrations = integrations.unwrap_or(0);
+    wire::Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute, integrations }
 }
 
 impl RequestContext {
@@ -61,9 +62,11 @@ impl RequestContext {
         tenant: Id,
         given: Option<wire::Quotas>,
     ) -> ApiResult<Option<Quotas>> {
-        let quotas = given.map_or(self.state.quotas(tenant), |given| {
-            let wire::Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute } = given;
-            Quotas { calls_per_minute, downlinks_per_hour, codec_ms_per_minute }
+        let quotas = given.map_or(self.state.quotas(tenant), |given| Quotas {
+            calls_per_minute: given.calls_per_minute,
+            downlinks_per_hour: given.downlinks_per_hour,
+            codec_ms_per_minute: given.codec_ms_per_minute,
+            integrations: Some(given.integrations).filter(|most| *most > 0),
         });
         if quotas == Quotas::default() {
             return Ok(None);
