@@ -53,7 +53,7 @@ pub struct NodeId(#[n(0)] pub u64);
 /// Short hash that distinguishes frames with the same counter. The digest is the first 16 bytes of
 /// SHA-256 over MType, FPort and ciphertext. The digest leaves out the MIC, because in LoRaWAN 1.1
 /// the MIC differs between transmissions of the same frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Digest(
     #[n(0)]

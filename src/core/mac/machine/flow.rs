@@ -7,12 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use clock::{Instant, WallTime};
+use clock::{Duration, Instant, WallTime};
 use lorawan::{CounterSample, DevEui, DevNonce, JoinEui, Modulation, Region};
 use planted_bugs::Bug;
 
 use super::answer::downlink::Window;
 use super::answer::obstacles::Withheld;
+use super::lookup_table::{LookupTable, Salt};
 use super::send::transmit::TransmissionId;
 use super::trace::FlowTrace;
 use crate::{
@@ -23,6 +24,10 @@ use crate::{
 /// Maximum number of frames that a node can process concurrently. While a node is at this limit, it
 /// rejects new frames.
 pub(super) const FLOWS_MAX: usize = 32_768;
+/// With so many frames in progress, their waits end together, every [`BATCH_EVERY`].
+pub(super) const BATCH_FROM: usize = 256;
+/// A commit costs as much as about five frames in it, and each wake-up begins with cold caches.
+const BATCH_EVERY: Duration = Duration::from_millis(5);
 
 /// Identifies the record (`Flow`) that tracks one frame while the node processes it. Identifiers
 /// are never reused.
@@ -45,7 +50,7 @@ impl FlowKey {
 
 /// A pending operation that a frame is waiting on: either a Raft proposal or a downlink
 /// transmission.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Pending {
     /// The frame is waiting for the reply to this Raft proposal.
     Request(RequestId),
@@ -225,18 +230,29 @@ impl Stage {
 }
 
 /// All frames that this node is handling.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Flows {
     /// Boxed, because a flow is large, and is taken out and put back at each step.
     by_id: BTreeMap<FlowId, Box<Flow>>,
     by_key: BTreeMap<FlowKey, FlowId>,
-    by_frame: BTreeMap<Bytes, FlowId>,
-    by_pending: BTreeMap<Pending, FlowId>,
+    by_frame: LookupTable<Bytes, FlowId>,
+    by_pending: LookupTable<Pending, FlowId>,
     deadlines: BTreeSet<(Instant, FlowId)>,
     last_id: FlowId,
 }
 
 impl Flows {
+    pub(super) const fn new(salt: Salt) -> Self {
+        Self {
+            by_id: BTreeMap::new(),
+            by_key: BTreeMap::new(),
+            by_frame: LookupTable::new(salt),
+            by_pending: LookupTable::new(salt),
+            deadlines: BTreeSet::new(),
+            last_id: 0,
+        }
+    }
+
     /// Returns whether a data uplink of this device is in progress.
     pub(super) fn has_device(&self, dev_eui: DevEui) -> bool {
         let first =
@@ -373,7 +389,7 @@ impl Flows {
     /// The key includes the device's session, so the key changes when the device resets its frame
     /// counter and starts a new session.
     pub(super) fn rekey(&mut self, id: FlowId, flow: &mut Flow, key: FlowKey) {
-        if self.by_key.get(&flow.key) == Some(&id) {
+        if flow.key != key && self.by_key.get(&flow.key) == Some(&id) {
             self.by_key.remove(&flow.key);
         }
         flow.key = key;
@@ -384,6 +400,9 @@ impl Flows {
     /// frame is waiting for.
     pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
         let (deadline, id) = *self.deadlines.first()?;
+        if self.len() >= BATCH_FROM {
+            return Some((deadline.round_up(BATCH_EVERY), "batch of frames"));
+        }
         let reason = self.by_id.get(&id).map_or("flow", |flow| flow.stage.reason());
         Some((deadline, reason))
     }

@@ -23,6 +23,7 @@ mod error;
 mod flow;
 mod late;
 mod local;
+mod lookup_table;
 mod receive;
 mod schedule;
 mod send;
@@ -70,6 +71,7 @@ use late::event_times::EventTimes;
 use late::gateway_clocks::GatewayClocks;
 use late::late_copies::RecentFrames;
 use local::last_uplinks::LastUplinks;
+use lookup_table::Salt;
 use receive::dedup::{PATH_POLL, awaits_path};
 use receive::mic_budget::MicBudget;
 use receive::repeats::Repeats;
@@ -196,14 +198,14 @@ impl Mac {
         if config.dev_addr_prefixes.is_empty() {
             config.dev_addr_prefixes = vec![DevAddrPrefix::of(config.net_id)];
         }
-        let mut rng = ChaCha12Rng::from_seed(seed);
+        let (mut rng, salt) = (ChaCha12Rng::from_seed(seed), Salt::of(&seed));
         let next_downlink_id = rng.next_u32();
         Self {
             buffer: UplinkBuffer::new(config.buffer_bytes),
             unverified: UnverifiedUplinks::default(),
             masks: ChannelMasks::default(),
             config,
-            flows: Flows::default(),
+            flows: Flows::new(salt),
             transmissions: Transmissions::default(),
             f_cnts: FCntAllocator::default(),
             a_f_cnts: FCntAllocator::default(),
@@ -211,10 +213,10 @@ impl Mac {
             last_uplinks: LastUplinks::default(),
             downlinks: DownlinkCache::default(),
             refusals: RefusalCache::default(),
-            recent: RecentFrames::default(),
+            recent: RecentFrames::new(salt),
             clocks: GatewayClocks::default(),
-            arrival_times: EventTimes::default(),
-            gateway_times: EventTimes::default(),
+            arrival_times: EventTimes::new(salt),
+            gateway_times: EventTimes::new(salt),
             repeats: Repeats::default(),
             mic_budget: MicBudget::default(),
             records: PendingTxAcks::default(),

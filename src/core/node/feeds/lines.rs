@@ -68,6 +68,11 @@ pub(crate) struct LineFeed {
 }
 
 impl LineFeed {
+    /// Returns whether a line of this kind is one too many now, and counts it if so.
+    pub(crate) fn leaves_out(&mut self, now: Now, kind: &str) -> bool {
+        self.rate_limit.leaves_out(now.instant, kind)
+    }
+
     /// Adds a line, unless there are too many of its kind.
     pub(crate) fn offer(&mut self, now: Now, state: &State, line: WatchLine) {
         for line in self.rate_limit.add(now, line) {

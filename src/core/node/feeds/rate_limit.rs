@@ -21,11 +21,22 @@ struct Rate {
 }
 
 impl RateLimit {
+    /// Counts a line that [`Self::add`] would leave out, so that its text need not be made.
+    pub(super) fn leaves_out(&mut self, now: Instant, kind: &str) -> bool {
+        let Some(rate) = self.rates.get_mut(kind) else { return false };
+        let is_full = rate.passed >= LINES_PER_SECOND && now.since(rate.since).as_secs() < 1;
+        rate.dropped += u64::from(is_full);
+        is_full
+    }
+
     /// Applies the rate limit to `line`, and returns whatever should be displayed now. The new line
     /// is dropped if lines of its kind have already reached the rate limit for the current second.
     /// If lines were dropped in the previous one-second period, the returned list starts with a
     /// note such as "5 more lines of this kind were not shown".
     pub(super) fn add(&mut self, now: Now, line: WatchLine) -> Vec<WatchLine> {
+        if self.leaves_out(now.instant, &line.kind) {
+            return Vec::new();
+        }
         let rate = self.rates.entry(line.kind.clone()).or_insert(Rate {
             since: now.instant,
             passed: 0,
@@ -39,12 +50,8 @@ impl RateLimit {
             }
             *rate = Rate { since: now.instant, passed: 0, dropped: 0 };
         }
-        if rate.passed >= LINES_PER_SECOND {
-            rate.dropped += 1;
-        } else {
-            rate.passed += 1;
-            shown.push(line);
-        }
+        rate.passed += 1;
+        shown.push(line);
         shown
     }
 }

@@ -287,7 +287,11 @@ impl Node {
         counts.count(verdict.outcome.reason());
         drops::count_dropped_uplink(&mut self.cx, now, verdict);
         tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.outcome);
-        self.show(now, live_view::verdict(now, verdict));
+        let (kind, level, _) = live_view::assess(&verdict.outcome);
+        // The alerts need each line about a problem, also one that is not shown.
+        if level != reports::WatchLevel::Good || !self.line_feed.leaves_out(now, kind) {
+            self.show(now, live_view::verdict(now, verdict));
+        }
     }
 
     fn release_window(&mut self, now: Now, id: (GatewayEui, u32)) {

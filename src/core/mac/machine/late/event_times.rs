@@ -4,10 +4,12 @@
 //! time at which they send them. A time series database keeps one point for each time, so equal
 //! times would lose all of them but one. ThingsBoard's times are whole milliseconds.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use clock::{Duration, WallTime};
 use lorawan::DevEui;
+
+use crate::machine::lookup_table::{LookupTable, Salt};
 
 /// Beyond so many entries, the oldest is forgotten.
 const ENTRIES_MAX: usize = 4_096;
@@ -16,14 +18,18 @@ const ENTRIES_MAX: usize = 4_096;
 type Slot = (DevEui, i64);
 
 /// The milliseconds that recent uplinks have got.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct EventTimes {
     /// With each, the next millisecond that may be free.
-    taken: BTreeMap<Slot, i64>,
+    taken: LookupTable<Slot, i64>,
     oldest_first: VecDeque<Slot>,
 }
 
 impl EventTimes {
+    pub(crate) const fn new(salt: Salt) -> Self {
+        Self { taken: LookupTable::new(salt), oldest_first: VecDeque::new() }
+    }
+
     /// Returns `time`, moved into the first millisecond that no uplink of the device has.
     pub(crate) fn next(&mut self, time: WallTime, dev_eui: DevEui) -> WallTime {
         let wanted_ms = time.unix_micros() / 1_000;
@@ -49,7 +55,7 @@ mod tests {
 
     #[test]
     fn uplinks_of_one_device_never_share_a_millisecond() {
-        let mut times = EventTimes::default();
+        let mut times = EventTimes::new(Salt::default());
         let mut next = |device, micros| {
             let time = WallTime::UNIX_EPOCH.saturating_add(Duration::from_micros(micros));
             times.next(time, DevEui::from_be_bytes([device; 8])).unix_micros()

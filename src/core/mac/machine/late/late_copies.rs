@@ -6,13 +6,14 @@
 //! transmission. Every node remembers the frames that the log accepts, because a copy can reach
 //! any.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{DataFrame, DevEui, DevNonce, GatewayEui, RX2_AFTER_RX1, Uplink};
 
 use crate::machine::error::UplinkError;
 use crate::machine::flow::{Flow, FlowKey};
+use crate::machine::lookup_table::{LookupTable, Salt};
 use crate::machine::receive::verify::VerifiedUplink;
 use crate::{DeviceSession, Digest, Reception};
 
@@ -24,7 +25,7 @@ const FRAMES_MAX: usize = 32_768;
 const REPORTS_MAX: usize = 2 * crate::RECEPTIONS_MAX;
 
 /// Identifies a frame without its session, which changes when the device restarts its counter.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Key {
     Data(DevEui, u32, Digest),
     Join(DevEui, DevNonce),
@@ -56,13 +57,17 @@ struct Known {
 }
 
 /// The frames that were accepted lately.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct RecentFrames {
-    frames: BTreeMap<Key, Known>,
+    frames: LookupTable<Key, Known>,
     by_age: VecDeque<(Instant, Key)>,
 }
 
 impl RecentFrames {
+    pub(crate) const fn new(salt: Salt) -> Self {
+        Self { frames: LookupTable::new(salt), by_age: VecDeque::new() }
+    }
+
     /// Remembers an accepted frame that this node has collected.
     pub(crate) fn note_flow(&mut self, flow: &Flow) {
         let reports = flow.copies.iter().map(|copy| origin_of(&copy.reception));
@@ -197,7 +202,7 @@ mod tests {
 
     #[test]
     fn the_memory_is_bounded_and_brief() {
-        let mut recent = RecentFrames::default();
+        let mut recent = RecentFrames::new(Salt::default());
         let key = |nonce| Key::Join(DevEui::from_be_bytes([1; 8]), DevNonce(nonce));
         for nonce in 0..40_000 {
             recent.insert(Instant::ZERO, key(nonce), Box::default());

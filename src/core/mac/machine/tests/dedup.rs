@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use lorawan::{DevEui, GatewayEui, Uplink};
 
+use super::super::flow::BATCH_FROM;
 use super::super::{FrameOutcome, UplinkError};
 use super::joins::request;
 use super::missing_metadata::reception;
@@ -196,4 +197,15 @@ fn a_frame_that_a_newer_one_has_overtaken_is_accepted_once_and_is_no_restart() {
         assert_eq!(accepted, [(10, false), (12, false), (11, true)]);
         assert_eq!(world.session().uplink.last, Some(12));
     }
+}
+
+#[test]
+fn on_a_busy_node_windows_end_together() {
+    let mut world = world();
+    let mut ends = Vec::new();
+    for f_cnt in (10..).take(BATCH_FROM) {
+        hear_second(&mut world, 1_001, &plain_up(f_cnt)).unwrap();
+        ends.extend(world.mac.poll_timeout().map(|(at, _)| at.as_micros() / 1_000));
+    }
+    assert_eq!(ends[BATCH_FROM - 2..], [1_201, 1_205]);
 }
