@@ -436,12 +436,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
 
     /// Requests a snapshot when the log has grown by [`Settings::snapshot_bytes`].
     async fn bound_the_log(&self) {
-        let growth = &self.shared.growth;
-        if growth.load(Ordering::Relaxed) < self.settings.snapshot_bytes {
-            return;
-        }
-        growth.store(0, Ordering::Relaxed);
-        if let Some(raft) = self.raft() {
+        if self.shared.take_growth(self.settings.snapshot_bytes)
+            && let Some(raft) = self.raft()
+        {
             raft.trigger().snapshot().await.ok();
         }
     }

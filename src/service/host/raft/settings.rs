@@ -23,7 +23,7 @@ pub struct Settings {
     /// Number of new log entries that triggers a snapshot.
     pub snapshot_entries: u64,
     /// Total size of new log entries, in bytes, that triggers a snapshot regardless of the number
-    /// of entries.
+    /// of entries. A state of more than four times this size has its snapshots less often.
     pub snapshot_bytes: u64,
     /// Size of one snapshot chunk in bytes, at most [`store::CHUNK_BYTES`].
     pub chunk_bytes: usize,
@@ -56,7 +56,8 @@ impl Default for Settings {
             initial_voters: BTreeSet::from([1]),
             snapshot_entries: 50_000,
             snapshot_bytes: 32 * 1024 * 1024,
-            chunk_bytes: store::CHUNK_BYTES,
+            // A chunk ends with the record that fills it, and redb rounds up to a power of two.
+            chunk_bytes: store::CHUNK_BYTES - 8 * 1024,
             keep_entries: 1_000,
             cache_bytes: 8 * 1024 * 1024,
             full_retry: Duration::from_millis(500),

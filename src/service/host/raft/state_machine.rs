@@ -7,7 +7,7 @@
 //! fsync always happens before the corresponding Raft log entries are purged.
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use clock::Duration;
@@ -31,6 +31,12 @@ use crate::storage::{Batch, Meta, Op, StorageError};
 /// A node postpones new snapshots while it is sending a snapshot to a follower, but for no longer
 /// than this.
 const DEFER_MAX: Duration = Duration::from_secs(600);
+/// A snapshot is at most so many times as large as the log entries that make the next one due. This
+/// bounds the bytes that are written for each change, however large the state is.
+const SNAPSHOT_PER_LOG_MAX: u64 = 4;
+/// Above this size, the number of log entries alone makes no snapshot due. Such a snapshot is also
+/// deleted in steps of this size, because commits wait for each step.
+const LARGE_BYTES: u64 = 4 << 20;
 
 /// State machine data that outlives an in-process restart of openraft.
 pub(crate) struct Shared<R: AsyncRuntime> {
@@ -49,9 +55,12 @@ pub(crate) struct Shared<R: AsyncRuntime> {
     deferred: Mutex<Option<R::Instant>>,
     /// Number of bytes that were appended to the log since the last snapshot.
     pub(crate) growth: Arc<AtomicU64>,
+    /// Whether the log has grown too little for another snapshot of a large state. It is false
+    /// after a start, because the growth before it is unknown.
+    awaits_growth: AtomicBool,
     /// Allows gaps between log entries, because openraft's own test suite leaves some entries out.
     #[cfg(test)]
-    pub(crate) holes: std::sync::atomic::AtomicBool,
+    pub(crate) holes: AtomicBool,
 }
 
 struct Applied {
@@ -79,6 +88,7 @@ impl<R: AsyncRuntime> Shared<R> {
             pins: Pins::default(),
             deferred: Mutex::new(None),
             growth: Arc::default(),
+            awaits_growth: AtomicBool::new(false),
             #[cfg(test)]
             holes: Default::default(),
         })
@@ -121,6 +131,25 @@ impl<R: AsyncRuntime> Shared<R> {
 
     fn current(&self) -> Option<SnapshotRecord> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the size of the current snapshot, if that is a large one.
+    fn large_bytes(&self) -> Option<u64> {
+        let current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        current.as_ref().map(|current| current.bytes).filter(|bytes| *bytes > LARGE_BYTES)
+    }
+
+    /// Returns whether the log has grown enough for a snapshot, and begins to count anew if so.
+    ///
+    /// * `bytes_min`: the growth that suffices for a small state.
+    pub(crate) fn take_growth(&self, bytes_min: u64) -> bool {
+        let needed = self.large_bytes().map_or(0, |bytes| bytes / SNAPSHOT_PER_LOG_MAX);
+        let is_due = self.growth.load(Ordering::Relaxed) >= needed.max(bytes_min);
+        if is_due {
+            self.growth.store(0, Ordering::Relaxed);
+            self.awaits_growth.store(false, Ordering::Relaxed);
+        }
+        is_due
     }
 
     /// Allocates the id (generation number) for a new snapshot. The snapshot's chunks stay on disk
@@ -238,7 +267,11 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
     /// in use.
     async fn publish(&self, record: SnapshotRecord) -> Result<(), io::Error> {
         let value = encode_snapshot(&record);
-        let keep = self.shared.retained(record.generation);
+        let mut keep = self.shared.retained(record.generation);
+        let is_large_and_unused =
+            |old: &SnapshotRecord| old.bytes > LARGE_BYTES && !keep.contains(&old.generation);
+        let in_steps = self.shared.current().filter(is_large_and_unused);
+        keep.extend(in_steps.as_ref().map(|old| old.generation));
         let batch = Batch::new()
             .with(Op::PutMeta { key: Meta::Snapshot, value })
             .with(Op::DropSnapshotsExcept { keep });
@@ -258,7 +291,23 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
             *current = Some(record);
             self.disk.commit(batch)
         };
-        self.settle(commit.await)
+        self.settle(commit.await)?;
+        match in_steps {
+            Some(old) => self.drop_in_steps(&old).await,
+            None => Ok(()),
+        }
+    }
+
+    /// After a crash, the next start deletes the rest.
+    async fn drop_in_steps(&self, old: &SnapshotRecord) -> Result<(), io::Error> {
+        let steps = u32::try_from(old.bytes.div_ceil(LARGE_BYTES)).unwrap_or(u32::MAX);
+        let step = old.chunks.div_ceil(steps).max(1);
+        for first in (0..old.chunks).step_by(step as usize) {
+            let (generation, chunks) = (old.generation, first..first + step);
+            let batch = Batch::new().with(Op::DropSnapshotChunks { generation, chunks });
+            self.settle(self.disk.commit(batch).await)?;
+        }
+        Ok(())
     }
 
     /// Stores any error from a snapshot write in the `fault` field, where the Raft log store also
@@ -352,6 +401,10 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
         if !force && self.disk.free_bytes().is_some_and(|free| free < needed) {
             return None;
         }
+        let awaits_growth = self.shared.awaits_growth.load(Ordering::Relaxed);
+        if !force && awaits_growth && self.shared.large_bytes().is_some() {
+            return None;
+        }
         if !force && self.shared.defers() {
             tracing::debug!("no snapshot is made while one is being sent");
             return None;
@@ -368,6 +421,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
             SnapshotMeta { last_log_id: applied.last, last_membership: applied.members.clone() };
         drop(applied);
         self.shared.growth.store(0, Ordering::Relaxed);
+        self.shared.awaits_growth.store(true, Ordering::Relaxed);
         SnapshotBuilder { state_machine: self.clone_for_builder(), view: Some(view), meta }
     }
 

@@ -332,6 +332,38 @@ fn the_log_is_bounded_in_bytes_too() {
 }
 
 #[test]
+fn a_large_snapshot_is_replaced_only_after_a_quarter_of_its_size_and_leaves_nothing() {
+    run(async {
+        let torn = TornDisk::default();
+        let grow = async |consensus: &Tapes, count| {
+            for _ in 0..count {
+                consensus.propose(Bytes::from(vec![7; 500_000])).await.unwrap();
+            }
+        };
+        let (consensus, _, disk) = start(&torn, settings()).await;
+        grow(&consensus, 10).await;
+        consensus.shutdown().await;
+        drop((consensus, disk));
+        torn.released().await;
+
+        let eager = Settings { snapshot_entries: 5, snapshot_bytes: 1_000, ..settings() };
+        let (consensus, _, disk) = start(&torn, eager).await;
+        let first = until(&consensus, |health| health.snapshot.is_some()).await.snapshot;
+        let chunks_of = |generation| {
+            let read = |chunk| disk.database().snapshot_chunk(generation, chunk).unwrap();
+            (0..100).filter_map(read).count()
+        };
+        propose(&consensus, 10..40).await;
+        grow(&consensus, 2).await;
+        assert_eq!([1, 2].map(chunks_of), [10, 0]);
+        grow(&consensus, 1).await;
+        until(&consensus, |health| health.snapshot > first).await;
+        assert_eq!(chunks_of(1), 0);
+        assert!(chunks_of(2) >= 42);
+    });
+}
+
+#[test]
 fn a_full_disk_refuses_and_recovers_inside_the_process() {
     run(async {
         let torn = TornDisk::default();

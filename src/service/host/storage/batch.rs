@@ -135,6 +135,13 @@ pub enum Op {
         /// snapshots that are in use.
         keep: Vec<u64>,
     },
+    /// Deletes some chunks of a snapshot that is no longer in use.
+    DropSnapshotChunks {
+        /// Generation number of the snapshot.
+        generation: u64,
+        /// The numbers of the chunks.
+        chunks: core::ops::Range<u32>,
+    },
     /// Inserts or replaces one event record.
     PutEvent {
         /// Sequence number of the event.
@@ -250,6 +257,7 @@ impl Op {
             Self::TruncateLogFrom { .. }
             | Self::PurgeLogThrough { .. }
             | Self::PutSnapshotChunk { .. }
+            | Self::DropSnapshotChunks { .. }
             | Self::DropSnapshotsExcept { .. } => true,
             Self::PutLog { .. }
             | Self::PutMeta { .. }
@@ -270,6 +278,7 @@ impl Op {
             Self::PurgeLogThrough { log_id, .. } => log_id.len(),
             Self::DropLocalRecord { key } => key.len(),
             Self::TruncateLogFrom { .. }
+            | Self::DropSnapshotChunks { .. }
             | Self::DropSnapshotsExcept { .. }
             | Self::DropEventsBelow { .. } => 0,
         }

@@ -318,6 +318,7 @@ impl Position {
                 Op::PurgeLogThrough { index, .. } => last = last.max(Some(*index)),
                 Op::PutMeta { .. }
                 | Op::PutSnapshotChunk { .. }
+                | Op::DropSnapshotChunks { .. }
                 | Op::DropSnapshotsExcept { .. }
                 | Op::PutEvent { .. }
                 | Op::DropEventsBelow { .. }

@@ -48,6 +48,7 @@ impl Memtable {
                 Op::TruncateLogFrom { .. }
                 | Op::PurgeLogThrough { .. }
                 | Op::PutSnapshotChunk { .. }
+                | Op::DropSnapshotChunks { .. }
                 | Op::DropSnapshotsExcept { .. } => unreachable!("these need a checkpoint"),
             }
         }

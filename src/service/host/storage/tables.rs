@@ -102,8 +102,10 @@ impl Tables<'_> {
                 let record = seal("snapshot", &snapshot_key(*generation, *chunk), bytes);
                 self.snapshot.insert((*generation, *chunk), &record[..])?;
             }
-            Op::DropSnapshotsExcept { keep } => {
-                self.snapshot.retain(|(owner, _), _| keep.contains(&owner))?;
+            Op::DropSnapshotsExcept { keep } => self.drop_snapshots_except(keep)?,
+            Op::DropSnapshotChunks { generation, chunks } => {
+                let keys = (*generation, chunks.start)..(*generation, chunks.end);
+                self.snapshot.retain_in(keys, |_, _| false)?;
             }
             Op::PutEvent { sequence, record: encoded } => {
                 let record = seal("events", &sequence.to_le_bytes(), encoded);
@@ -119,6 +121,16 @@ impl Tables<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Visits only the gaps between the kept generations, because a visit reads the chunk.
+    fn drop_snapshots_except(&mut self, keep: &[u64]) -> Result<(), redb::Error> {
+        let mut from = 0;
+        for kept in std::collections::BTreeSet::from_iter(keep) {
+            self.snapshot.retain_in((from, 0)..(*kept, 0), |_, _| false)?;
+            from = kept + 1;
+        }
+        Ok(self.snapshot.retain_in((from, 0).., |_, _| false)?)
     }
 
     fn put_meta(&mut self, key: &str, value: &[u8]) -> Result<(), redb::Error> {

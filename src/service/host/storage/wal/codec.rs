@@ -35,6 +35,7 @@ pub(in crate::storage) fn encode<'a>(batches: impl Iterator<Item = &'a Batch>) -
             Op::TruncateLogFrom { .. }
             | Op::PurgeLogThrough { .. }
             | Op::PutSnapshotChunk { .. }
+            | Op::DropSnapshotChunks { .. }
             | Op::DropSnapshotsExcept { .. } => unreachable!("these need a checkpoint"),
         }
     }
