@@ -153,7 +153,7 @@ impl Devices for StateView<'_> {
             nwk_key: keys.and_then(|keys| open(&keys.nwk_key)),
             // ChirpStack's clients send zeros for a key that is not set.
             app_key: keys
-                .and_then(|keys| open(keys.app_key.as_ref()?))
+                .and_then(|keys| open(keys.app_key.as_deref()?))
                 .filter(|key| *key.expose() != [0; 16]),
             last_join_eui: device.last_join_eui,
             rj_count1: keys.and_then(|keys| keys.rj_count1),

@@ -78,7 +78,7 @@ impl Model {
             dev_nonces: Vec::new(),
             updated_at: None,
         });
-        (keys.nwk_key, keys.app_key) = (nwk_key.clone(), app_key.cloned());
+        (keys.nwk_key, keys.app_key) = (nwk_key.clone(), app_key.cloned().map(Box::new));
         keys.updated_at = updated_at;
         DONE
     }

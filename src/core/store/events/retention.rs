@@ -28,7 +28,7 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// The sizes that can be set. Each copy of the state has the list of segments, so it is bounded.
+    /// The sizes that can be set. The upper one bounds the list of segments in the state.
     pub const BYTES: RangeInclusive<u64> = 64 << 20..=16 << 30;
     /// The ages that can be set: from an hour to 90 days.
     pub const AGE_S: RangeInclusive<u64> = 3_600..=90 * 86_400;

@@ -105,7 +105,7 @@ impl Settings {
 impl TargetProfile {
     pub(super) fn root_key<'a>(&self, device: &'a Device) -> Option<&'a Sealed> {
         let keys = device.keys.as_ref()?;
-        if self.is_1_1 { &keys.app_key } else { &keys.gen_app_key }.as_ref()
+        if self.is_1_1 { &keys.app_key } else { &keys.gen_app_key }.as_deref()
     }
 
     pub(super) const fn root_key_name(&self) -> &'static str {

@@ -122,9 +122,9 @@ pub struct DeviceKeys {
     /// although the API still uses the name `nwkKey`.
     #[n(0)]
     pub nwk_key: Sealed,
-    /// The AppKey of LoRaWAN 1.1.
+    /// The AppKey of LoRaWAN 1.1. Few devices have this key or `gen_app_key`, so both are boxed.
     #[n(1)]
-    pub app_key: Option<Sealed>,
+    pub app_key: Option<Box<Sealed>>,
     /// The next JoinNonce, which never decreases.
     #[n(2)]
     pub next_join_nonce: JoinNonce,
@@ -134,7 +134,7 @@ pub struct DeviceKeys {
     pub dev_nonces: Vec<UsedNonces>,
     /// The root of the multicast keys in LoRaWAN 1.0.x. Needs [`crate::Feature::Fuota`].
     #[n(4)]
-    pub gen_app_key: Option<Sealed>,
+    pub gen_app_key: Option<Box<Sealed>>,
     /// Of the last accepted rejoin-request of type 1.
     #[n(5)]
     pub rj_count1: Option<u16>,

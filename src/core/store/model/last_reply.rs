@@ -71,7 +71,7 @@ mod tests {
         assert_eq!((last.to(request), last.to(RequestId([2; 16]))), (Some(reply), None));
     }
 
-    /// The allocator rounds up to 896 or 1,024 bytes, and an `Arc` adds 16.
+    /// An `Arc` adds 16 bytes, and the allocator's next size is 1,280.
     #[test]
     fn a_device_stays_small() {
         assert!(size_of::<Device>() + 16 <= 1_024, "{} bytes", size_of::<Device>());

@@ -166,13 +166,13 @@ impl State {
                 Some(keys) => (keys.next_join_nonce, keys.dev_nonces, keys.rj_count1),
                 None => (floor, Vec::new(), None),
             };
-            let (nwk_key, app_key) = (nwk_key.clone(), app_key.cloned());
+            let (nwk_key, app_key) = (nwk_key.clone(), app_key.cloned().map(Box::new));
             device.keys = Some(DeviceKeys {
                 nwk_key,
                 app_key,
                 next_join_nonce,
                 dev_nonces,
-                gen_app_key: gen_app_key.cloned(),
+                gen_app_key: gen_app_key.cloned().map(Box::new),
                 rj_count1,
                 updated_at,
             });

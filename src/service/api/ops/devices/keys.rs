@@ -46,8 +46,8 @@ async fn get_device_keys(cx: RequestContext, id: String) -> ApiResult<wire::Devi
         device_keys: wire::DeviceKeys {
             dev_eui: dev_eui.to_string(),
             nwk_key: open(&keys.nwk_key),
-            app_key: keys.app_key.as_ref().map_or_else(String::new, open),
-            gen_app_key: keys.gen_app_key.as_ref().map_or_else(String::new, open),
+            app_key: keys.app_key.as_deref().map_or_else(String::new, open),
+            gen_app_key: keys.gen_app_key.as_deref().map_or_else(String::new, open),
         },
         created_at: Some(device.created_at),
         updated_at: device.keys_updated_at(),
@@ -137,7 +137,7 @@ impl RequestContext {
         // Released versions ignore the field, and their clients must work during an upgrade.
         if text.is_empty() || !self.state.supports(Feature::Fuota) {
             let stored = self.state.device(dev_eui).and_then(|one| one.keys.as_ref());
-            return Ok(stored.and_then(|keys| keys.gen_app_key.clone()));
+            return Ok(stored.and_then(|keys| keys.gen_app_key.as_deref().cloned()));
         }
         let key = parse_key("genAppKey", text)?;
         if key.expose() == &[0; 16] {

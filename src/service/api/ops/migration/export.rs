@@ -132,12 +132,12 @@ impl RequestContext {
             let opened = self.vault.open(&aad_root(one.dev_eui), sealed);
             opened.map_or_else(String::new, |bytes| hex::encode(&bytes))
         };
-        let app_key = keys.app_key.as_ref().filter(|_| profile.mac_version.is_1_1());
+        let app_key = keys.app_key.as_deref().filter(|_| profile.mac_version.is_1_1());
         Some(DeviceKeys {
             dev_eui: one.dev_eui.to_string(),
             nwk_key: open(&keys.nwk_key),
             app_key: app_key.map_or_else(String::new, open),
-            gen_app_key: keys.gen_app_key.as_ref().map_or_else(String::new, open),
+            gen_app_key: keys.gen_app_key.as_deref().map_or_else(String::new, open),
         })
     }
 

@@ -446,8 +446,10 @@ impl RequestContext {
     fn retain_new_keys(&self, old: &Device, keys: &mut Option<ImportedKeys>) -> bool {
         let (Some(ours), Some(given)) = (&old.keys, keys.as_mut()) else { return false };
         let open = |sealed: &mac::Sealed| self.vault.open(&aad_root(old.dev_eui), sealed);
-        let differ = |a: &Option<_>, b: &Option<_>| a.as_ref().map(open) != b.as_ref().map(open);
-        given.gen_app_key = given.gen_app_key.take().or_else(|| ours.gen_app_key.clone());
+        let differ =
+            |a: &Option<Box<_>>, b: &Option<_>| a.as_deref().map(open) != b.as_ref().map(open);
+        given.gen_app_key =
+            given.gen_app_key.take().or_else(|| ours.gen_app_key.as_deref().cloned());
         if open(&ours.nwk_key) != open(&given.nwk_key)
             || (given.app_key.is_some() && differ(&ours.app_key, &given.app_key))
         {
@@ -457,7 +459,7 @@ impl RequestContext {
             *keys = None;
             return false;
         }
-        given.app_key.clone_from(&ours.app_key);
+        given.app_key = ours.app_key.as_deref().cloned();
         ours.gen_app_key.is_some()
     }
 
