@@ -12,6 +12,8 @@ use crate::DemoError;
 
 /// How many devices are registered at a time.
 const CLIENTS: u32 = 8;
+/// The most devices that a server takes in one import.
+const IMPORTED_MAX: usize = 256;
 const BY_HAND: &str = "Delete the file, and the tenant bench-… with `tern tenant delete`";
 
 fn failed(error: CliError) -> DemoError {
@@ -52,19 +54,11 @@ pub fn register(args: &SetupArgs, client: &Client) -> Result<String, DemoError> 
         let gateway = json!({"gatewayId": id, "name": id, "tenantId": fleet.tenant_id});
         create("/api/gateways", json!({"gateway": gateway}))?;
     }
-    let endpoint = client.endpoint();
-    std::thread::scope(|scope| {
-        let (fleet, profile) = (&fleet, &profile);
-        let part = |first| {
-            scope.spawn(move || {
-                let client = Client::new(endpoint.clone())?;
-                let mut numbers = (first..fleet.devices).step_by(CLIENTS as usize);
-                numbers.try_for_each(|number| add_device(&client, fleet, profile, number))
-            })
-        };
-        let parts: Vec<_> = (0..CLIENTS).map(part).collect();
-        parts.into_iter().try_for_each(|part| part.join().unwrap_or(Err(CliError::Closed)))
-    })
+    // ChirpStack has no import.
+    match import_devices(client, &fleet, &profile) {
+        Err(CliError::Refused { status: 404, .. }) => add_devices(client, &fleet, &profile),
+        imported => imported,
+    }
     .map_err(failed)?;
     let mut text = format!("tenant {name} has {gateways} gateways and {devices} devices");
     let user = json!({"name": name, "applicationId": fleet.application_id});
@@ -85,20 +79,53 @@ pub fn register(args: &SetupArgs, client: &Client) -> Result<String, DemoError> 
     Ok(text)
 }
 
-fn add_device(client: &Client, fleet: &Fleet, profile: &str, number: u32) -> Result<(), CliError> {
+fn import_devices(client: &Client, fleet: &Fleet, profile: &str) -> Result<(), CliError> {
+    for first in (0..fleet.devices).step_by(IMPORTED_MAX) {
+        let devices = (first..fleet.devices).take(IMPORTED_MAX).map(|number| {
+            json!({"device": device(fleet, profile, number), "session": session(fleet, number)})
+        });
+        let import = json!({
+            "applicationId": fleet.application_id, "deviceProfileId": profile,
+            "devices": devices.collect::<Vec<_>>(),
+        });
+        client.post("/api/v1/devices/import-many", &import)?;
+    }
+    Ok(())
+}
+
+fn add_devices(client: &Client, fleet: &Fleet, profile: &str) -> Result<(), CliError> {
+    let endpoint = client.endpoint();
+    let add_part = |first| {
+        let client = Client::new(endpoint.clone())?;
+        for number in (first..fleet.devices).step_by(CLIENTS as usize) {
+            client.post("/api/devices", &json!({"device": device(fleet, profile, number)}))?;
+            let path =
+                format!("/api/devices/{}/activate", DevEui::from_be_bytes(fleet.eui(number)));
+            client.post(&path, &json!({"deviceActivation": session(fleet, number)}))?;
+        }
+        Ok(())
+    };
+    std::thread::scope(|scope| {
+        let parts: Vec<_> =
+            (0..CLIENTS).map(|first| scope.spawn(move || add_part(first))).collect();
+        parts.into_iter().try_for_each(|part| part.join().unwrap_or(Err(CliError::Closed)))
+    })
+}
+
+fn device(fleet: &Fleet, profile: &str, number: u32) -> Value {
     let eui = DevEui::from_be_bytes(fleet.eui(number)).to_string();
-    let device = json!({
+    json!({
         "devEui": eui, "name": eui, "applicationId": fleet.application_id,
         "deviceProfileId": profile,
-    });
-    client.post("/api/devices", &json!({"device": device}))?;
+    })
+}
+
+fn session(fleet: &Fleet, number: u32) -> Value {
     let [network, application] = fleet.keys(number).map(hex::encode);
-    let activation = json!({
+    json!({
         "devAddr": Fleet::dev_addr(number).to_string(), "appSKey": application,
         "nwkSEncKey": network, "sNwkSIntKey": network, "fNwkSIntKey": network,
-    });
-    let path = format!("/api/devices/{eui}/activate");
-    client.post(&path, &json!({"deviceActivation": activation})).map(drop)
+    })
 }
 
 /// Runs `tern bench remove`, and returns what to tell the user.
