@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures one node on loopback: uplinks at several rates, and then a registry of many devices.
 #   benches/node.sh BINARY
-#   DEVICES=100000 RATES=100,1000,4000,8000,16000 ROUNDS=3
+#   DEVICES=100000 RATES=100,1000,8000,12000,48000 ROUNDS=3
 set -euo pipefail
 if [ $# -ne 1 ]; then sed -n 's/^#   //p' "$0" >&2 && exit 2; fi
 program=$(realpath -e "$1")
@@ -48,7 +48,7 @@ activated_devices() {
 start
 tern bench setup
 for _ in $(seq "${ROUNDS:-3}"); do
-  tern bench run --rate "${RATES:-100,1000,4000,8000,16000}" --for 5s --pid "$node" \
+  tern bench run --rate "${RATES:-100,1000,8000,12000,48000}" --for 5s --pid "$node" \
     --udp 127.0.0.1:21700 --mqtt 127.0.0.1:21883
 done
 crash
