@@ -1,5 +1,7 @@
 //! Tests that the target of the audit log gets what a node has recorded without a quorum.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 use tests::eventually;
 use tests::webhook::Webhook;
@@ -22,12 +24,18 @@ fn a_refusal_without_a_quorum_reaches_the_target_although_its_node_restarts() {
     });
     eventually("the history has the record", SOON, || stored_refusals().filter(|rows| *rows > 0));
 
+    // This one is still in memory when the node stops.
+    let last = json!({"email": "latecomer", "password": "not this one"}).to_string();
+    assert_eq!(first.call("POST", "/api/internal/login", &last).0, 401);
     first.stop();
     first.spawn();
     second.start_again();
-    eventually("the target has the record", 2 * SOON, || {
+    eventually("the target has both records", 2 * SOON, || {
         let endpoint = hook.endpoint();
-        let mut records = endpoint.taken.iter().flat_map(|post| post.body.as_array().unwrap());
-        records.any(|one| one["action"] == "log_in" && one["outcome"] == "refused").then_some(())
+        let records = endpoint.taken.iter().flat_map(|post| post.body.as_array().unwrap());
+        let refusals =
+            records.filter(|one| one["action"] == "log_in" && one["outcome"] == "refused");
+        let ids: BTreeSet<_> = refusals.map(|one| one["id"].as_str()).collect();
+        (ids.len() >= 2).then_some(())
     });
 }

@@ -236,6 +236,7 @@ impl Supervisor {
             }
             ((), ()) = serving => StopReason::Failed("the node serves no more".to_owned()),
         };
+        handle.store_audit_notes().await;
         handle.stop().await;
         self.become_current(None);
         ended
@@ -276,8 +277,9 @@ impl Supervisor {
     /// Stops this process's node if it is running.
     pub fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            if let Some(handle) = self.current() {
-                handle.stop().await;
+            if let Some(node) = self.current() {
+                node.handle.store_audit_notes().await;
+                node.stop().await;
             }
         })
     }

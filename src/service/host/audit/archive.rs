@@ -19,12 +19,15 @@ use super::POLL_EVERY;
 use crate::alerts::search::commit;
 use crate::env::runtime::AsyncRuntime;
 use crate::env::world::World;
+use crate::event_loop::handle::Handle;
 use crate::peer::rpc::MemberContext;
 
 /// So many rows go to the history at once.
 const ROWS_MAX: usize = 500;
 /// The time that the other members get to make their copies, after the leader has made its own.
 const TRIM_AFTER: Duration = Duration::from_secs(15);
+/// How long a node that stops waits for the history to take its notes.
+const STORE_MAX: Duration = Duration::from_secs(3);
 /// How far back a node that has started looks for its notes that wait.
 const RESTORED_FOR: Duration = Duration::from_hours(14 * 24);
 
@@ -48,20 +51,43 @@ pub(crate) async fn run<W: World>(world: W, context: Arc<MemberContext<W>>) {
             (node.state().clone(), node.unstored_notes(), node.leads(), node.has_quorum())
         });
         let Some((state, notes, leads, has_quorum)) = look.await else { return };
-        if let Some(last) = notes.last().map(|note| note.id)
-            && put(&context, notes.iter(), Record::to_waiting_row).await
-        {
-            context.with_node(move |node, _| node.handle_notes_stored(last)).await;
-        }
+        store_notes(&context, &notes).await;
         archive.copy(&context, &state).await;
         if !has_restored && has_quorum && state.audit_target().is_some() {
             has_restored = restore_notes(&context, world.now().wall).await;
         }
         archive.settle(world.now().instant);
         for _ in 0..if leads { archive.trims_due(&state) } else { 0 } {
-            commit(&world, &context, AuditCommand::Trim(archive.trim_below(&state)).into()).await;
+            let trim = AuditCommand::Trim(archive.trim_below(&state));
+            // Without a quorum each would wait for its timeout, and the notes with it.
+            if !commit(&world, &context, trim.into()).await {
+                break;
+            }
         }
     }
+}
+
+impl<W: World> Handle<W> {
+    /// Stores the notes that are only in memory. Call it when the API has taken its last call.
+    pub async fn store_audit_notes(&self) {
+        let storing = async {
+            let notes = self.context.with_node(|node, _| node.unstored_notes()).await;
+            store_notes(&self.context, &notes.unwrap_or_default()).await
+        };
+        if !W::Runtime::timeout(STORE_MAX, storing).await.unwrap_or(false) {
+            tracing::warn!("the last refusals and reads may be missing from the audit log");
+        }
+    }
+}
+
+/// Returns whether the notes are on this node's disk now.
+async fn store_notes<W: World>(context: &MemberContext<W>, notes: &[Record]) -> bool {
+    let Some(last) = notes.last().map(|note| note.id) else { return true };
+    let is_stored = put(context, notes.iter(), Record::to_waiting_row).await;
+    if is_stored {
+        context.with_node(move |node, _| node.handle_notes_stored(last)).await;
+    }
+    is_stored
 }
 
 /// Gives the node the notes that the history has as waiting. Returns whether it has taken all.
