@@ -208,8 +208,8 @@ fn autoclean_runtime() {
     assert!(nodes[0].ok(&["cluster", "set"]).contains("autoclean: 5m"));
     assert!(!nodes[0].run(&["cluster", "set", "--autoclean", "1ms"]).status.success());
     nodes[0].ok(&["cluster", "set", "--autoclean", "3s"]);
-    nodes[2].kill();
     let since = Instant::now();
+    nodes[2].kill();
     let is = |node: &Tern, status: &str| (status_of(node, 3)? == status).then_some(());
     eventually("n3 is cleaned", SOON, || is(&nodes[0], "cleaned"));
     assert!(since.elapsed() >= Duration::from_secs(3), "{:?}", since.elapsed());
