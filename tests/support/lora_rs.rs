@@ -6,6 +6,7 @@
 //! modulation when the frame begins. It corrects four frequencies that the stack has wrong.
 #![allow(clippy::wildcard_enum_match_arm, reason = "one event is waited for, the rest passes")]
 
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -154,6 +155,7 @@ impl PhyRxTx for AirRadio {
         Ok(match event {
             RadioEvent::TxRequest(config, frame) => {
                 let airtime = airtime_of(&config.rf, frame.len()).as_millis();
+                self.listening = None;
                 self.transmitted = Some((config.rf, frame.to_vec()));
                 RadioResponse::TxDone(self.now_ms + u32::try_from(airtime).expect("seconds"))
             }
@@ -278,16 +280,24 @@ impl<'a> LoraRsDevice<'a> {
             transmit(self.site, self.region, &rf, frame);
         }
         let mut due_ms = self.now_ms();
+        // The windows go by the times that the stack asks for, also if this thread wakes late.
+        let at = |ms: u32| clock::Instant::ZERO + Duration::from_millis(ms.into());
+        let mut opened_at = at(due_ms);
         loop {
             match response {
                 Response::TimeoutRequest(at_ms) => due_ms = at_ms,
                 Response::NoUpdate => {}
                 over => return over,
             }
-            let left_ms = u64::from(due_ms.saturating_sub(self.now_ms()));
             let tuning = self.stack.get_radio().listening;
-            let event = match heard(self.site, self.region, tuning, Duration::from_millis(left_ms))
-            {
+            let frame = if tuning.is_some() {
+                heard(self.site, self.region, tuning, opened_at..at(due_ms))
+            } else {
+                opened_at = at(due_ms);
+                std::thread::sleep(opened_at.since(self.site.fleet.now()));
+                None
+            };
+            let event = match frame {
                 Some(frame) => Event::RadioEvent(RadioEvent::Phy(frame)),
                 None => Event::TimeoutFired,
             };
@@ -322,21 +332,20 @@ pub(crate) fn transmit(site: &Site, region: &Region, rf: &RfConfig, frame: Vec<u
     airtime
 }
 
-/// Waits for a frame that a radio with this tuning can receive, with `within` as the timeout.
+/// Waits for a frame that a radio with this tuning can receive, and that begins in `window`.
 pub(crate) fn heard(
     site: &Site,
     region: &Region,
     tuning: Option<RfConfig>,
-    within: Duration,
+    window: Range<clock::Instant>,
 ) -> Option<Vec<u8>> {
-    let until = site.fleet.now() + within;
     loop {
-        let frame = site.radiated(until.since(site.fleet.now()))?;
+        let frame = site.radiated(window.end.since(site.fleet.now()))?;
         let tuned = tuning.is_some_and(|rf| {
             corrected_hz(region, rf.frequency) == frame.frequency_hz
                 && modulation(&rf) == frame.modulation
         });
-        if tuned && frame.inverted_polarity {
+        if tuned && frame.inverted_polarity && window.contains(&frame.starts_at) {
             return Some(frame.phy_payload.to_vec());
         }
     }

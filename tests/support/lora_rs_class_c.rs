@@ -31,7 +31,8 @@ struct Radio<'a> {
 
 impl Radio<'_> {
     fn receive(&self, buffer: &mut [u8], within: Duration) -> Option<(usize, RxQuality)> {
-        let frame = heard(self.site, self.region, self.tuning, within)?;
+        let window = clock::Instant::ZERO..self.site.fleet.now() + within;
+        let frame = heard(self.site, self.region, self.tuning, window)?;
         buffer[..frame.len()].copy_from_slice(&frame);
         Some((frame.len(), RxQuality::new(-60, 9)))
     }
