@@ -89,6 +89,9 @@ use send::transmit::Transmissions;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before the node retries a failed Raft proposal.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The size of the tables that have an entry for each device. One node can come to serve all
+/// devices, so this is twice the million that a cluster is made for.
+const SERVED_DEVICES_MAX: usize = 1 << 21;
 
 /// Default of [`MacConfig::dedup`]. The production server, the demo and the simulator all use this
 /// default.

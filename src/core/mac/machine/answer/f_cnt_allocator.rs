@@ -26,7 +26,7 @@ use crate::{CounterKind, DeviceSession, FCntRange, NodeId, SessionEpoch};
 /// device when the table is full, the node evicts another device. Evicting a device from this table
 /// erases the record of which frame counters were used. The node therefore cannot use the remaining
 /// counters that are reserved for the evicted device.
-const DEVICES_MAX: usize = 131_072;
+const DEVICES_MAX: usize = crate::machine::SERVED_DEVICES_MAX;
 
 /// A device's sessions follow each other, so one entry serves them all. But the session of a local
 /// join has an entry of its own, because a device can turn out to have it after it seemed over.
@@ -339,6 +339,15 @@ mod tests {
         assert_eq!(allocator.take_assigned(DEVICE, EPOCH, ahead), None);
         assert!(allocator.take_assigned(DEVICE, EPOCH, range(1, 1, 9)).is_some());
         assert_eq!(allocator.track_ahead(DEVICE, EPOCH, Some(range(1, 1, 20)), NodeId(1)), 18);
+    }
+
+    #[test]
+    fn a_node_with_a_million_devices_has_a_counter_for_each() {
+        let mut allocator = FCntAllocator::default();
+        let devices =
+            || (0..1_000_000_u64).map(|number| DevEui::from_be_bytes(number.to_be_bytes()));
+        devices().for_each(|device| allocator.adopt(device, EPOCH, None, EPOCH, range(1, 0, 9)));
+        assert!(devices().all(|device| allocator.has_f_cnt(device, EPOCH)));
     }
 
     #[test]

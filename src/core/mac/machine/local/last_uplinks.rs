@@ -13,7 +13,7 @@ use crate::transition::{GATEWAYS_MAX, apply_mac_answers, is_class_c, is_sticky, 
 use crate::{AcceptUplink, AckedItem, ClassBCState, DeviceSession, SessionEpoch};
 
 /// Beyond this number one device is forgotten until its next uplink.
-const DEVICES_MAX: usize = 131_072;
+const DEVICES_MAX: usize = crate::machine::SERVED_DEVICES_MAX;
 
 #[derive(Debug)]
 struct LastUplink {

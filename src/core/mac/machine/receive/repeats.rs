@@ -11,7 +11,7 @@ use crate::machine::views::Devices;
 use crate::machine::{FrameId, LogCode, LogEvent, LogLevel, Mac};
 
 /// Beyond this many devices, a count is forgotten, and ADR takes its repeats as lost.
-const DEVICES_MAX: usize = 131_072;
+const DEVICES_MAX: usize = crate::machine::SERVED_DEVICES_MAX;
 
 /// The counter of each device's latest repeated uplink, and the number of its repeats.
 #[derive(Debug, Default)]
