@@ -12,8 +12,25 @@ pub struct Natural<T>(pub T);
 impl<T: AsRef<str>> Ord for Natural<T> {
     fn cmp(&self, other: &Self) -> Ordering {
         let (one, other) = (self.0.as_ref(), other.0.as_ref());
-        parts(one).cmp(parts(other)).then_with(|| one.cmp(other))
+        // Neighbours in a long list differ only near their ends.
+        let same = one.bytes().zip(other.bytes()).take_while(|(one, other)| one == other).count();
+        let is_separator = |byte: &u8| byte.is_ascii() && !byte.is_ascii_alphanumeric();
+        let word = one.as_bytes()[..same].iter().rposition(is_separator).map_or(0, |at| at + 1);
+        let (one, other) = (&one[word..], &other[word..]);
+        let by_eui = match (leading_eui(one), leading_eui(other)) {
+            (Some(one), Some(other)) => one.cmp(&other),
+            _ => Ordering::Equal,
+        };
+        by_eui.then_with(|| parts(one).cmp(parts(other))).then_with(|| one.cmp(other))
     }
+}
+
+/// Returns the digits of the EUI that a text begins with, in lower case.
+fn leading_eui(text: &str) -> Option<[u8; EUI_DIGITS]> {
+    let (digits, rest) = text.as_bytes().split_first_chunk()?;
+    let is_eui = digits.iter().all(u8::is_ascii_hexdigit)
+        && !rest.first().is_some_and(u8::is_ascii_hexdigit);
+    is_eui.then(|| digits.map(|digit| digit.to_ascii_lowercase()))
 }
 
 impl<T: AsRef<str>> PartialOrd for Natural<T> {
@@ -37,8 +54,7 @@ fn parts(mut rest: &str) -> impl Iterator<Item = (char, usize, &str)> {
     core::iter::from_fn(move || {
         let first = rest.chars().next()?;
         if !is_in_word {
-            let hex = rest.bytes().take_while(u8::is_ascii_hexdigit).count();
-            eui_left = if hex == EUI_DIGITS { hex } else { 0 };
+            eui_left = leading_eui(rest).map_or(0, |digits| digits.len());
         }
         is_in_word = first.is_alphanumeric();
         if eui_left > 0 || !first.is_ascii_digit() {
@@ -71,6 +87,20 @@ const fn unaccented(letter: char) -> char {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_shortcuts_keep_the_order_of_the_parts() {
+        let words = ["", "-", "0", "9", "A", "a", "ä", "ö", "70b3d57ed000120"];
+        let longer = |name: String| words.map(|word| name.clone() + word);
+        let names = longer(String::new()).into_iter().flat_map(longer).flat_map(longer);
+        let names: Vec<_> = names.collect();
+        for one in &names {
+            for other in &names {
+                let expected = parts(one).cmp(parts(other)).then_with(|| one.cmp(other));
+                assert_eq!(Natural(one).cmp(&Natural(other)), expected, "{one} and {other}");
+            }
+        }
+    }
 
     #[test]
     fn numbers_count_by_value_and_case_only_between_equals() {
