@@ -495,6 +495,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftSnapshotBuilder<TypeConfig<R>>
         let meta = self.meta.clone();
         let record = SnapshotRecord { generation, chunks, bytes, meta: meta.clone() };
         self.state_machine.publish(record).await?;
+        if bytes > LARGE_BYTES {
+            tracing::info!(bytes, "a snapshot is stored");
+        }
         Ok(Snapshot { meta, snapshot })
     }
 }

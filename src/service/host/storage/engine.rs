@@ -4,7 +4,7 @@ use std::sync::PoisonError;
 
 use super::medium::{Failure, Watched};
 use super::panic_guard::guarded;
-use super::wal::WalId;
+use super::wal::{WAL_BYTES, WalId};
 use super::{Batch, Medium, StorageError, tables};
 
 /// The format of a file that is whole by itself.
@@ -15,6 +15,10 @@ pub(super) const FORMAT: u32 = 2;
 /// Size limit of redb's page cache, in bytes. A small page cache is enough, because the Raft log
 /// has its own cache and the storage file is rarely read.
 pub(super) const CACHE_BYTES: usize = 16 * 1024 * 1024;
+
+/// Commits wait for a checkpoint, so each deletes only so much of the purged log. This is more than
+/// the log can grow by between two of them.
+const PURGE_BYTES: usize = 2 * WAL_BYTES;
 
 pub(super) struct Engine {
     pub(super) redb: redb::Database,
@@ -69,7 +73,7 @@ impl Engine {
     ) -> Result<(), StorageError> {
         let run = || -> Result<(), redb::Error> {
             let txn = self.redb.begin_write()?;
-            tables::apply(&txn, batches)?;
+            tables::apply(&txn, batches, if wal.is_some() { PURGE_BYTES } else { usize::MAX })?;
             tables::put_meta(&txn, tables::SERIAL_KEY, &serial.to_le_bytes())?;
             if let Some(wal) = wal {
                 tables::put_meta(&txn, tables::WAL_KEY, &wal.encode())?;

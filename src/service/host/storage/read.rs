@@ -58,6 +58,7 @@ impl Database {
             let mut records: Vec<(u64, Bytes)> = Vec::new();
             let mut bytes = 0;
             let table = view.table(LOG)?;
+            let range = range.start.max(view.log_start()?).min(range.end)..range.end;
             let stored = view.noting(table.range(range.clone()))?.map(|found| {
                 let (key, value) = view.noting(found)?;
                 let index = key.value();
@@ -239,7 +240,12 @@ impl View<'_> {
     }
 
     fn log_bounds(&self) -> Result<Option<(u64, u64)>, StorageError> {
-        self.bounds(&self.table(LOG)?, 0, &self.memtable.log)
+        self.bounds(&self.table(LOG)?, self.log_start()?, &self.memtable.log)
+    }
+
+    /// The records below this index are purged, although the file may still have them.
+    fn log_start(&self) -> Result<u64, StorageError> {
+        Ok(self.purged()?.map_or(0, |(index, _)| index.saturating_add(1)))
     }
 
     /// Returns the lowest and the highest key among `recent`, and those of `table` from `from` on.
@@ -264,7 +270,7 @@ impl View<'_> {
         open("meta", key.as_bytes(), found.value(), key).map(Some)
     }
 
-    fn table<K: redb::Key, V: redb::Value>(
+    pub(super) fn table<K: redb::Key, V: redb::Value>(
         &self,
         definition: redb::TableDefinition<'static, K, V>,
     ) -> Result<redb::ReadOnlyTable<K, V>, StorageError> {

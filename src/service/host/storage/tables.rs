@@ -3,7 +3,7 @@
 use redb::{ReadableTable, TableDefinition, WriteTransaction};
 
 use super::batch::{Batch, Op};
-use super::record::seal;
+use super::record::{open, seal};
 
 /// The Raft log: index -> encoded log entry.
 pub(crate) const LOG: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("log");
@@ -58,10 +58,12 @@ pub(crate) fn put_meta(txn: &WriteTransaction, key: &str, value: &[u8]) -> Resul
     Ok(())
 }
 
-/// Applies the operations of these batches, in order.
+/// Applies the operations of these batches, in order. Then deletes about `purge_bytes` of the log
+/// records that have been purged. Reads ignore the rest of them.
 pub(crate) fn apply<'a>(
     txn: &WriteTransaction,
     batches: impl Iterator<Item = &'a Batch>,
+    purge_bytes: usize,
 ) -> Result<(), redb::Error> {
     let mut tables = Tables {
         log: txn.open_table(LOG)?,
@@ -73,7 +75,7 @@ pub(crate) fn apply<'a>(
     for op in batches.flat_map(Batch::ops) {
         tables.apply(op)?;
     }
-    Ok(())
+    tables.delete_purged(purge_bytes)
 }
 
 struct Tables<'txn> {
@@ -93,7 +95,6 @@ impl Tables<'_> {
             }
             Op::TruncateLogFrom { index } => self.log.retain_in(*index.., |_, _| false)?,
             Op::PurgeLogThrough { index, log_id } => {
-                self.log.retain_in(..=*index, |_, _| false)?;
                 let value = [&index.to_le_bytes()[..], log_id].concat();
                 self.put_meta(PURGED_KEY, &value)?;
             }
@@ -119,6 +120,28 @@ impl Tables<'_> {
             Op::DropLocalRecord { key } => {
                 self.local_records.remove(&key[..])?;
             }
+        }
+        Ok(())
+    }
+
+    fn delete_purged(&mut self, max_bytes: usize) -> Result<(), redb::Error> {
+        // Each read of the log reports it if this record is damaged.
+        let purged = self.meta.get(PURGED_KEY)?.and_then(|found| {
+            let value = open("meta", PURGED_KEY.as_bytes(), found.value(), PURGED_KEY).ok()?;
+            value.first_chunk().copied().map(u64::from_le_bytes)
+        });
+        let Some(purged) = purged else { return Ok(()) };
+        let (mut last, mut bytes) = (None, 0);
+        for found in self.log.range(..=purged)? {
+            let (index, record) = found?;
+            last = Some(index.value());
+            bytes += record.value().len();
+            if bytes >= max_bytes {
+                break;
+            }
+        }
+        if let Some(last) = last {
+            self.log.retain_in(..=last, |_, _| false)?;
         }
         Ok(())
     }

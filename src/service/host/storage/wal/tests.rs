@@ -4,9 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use redb::ReadableTableMetadata as _;
 
 use super::PAGE_BYTES;
 use crate::storage::faulty_disk::{Rng, TornDisk};
+use crate::storage::tables::LOG;
 use crate::storage::{Batch, CONSENT_FILE, Database, Meta, Op, StorageError, WAL_FILE};
 
 fn entry(index: u64) -> Batch {
@@ -174,4 +176,26 @@ fn a_commit_is_one_write_and_one_fsync() {
     let (operations, syncs) = (disk.operations(), disk.syncs());
     (1..=5).for_each(|index| database.commit_one(entry(index)).unwrap());
     assert_eq!((disk.operations() - operations, disk.syncs() - syncs), (10, 5));
+}
+
+#[test]
+fn a_long_log_is_purged_at_once_and_deleted_over_several_checkpoints() {
+    let path = killed("purge");
+    let database = Database::open_folder(&path).unwrap();
+    database.allow_wal();
+    let mebibyte = |index| Batch::new().with(Op::put_log(index, Bytes::from(vec![7; 1 << 20])));
+    (5..20).for_each(|index| database.commit_one(mebibyte(index)).unwrap());
+    let stored = || database.read(|view| Ok(view.table(LOG)?.len().unwrap())).unwrap();
+
+    let purge = Op::PurgeLogThrough { index: 18, log_id: Bytes::new() };
+    database.commit_one(Batch::new().with(purge)).unwrap();
+    assert_eq!(stored(), 7);
+    assert_eq!(database.log_bounds().unwrap(), Some((19, 19)));
+    assert_eq!(database.log(0..19, usize::MAX).unwrap(), []);
+
+    database.commit_one(entry(20)).unwrap();
+    database.checkpoint_now().unwrap();
+    assert_eq!(stored(), 2);
+    drop(database);
+    fs::remove_dir_all(path).unwrap();
 }
