@@ -264,6 +264,11 @@ impl<M: Clone> Session<M> {
         dropped
     }
 
+    /// Queues a message even if the queue is full. The caller keeps a limit of its own.
+    pub fn enqueue_beyond_limit(&mut self, message: M, qos: Qos) {
+        self.state.queue.push_back(Queued { message, qos });
+    }
+
     /// Drops the queued QoS 0 messages to make room, and returns how many were dropped.
     pub fn drop_qos0(&mut self) -> u64 {
         let before = self.state.queue.len();

@@ -22,6 +22,9 @@ const LOADED_MAX: usize = 64;
 const WAITING_BYTES_MAX: usize = 8 << 20;
 /// A smaller payload counts as small, in bytes.
 const SMALL_BYTES: usize = 4_096;
+/// So many small events may wait for a client. After a failover, the uplinks of several
+/// seconds are committed at once, faster than any client reads. Clients share their payloads.
+const WAITING_EVENTS_MAX: usize = 16_384;
 /// While so many messages wait for a client, each acknowledgement allows one more in flight.
 const BACKLOG_MIN: usize = 64;
 
@@ -62,6 +65,23 @@ pub(crate) enum Source {
     /// This node generated the message and did not record it in the event log. Such messages are
     /// not replicated, so they cannot be queued for persistent sessions.
     Notice,
+}
+
+/// Returns how many QoS 0 messages are dropped for a new message, and whether it is dropped itself.
+fn make_room(client: &mut Client, limit: usize, qos: Qos, is_small: bool) -> (u64, bool) {
+    let queue = &client.session.state().queue;
+    let queued = queue.len();
+    // Going through a long queue for each message would make a slow client slower still.
+    let skips_sum = queued < limit && queued > 16 && !queued.is_multiple_of(16);
+    let may_have_qos0 = queued <= limit || queue.back().is_some_and(|it| it.qos == Qos::AtMostOnce);
+    let full = !(skips_sum && is_small) && is_full(&client.session, limit);
+    if qos == Qos::AtMostOnce {
+        let too_slow = full || !client.connection.is_writable();
+        (u64::from(too_slow), too_slow)
+    } else {
+        let unread = if full && may_have_qos0 { client.session.drop_qos0() } else { 0 };
+        (unread, full && unread == 0)
+    }
 }
 
 impl Broker {
@@ -164,23 +184,19 @@ impl Broker {
         {
             return;
         }
-        let (queued, limit) = (client.session.state().queue.len(), self.config.session.max_queue);
-        // Adding up a long queue for each message would make a slow client slower still.
-        let skips_sum = queued < limit && queued > 16 && queued % 16 != 0;
         let is_small = message.payload.len() < SMALL_BYTES;
-        let full = !(skips_sum && is_small) && is_full(&client.session, limit);
-        let (unread, too_slow) = if qos == Qos::AtMostOnce {
-            let too_slow = full || !client.connection.is_writable();
-            (u64::from(too_slow), too_slow)
-        } else {
-            let unread = if full { client.session.drop_qos0() } else { 0 };
-            (unread, full && unread == 0)
-        };
+        let may_wait = matches!(source, Source::Event(_))
+            && is_small
+            && !client.persistent
+            && client.session.state().queue.len() < WAITING_EVENTS_MAX;
+        let limit = self.config.session.max_queue;
+        let (unread, too_slow) =
+            if may_wait { (0, false) } else { make_room(client, limit, qos, is_small) };
         let dropped = unread.max(too_slow.into());
         self.stats.count_too_slow(dropped, unread);
         client.dropped += dropped;
         if too_slow && !client.not_reading {
-            self.incidents.push(Incident::NotReading { name: identity.name.clone() });
+            self.incidents.push(Incident::NotReading { name: client.name().to_owned() });
         }
         client.not_reading = too_slow;
         if too_slow {
@@ -193,8 +209,7 @@ impl Broker {
             subscription_ids: found.identifiers,
             retain: found.retain_as_published && message.retain,
         };
-        // The queue has free space, as checked above, so no older message is dropped.
-        let _ = client.session.enqueue(queued, qos);
+        client.session.enqueue_beyond_limit(queued, qos);
         if !core::mem::replace(&mut client.unflushed, true) {
             self.unflushed.push(found.stream);
         }

@@ -329,3 +329,17 @@ fn a_persistent_session_gets_its_queue_after_the_backfill() {
     assert!(got.ends_with(&[1, 2, 3]), "{got:?}");
     assert_eq!(bench.counters(1), [0, 1, 2, 3]);
 }
+
+#[test]
+fn a_burst_of_events_waits_for_a_client_that_acknowledges_them() {
+    let mut bench = with_listener();
+    let mut events = Vec::new();
+    for f_cnt in 0..5_000 {
+        bench.index += 1;
+        events.extend(commit(&mut bench.state, bench.index, uplink(f_cnt)));
+    }
+    bench.with(|broker, view| broker.handle_events(view, &events));
+    let batches = std::iter::repeat_with(|| bench.counters(1)).take_while(|it| !it.is_empty());
+    assert!(batches.flatten().eq(0..5_000));
+    assert_eq!(bench.broker.take_overflowed(), 0);
+}
