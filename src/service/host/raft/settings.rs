@@ -88,8 +88,12 @@ impl Settings {
         let config = Config {
             cluster_name: "tern".to_string(),
             // openraft's defaults are too short for slow disks: 50 ms for heartbeats, and 150 to
-            // 300 ms for the election timeout.
-            heartbeat_interval: 100,
+            // 300 ms for the election timeout. A follower waits for the lease and the election
+            // timeout from the last heartbeat on, so more heartbeats would not hasten a failover.
+            // This is also the time that a follower has to answer one.
+            heartbeat_interval: 250,
+            // A follower that has just answered gets none. openraft allows less than 100 ms here.
+            heartbeat_min_interval: Some(95),
             election_timeout_min: 400,
             // openraft also uses the maximum election timeout as the duration of the leader lease.
             // After each message from the leader, a voter refuses to elect another leader until the

@@ -44,7 +44,7 @@ const WRITE_MAX: Duration = Duration::from_secs(5);
 /// Minimum and maximum delay between connection attempts.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 /// How often a link sends a liveness check to the peer.
-const PING_INTERVAL: Duration = Duration::from_millis(250);
+const PING_INTERVAL: Duration = Duration::from_millis(500);
 /// A peer that has sent nothing for this long is considered unreachable.
 pub(crate) const SILENT_AFTER: Duration = Duration::from_millis(1_000);
 /// A link that has received nothing for this long closes its connection.
@@ -462,7 +462,7 @@ impl<W: World> Shared<W> {
             sealer.seal(&frame.encode(), out);
         };
         loop {
-            let alive = W::Runtime::sleep(PING_INTERVAL);
+            let alive = W::Runtime::sleep(pending.until_ping(self.peers.now()));
             match W::Runtime::select2(inbox.take(), alive).await {
                 Select2::First(None) => return,
                 Select2::First(Some(items)) => {
@@ -485,7 +485,7 @@ impl<W: World> Shared<W> {
                 Select2::Second(()) => {}
             }
             let now = self.peers.now();
-            if pending.is_ping_due(now) {
+            if pending.until_ping(now).is_zero() {
                 next_number += 1;
                 pending.put(next_number, Waiting::Ping(now));
                 let request = Frame::Request { number: next_number, body: encode(&Request::Ping) };
@@ -546,10 +546,10 @@ impl<R: AsyncRuntime> Pending<R> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).waiting.remove(&number)
     }
 
-    /// Returns whether the next liveness check is due.
-    fn is_ping_due(&self, now: Instant) -> bool {
-        let in_flight = self.0.lock().unwrap_or_else(PoisonError::into_inner).pinged_at;
-        in_flight.is_none_or(|in_flight| now.since(in_flight) >= PING_INTERVAL)
+    /// Returns the time until the next liveness check is due.
+    fn until_ping(&self, now: Instant) -> Duration {
+        let pinged_at = self.0.lock().unwrap_or_else(PoisonError::into_inner).pinged_at;
+        pinged_at.map_or(Duration::ZERO, |at| PING_INTERVAL.saturating_sub(now.since(at)))
     }
 
     fn fail(&self) {
