@@ -83,6 +83,7 @@ impl<W: World> Task<W> {
                         target: target.clone(),
                         client: connector.local_client(one, &target, view.node).into(),
                         requests: FuturesUnordered::new(),
+                        short_waits: 0,
                     });
                     self.begin(open, &view, request);
                 }

@@ -28,6 +28,8 @@ use crate::peer::rpc::MemberContext;
 
 /// How often an owner looks for new events.
 const POLL_EVERY: Duration = Duration::from_millis(50);
+/// The same while more than one event comes in that time.
+const BUSY_POLL_EVERY: Duration = Duration::from_millis(10);
 /// The call that asks for a test has a limit of its own.
 pub(crate) const TEST_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// How often a node without work looks for some.
@@ -145,7 +147,7 @@ pub(crate) async fn run<W: World>(
     connector: Arc<dyn Connector>,
 ) {
     let (latest, mut running) = (Arc::new(Latest::default()), BTreeMap::<Id, Weak<Id>>::new());
-    let mut owners = Owners::default();
+    let (mut owners, mut next_event, mut pause) = (Owners::default(), 0, IDLE_POLL_EVERY);
     while let Some(view) = context.with_node(|node, _| node.delivery_view()).await {
         let view = view.map(Arc::new);
         latest.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&view);
@@ -179,6 +181,12 @@ pub(crate) async fn run<W: World>(
                 is_running
             });
         }
-        W::Runtime::sleep(if view.is_some() { POLL_EVERY } else { IDLE_POLL_EVERY }).await;
+        pause = view.map_or(IDLE_POLL_EVERY, |view| {
+            let before = core::mem::replace(&mut next_event, view.state.next_event());
+            let events = u32::try_from(next_event.saturating_sub(before)).unwrap_or(u32::MAX);
+            let is_busy = !running.is_empty() && BUSY_POLL_EVERY * events > pause;
+            if is_busy { BUSY_POLL_EVERY } else { POLL_EVERY }
+        });
+        W::Runtime::sleep(pause).await;
     }
 }

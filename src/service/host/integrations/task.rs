@@ -15,7 +15,8 @@ use store::integrations::Integration;
 use store::{EventRecord, Id};
 
 use super::{
-    Batch, Connector, Latest, POLL_EVERY, TargetClient, downlinks, propose, redecode, send_in_time,
+    BUSY_POLL_EVERY, Batch, Connector, Latest, POLL_EVERY, TargetClient, downlinks, propose,
+    redecode, send_in_time,
 };
 use crate::env::disk::Disk as _;
 use crate::env::runtime::AsyncRuntime;
@@ -36,6 +37,8 @@ pub(super) struct Connection {
     pub(super) target: Target,
     pub(super) client: Arc<dyn TargetClient>,
     pub(super) requests: FuturesUnordered<BoxFuture<'static, (u64, Vec<Outcome>)>>,
+    /// How many of the next waits are short, because more events may follow the last request.
+    pub(super) short_waits: u8,
 }
 
 /// The tries that the node's metrics do not have yet, by result.
@@ -107,7 +110,7 @@ impl<W: World> Task<W> {
     fn connect(&self, connector: &dyn Connector, one: &Integration, target: Target) -> Connection {
         let downlinks = downlinks::sink(self.world.clone(), self.context.clone(), one);
         let client = connector.client(one, &target, Some(downlinks)).into();
-        Connection { target, client, requests: FuturesUnordered::new() }
+        Connection { target, client, requests: FuturesUnordered::new(), short_waits: 0 }
     }
 
     pub(super) async fn read(&self, from: u64, limit: usize) -> Option<Vec<EventRecord>> {
@@ -134,6 +137,7 @@ impl<W: World> Task<W> {
             (request.id, send_in_time::<W>(&*client, batch, timeout).await)
         };
         connection.requests.push(send.boxed());
+        connection.short_waits = 5;
     }
 
     fn finish(
@@ -170,7 +174,9 @@ pub(super) async fn next_answer<W: World>(
     connection: &mut Connection,
 ) -> Option<(u64, Vec<Outcome>)> {
     if connection.requests.is_empty() {
-        W::Runtime::sleep(POLL_EVERY).await;
+        let pause = if connection.short_waits > 0 { BUSY_POLL_EVERY } else { POLL_EVERY };
+        connection.short_waits = connection.short_waits.saturating_sub(1);
+        W::Runtime::sleep(pause).await;
         return None;
     }
     W::Runtime::timeout(POLL_EVERY, connection.requests.next()).await.ok()?
