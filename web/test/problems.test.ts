@@ -50,7 +50,7 @@ const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
   link_down: /Node .* does not reach all others/,
   member_down: /Node .* is unreachable/,
   no_majority: /Node .* has no majority/,
-  overloaded: /Node .* is overloaded and drops frames/,
+  overloaded: /Node .* is overloaded/,
   quota_reached: /Tenant .* has used up a quota/,
   split_brain: /Node .* has found a second cluster/,
   uplinks_refused: /The uplinks of .* are refused/,

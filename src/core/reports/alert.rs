@@ -35,7 +35,7 @@ pub enum AlertKind {
     HistoryCopies,
     /// Integrations of a tenant fail, or the event log will drop what they have not delivered.
     IntegrationBehind,
-    /// A member drops frames because it cannot keep up.
+    /// A member drops or delays frames because it cannot keep up.
     Overloaded,
     /// A gateway has no air time left for answers in a sub-band.
     GatewayAirtime,

@@ -124,7 +124,7 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::NoMajority, _) => format!("Node {name} has no majority"),
         (AlertKind::MemberDown, _) => format!("Node {name} is unreachable"),
         (AlertKind::Disk, _) => format!("The disk of {name} is running full"),
-        (AlertKind::Overloaded, _) => format!("Node {name} is overloaded and drops frames"),
+        (AlertKind::Overloaded, _) => format!("Node {name} is overloaded"),
         (AlertKind::FramesDropped, _) => format!("Node {name} has dropped frames"),
         (AlertKind::CodecFailing, _) => some("codec", ["keeps failing", "keep failing"]),
         (AlertKind::Clock, _) => format!("The clock of {name} is wrong"),

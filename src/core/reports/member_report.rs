@@ -107,7 +107,7 @@ pub struct MemberReport {
     pub uptime: u64,
     /// The percentage of the last few seconds during which the member's main loop was busy.
     pub load: u32,
-    /// Whether the member has dropped frames in the last 10 s because it could not keep up.
+    /// Whether the member has had more frames in the last 10 s than it could keep up with.
     pub overloaded: bool,
     /// Which frames it has dropped in the last ten minutes; empty if none.
     pub recent_loss: String,

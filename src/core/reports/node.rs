@@ -49,7 +49,7 @@ pub struct Health {
     pub state: NodeState,
     /// The node's load: the percentage of the last few seconds during which its main loop was busy.
     pub load: u32,
-    /// Whether the node has dropped frames in the last 10 s because it could not keep up. It stays
+    /// Whether the node has had more frames in the last 10 s than it could keep up with. It stays
     /// ready, so that a load balancer does not pass the overload on to the others.
     pub overloaded: bool,
     /// The reason why the node is not ready, with advice for the operator. This field is omitted

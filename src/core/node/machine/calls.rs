@@ -312,6 +312,16 @@ impl Node {
         self.cx.mac.set_clocks_differ(differ);
     }
 
+    /// Returns the number of frames that this node has taken up and not yet forgotten.
+    pub fn frames_in_progress(&self) -> usize {
+        self.cx.mac.frames_in_progress()
+    }
+
+    /// Notes that the connections of gateways have more frames than the I/O layer can pass on.
+    pub fn note_gateways_wait(&mut self, now: clock::Instant) {
+        self.cx.metrics.drops.note_gateways_wait(now);
+    }
+
     /// Counts datagrams that the I/O layer has dropped unread, and the frames in them.
     pub fn count_overload(&mut self, now: Now, datagrams: u64, frames: u64) {
         if datagrams > 0 {

@@ -19,7 +19,7 @@ use crate::live_view;
 /// Drops of one reason are logged again only after they have paused for this long.
 const LOG_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
 
-/// A node counts as overloaded for this long after it has dropped a frame for that reason.
+/// A node counts as overloaded for this long after it has dropped frames or let them wait.
 const OVERLOADED_FOR: Duration = Duration::from_secs(10);
 
 /// For so long a member reports a frame that it has dropped, so that it becomes an alert.
@@ -203,7 +203,7 @@ impl DropReason {
             ),
             Self::HistoryFrameLimit => (
                 "history_frame_limit",
-                "records of frames that were not accepted, beyond what the history stores a second",
+                "records of refused or buffered frames, beyond what the history stores a second",
                 "`tern watch` shows these frames; the graphs of gateways still count them",
             ),
             Self::HistoryOverload => (
@@ -224,7 +224,11 @@ struct DropCount {
 
 /// The drops since the node started, by reason.
 #[derive(Debug, Default)]
-pub(crate) struct Drops(BTreeMap<DropReason, DropCount>);
+pub(crate) struct Drops {
+    by_reason: BTreeMap<DropReason, DropCount>,
+    /// When frames last had to wait in TCP for too long.
+    gateways_waited_at: Option<Instant>,
+}
 
 impl Drops {
     /// Counts drops.
@@ -234,19 +238,27 @@ impl Drops {
         if count == 0 {
             return;
         }
-        let known = self.0.get(&reason);
+        let known = self.by_reason.get(&reason);
         if known.is_none_or(|tally| now.instant.since(tally.last.0) >= LOG_AGAIN_AFTER) {
             let (label, what, advice) = reason.describe();
             tracing::warn!(reason = label, subject = ?subject, "dropped: {what}; {advice}");
         }
         let count = known.map_or(0, |tally| tally.count).saturating_add(count);
         let (last, subject) = ((now.instant, now.wall), subject.to_owned());
-        self.0.insert(reason, DropCount { count, last, subject });
+        self.by_reason.insert(reason, DropCount { count, last, subject });
     }
 
     pub(crate) fn is_overloaded(&self, now: Instant) -> bool {
-        let drops = self.0.get(&DropReason::UplinkOverload);
-        drops.is_some_and(|drops| now.since(drops.last.0) < OVERLOADED_FOR)
+        let drops = self.by_reason.get(&DropReason::UplinkOverload);
+        let last = drops.map(|drops| drops.last.0).max(self.gateways_waited_at);
+        last.is_some_and(|at| now.since(at) < OVERLOADED_FOR)
+    }
+
+    pub(crate) fn note_gateways_wait(&mut self, now: Instant) {
+        if !self.is_overloaded(now) {
+            tracing::warn!("overloaded: frames wait in the connections of gateways");
+        }
+        self.gateways_waited_at = Some(now);
     }
 
     /// Says which frames were dropped lately; empty if none were.
@@ -261,7 +273,8 @@ impl Drops {
 
     fn describe_first(&self, now: Instant, reasons: &[DropReason]) -> String {
         let of = |reason: &DropReason| {
-            let drops = self.0.get(reason).filter(|it| now.since(it.last.0) < LOSS_REPORTED_FOR)?;
+            let drops =
+                self.by_reason.get(reason).filter(|it| now.since(it.last.0) < LOSS_REPORTED_FOR)?;
             let (_, what, advice) = reason.describe();
             Some(format!("It has dropped {what}, {} since its start: {advice}.", drops.count))
         };
@@ -280,7 +293,7 @@ impl Drops {
                 advice: advice.to_owned(),
             }
         };
-        self.0.iter().map(info).collect()
+        self.by_reason.iter().map(info).collect()
     }
 
     pub(crate) fn metric(&self) -> Metric {

@@ -18,8 +18,6 @@ use clock::{Duration, Instant};
 use gateway::semtech::Preview;
 use lorawan::GatewayEui;
 
-use crate::event_loop::pacer::Pacer;
-
 /// A longer wait is a backlog. Under overload it is the longest wait of an unconfirmed frame.
 const WAIT_TARGET: Duration = Duration::from_millis(50);
 /// A longer wait is overload, if the queue grows. Then it is the longest wait of any datagram.
@@ -49,19 +47,6 @@ pub(crate) struct Datagram {
 impl Datagram {
     const fn cost(&self) -> usize {
         self.bytes.len() + OVERHEAD
-    }
-}
-
-/// The datagrams that wait, and when the next one may be handled.
-#[derive(Debug, Default)]
-pub(crate) struct DatagramInputs {
-    pub(crate) queue: DatagramQueue,
-    pub(crate) pacer: Pacer,
-}
-
-impl DatagramInputs {
-    pub(crate) fn due(&self) -> Option<Instant> {
-        (!self.queue.is_empty()).then(|| self.pacer.next_at())
     }
 }
 

@@ -18,12 +18,14 @@ use crate::env::net::Datagrams;
 use crate::env::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach, once};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::api_queue::ApiQueue;
-use crate::event_loop::datagram_queue::DatagramInputs;
+use crate::event_loop::datagram_queue::DatagramQueue;
+use crate::event_loop::gateway_streams::GatewayStreams;
 use crate::event_loop::load::Load;
 use crate::event_loop::message::{
     Event, Fatal, Local, Outgoing, ProposerMessage, StopReason, StreamControl,
 };
 use crate::event_loop::mqtt_inputs::StreamInputs;
+use crate::event_loop::pacer::Pacer;
 use crate::history::feed::Feed;
 use crate::membership::identity::PendingChange;
 use crate::peer::Peers;
@@ -47,7 +49,11 @@ pub(crate) struct EventLoop<W: World> {
     pub(crate) api: ApiQueue<W::Runtime>,
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
     pub(crate) events: Rx<W::Runtime, Event<W::Runtime>>,
-    pub(crate) datagrams: DatagramInputs,
+    pub(crate) datagrams: DatagramQueue,
+    pub(crate) gateway_streams: GatewayStreams<OnceTx<W::Runtime, ()>>,
+    pub(crate) pacer: Pacer,
+    /// Whether the pacer's next turn is for `gateway_streams`, if datagrams wait too.
+    pub(crate) streams_are_next: bool,
     pub(crate) streams: StreamInputs<OnceTx<W::Runtime, ()>>,
     /// Where the log waits while another thread decodes a snapshot. Its next call waits, too.
     pub(crate) restoring: Option<OnceTx<W::Runtime, Result<(), MachineError>>>,
@@ -203,6 +209,7 @@ impl<W: World> EventLoop<W> {
     pub(crate) fn handle(&mut self, input: Input) {
         if let Input::StreamClosed { stream } = &input {
             self.controls.remove(stream);
+            self.gateway_streams.note_closed(*stream);
         }
         if let Input::Quorum { available: false, .. } = &input {
             // A node that restarts without a leader knows only what its disk says is committed.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use clock::{Duration, WallTime};
 use cluster::clock_skew::seconds;
@@ -27,11 +27,17 @@ pub(crate) struct ProposalStats {
     waiting: AtomicUsize,
     /// Histogram of the time from submitting a proposal to applying it.
     times: Histogram,
+    /// The time of the last commit in microseconds, or 0 if it has been taken.
+    last_micros: AtomicU64,
 }
 
 impl Default for ProposalStats {
     fn default() -> Self {
-        Self { waiting: AtomicUsize::new(0), times: Histogram::new(&PROPOSAL_MS) }
+        Self {
+            waiting: AtomicUsize::new(0),
+            times: Histogram::new(&PROPOSAL_MS),
+            last_micros: AtomicU64::new(0),
+        }
     }
 }
 
@@ -47,6 +53,13 @@ impl ProposalStats {
     ///   entry.
     pub(crate) fn committed(&self, after: Duration) {
         self.times.observe(after);
+        self.last_micros.store(after.as_micros().try_into().unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    /// Returns the time of the last commit, if there was one since the last call.
+    pub(crate) fn take_last(&self) -> Option<Duration> {
+        let micros = self.last_micros.swap(0, Ordering::Relaxed);
+        (micros > 0).then(|| Duration::from_micros(micros))
     }
 }
 

@@ -14,6 +14,7 @@
 pub(crate) mod api_queue;
 pub(crate) mod datagram_queue;
 pub(crate) mod driver;
+pub(crate) mod gateway_streams;
 pub(crate) mod handle;
 pub(crate) mod load;
 pub(crate) mod message;

@@ -14,11 +14,12 @@ use std::task::Poll;
 use clock::{Duration, Instant};
 use node::Input;
 
-use crate::env::runtime::{AsyncRuntime, MpscReceiver, Select2, Select4};
+use crate::env::runtime::{AsyncRuntime, MpscReceiver, OnceTx, Select2, Select4};
 use crate::env::world::World;
 use crate::event_loop::datagram_queue::Datagram;
 use crate::event_loop::driver::EventLoop;
 use crate::event_loop::message::{Event, Local, ProposerMessage};
+use crate::event_loop::mqtt_inputs::StreamInputs;
 use crate::raft::machine::Call;
 
 /// Maximum number of network inputs that the event loop handles per iteration. Inputs from
@@ -62,7 +63,7 @@ impl<W: World> EventLoop<W> {
             if self.locals.is_waiting()
                 || self.api.inbox.is_waiting()
                 || !self.streams.is_empty()
-                || self.datagrams.due().is_some_and(|at| at <= now)
+                || self.frames_due().is_some_and(|at| at <= now)
             {
                 yield_now().await;
                 self.load.work(self.world.now().instant);
@@ -99,7 +100,7 @@ impl<W: World> EventLoop<W> {
     /// shut down.
     async fn wait(&mut self) -> bool {
         let deadline = self.node.poll_timeout().map_or(NO_DEADLINE, |(at, _)| at);
-        let deadline = self.datagrams.due().map_or(deadline, |at| at.min(deadline));
+        let deadline = self.frames_due().map_or(deadline, |at| at.min(deadline));
         let begun = self.world.now().instant;
         let (calls, is_restoring) = (&mut self.raft_calls, self.restoring.is_some());
         let next = W::Runtime::select4(
@@ -111,7 +112,7 @@ impl<W: World> EventLoop<W> {
         let next = next.await;
         let now = self.world.now().instant;
         self.load.work(now);
-        self.datagrams.pacer.note_idle(now.since(begun));
+        self.pacer.note_idle(now.since(begun));
         match next {
             Select4::First(Some(call)) => self.commit(call),
             Select4::Second(Some(event)) => {
@@ -139,7 +140,7 @@ impl<W: World> EventLoop<W> {
             return false;
         }
         self.take_events();
-        self.take_streams();
+        self.take_streams(|it| &mut it.streams);
         self.take_calls();
         true
     }
@@ -176,7 +177,7 @@ impl<W: World> EventLoop<W> {
         if self.world.now().instant.since(*looked) >= APPLY_TIME {
             self.do_what_is_due();
             self.take_events();
-            self.take_streams();
+            self.take_streams(|it| &mut it.streams);
             *looked = self.world.now().instant;
         }
     }
@@ -236,13 +237,48 @@ impl<W: World> EventLoop<W> {
                 break;
             }
         }
-        if !self.datagrams.queue.is_empty() {
+        self.take_frames();
+    }
+
+    /// Returns when the pacer allows the next input of a gateway, if one waits.
+    fn frames_due(&self) -> Option<Instant> {
+        let is_idle = self.datagrams.is_empty() && self.gateway_streams.reads.is_empty();
+        (!is_idle).then(|| self.pacer.next_at())
+    }
+
+    /// Gives datagrams and the connections of gateways a turn, as far as the pacer allows.
+    fn take_frames(&mut self) {
+        if let Some(took) = self.rpc.context.get().and_then(|it| it.proposals.take_last()) {
+            self.pacer.note_commit(took);
+        }
+        if self.streams_are_next {
+            self.take_gateway_streams();
             self.take_datagrams();
+        } else {
+            self.take_datagrams();
+            self.take_gateway_streams();
+        }
+    }
+
+    fn take_gateway_streams(&mut self) {
+        if self.gateway_streams.reads.is_empty() {
+            return;
+        }
+        let begun = self.world.now().instant;
+        if begun < self.pacer.next_at() {
+            return;
+        }
+        self.streams_are_next = false;
+        self.take_streams(|it| &mut it.gateway_streams.reads);
+        let now = self.world.now().instant;
+        self.pacer.note_spent(now, now.since(begun), self.gateway_streams.end_turn(now));
+        if self.pacer.next_at() > now && self.gateway_streams.note_paced(now) {
+            self.node.note_gateways_wait(now);
         }
     }
 
     fn report_unread(&self) {
-        let datagrams = self.datagrams.queue.len();
+        let datagrams = self.datagrams.len();
         if datagrams > 0 {
             tracing::warn!(
                 datagrams,
@@ -252,15 +288,18 @@ impl<W: World> EventLoop<W> {
     }
 
     fn take_datagrams(&mut self) {
-        let (begun, state) = (self.world.now().instant, self.node.state());
-        self.datagrams.queue.sort(begun, |gateway| state.gateway(gateway).is_some());
-        if begun < self.datagrams.pacer.next_at() {
+        if self.datagrams.is_empty() {
             return;
         }
+        let (begun, state) = (self.world.now().instant, self.node.state());
+        self.datagrams.sort(begun, |gateway| state.gateway(gateway).is_some());
+        if begun < self.pacer.next_at() {
+            return;
+        }
+        self.streams_are_next = true;
         let mut now = self.world.now();
         for _ in 0..INPUTS_PER_TURN {
-            let Some(Datagram { listener, from, bytes, .. }) =
-                self.datagrams.queue.pop(now.instant)
+            let Some(Datagram { listener, from, bytes, .. }) = self.datagrams.pop(now.instant)
             else {
                 break;
             };
@@ -271,25 +310,30 @@ impl<W: World> EventLoop<W> {
                 break;
             }
         }
-        self.datagrams.pacer.note_spent(
-            now.instant,
-            now.instant.since(begun),
-            self.datagrams.queue.has_backlog(),
-        );
-        let (datagrams, frames) = self.datagrams.queue.take_dropped();
+        self.pacer.note_spent(now.instant, now.instant.since(begun), self.datagrams.has_backlog());
+        let (datagrams, frames) = self.datagrams.take_dropped();
         self.node.count_overload(now, datagrams, frames);
     }
 
-    fn take_streams(&mut self) {
+    fn take_streams(
+        &mut self,
+        queue: impl Fn(&mut Self) -> &mut StreamInputs<OnceTx<W::Runtime, ()>>,
+    ) {
         let begun = self.world.now().instant;
         let mut last = begun;
         for _ in 0..INPUTS_PER_TURN {
-            let Some((input, rest)) = self.streams.pop() else { break };
+            let Some((input, rest)) = queue(self).pop() else { break };
+            let read =
+                if let Input::StreamBytes { stream, .. } = input { Some(stream) } else { None };
+            let frames = self.node.frames_in_progress();
             self.handle(input);
+            if let Some(stream) = read.filter(|_| self.node.frames_in_progress() > frames) {
+                self.gateway_streams.note_frame(stream);
+            }
             self.do_effects();
             let now = self.world.now().instant;
             if let Some(rest) = rest {
-                self.streams.put_back(rest, now.since(last));
+                queue(self).put_back(rest, now.since(last));
             }
             last = now;
             if now.since(begun) >= STREAMS_TIME {
@@ -300,7 +344,10 @@ impl<W: World> EventLoop<W> {
 
     fn handle_event(&mut self, event: Event<W::Runtime>) {
         match event {
-            Event::Datagram(datagram) => self.datagrams.queue.push(datagram),
+            Event::Datagram(datagram) => self.datagrams.push(datagram),
+            Event::Stream(input, guard) if self.gateway_streams.takes(&input) => {
+                self.gateway_streams.reads.push(input, guard);
+            }
             Event::Stream(input, guard) => self.streams.push(input, guard),
             Event::StreamOpened { stream, origin, control } => {
                 self.controls.insert(stream, control);

@@ -29,7 +29,8 @@ use crate::raft::clock_watch::ClockWatch;
 use crate::raft::{ConsensusOf, Pending, ProposeError, RaftStatus};
 
 /// Maximum number of commands in one log entry. Any further commands go into the next log entry.
-const PROPOSALS_PER_ENTRY: usize = 256;
+/// A follower forwards one entry at a time, so this also limits its frames per commit.
+const PROPOSALS_PER_ENTRY: usize = 1_024;
 /// Approximate maximum size of one log entry in bytes. A command that is larger than the limit gets
 /// a log entry of its own.
 const ENTRY_BYTES: usize = 512 * 1024;

@@ -24,14 +24,16 @@ use crate::env::net::{Datagrams, Listener};
 use crate::env::runtime::{Tx, detach, queue};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::api_queue;
-use crate::event_loop::datagram_queue::DatagramInputs;
+use crate::event_loop::datagram_queue::DatagramQueue;
 use crate::event_loop::driver::EventLoop;
+use crate::event_loop::gateway_streams::GatewayStreams;
 use crate::event_loop::handle::{
     Addresses, Bound, Handle, Membership, PeerSettings, Settings, StartError,
 };
 use crate::event_loop::load::Load;
 use crate::event_loop::message::{Event, Fatal};
 use crate::event_loop::mqtt_streams::Connections;
+use crate::event_loop::pacer::Pacer;
 use crate::event_loop::sockets::{
     advertised, bind_gateways, bind_mqtt, bind_peers, bind_stations, receive,
 };
@@ -390,7 +392,10 @@ impl<W: World> Member<W> {
             streams: crate::event_loop::mqtt_inputs::StreamInputs::new(),
             restoring: None,
             applying: None,
-            datagrams: DatagramInputs::default(),
+            datagrams: DatagramQueue::default(),
+            gateway_streams: GatewayStreams::new(),
+            pacer: Pacer::default(),
+            streams_are_next: false,
             proposer: proposer_tx.clone(),
             commit_replies: BTreeMap::new(),
             drains: Vec::new(),
