@@ -82,3 +82,23 @@ fn a_tenant_gets_no_more_integrations_than_its_quota() {
     assert!(refusal.to_string().contains("quota of 1 integrations"), "{refusal}");
     assert_eq!(add("tern", "yard").0, 200);
 }
+
+#[test]
+fn an_import_and_its_dry_run_say_how_much_room_the_tenant_has() {
+    let [node] = singles();
+    provision(&node, 1);
+    node.ok(&["tenant", "update", "tern", "--max-devices", "3"]);
+    let import = |count: u8, dry_run: bool| {
+        let device = |number| json!({"device": {"devEui": format!("a0b3d57ed00000{number:02x}")}});
+        let devices: Vec<_> = (0..count).map(device).collect();
+        let body = json!({"applicationId": "load", "deviceProfileId": "load", "dryRun": dry_run,
+            "devices": devices});
+        node.call("POST", "/api/v1/devices/import-many", &body.to_string())
+    };
+    let (_, report) = import(3, true);
+    assert_eq!([&report["created"], &report["refused"]], [2, 1], "{report}");
+    let (status, refusal) = import(3, false);
+    assert_eq!(status, 429);
+    assert!(refusal.to_string().contains("has room for 2 more"), "{refusal}");
+    assert_eq!(import(2, false).1["created"], 2);
+}

@@ -6,7 +6,7 @@
 //! nothing. An import is a single command in the Raft log, so either all of its devices are written
 //! or none are.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clock::WallTime;
 use lorawan::{DevEui, Key};
@@ -103,12 +103,15 @@ async fn import_devices(cx: RequestContext, mut import: DevicesImport) -> ApiRes
     }
     let (devices, dry_run) = (core::mem::take(&mut import.devices), import.dry_run);
     let mut report = ImportReport { dry_run, ..ImportReport::default() };
-    let (mut wanted, mut names) = (Vec::new(), BTreeSet::new());
+    let (mut wanted, mut names, mut added) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
     for (at, given) in devices.into_iter().enumerate() {
         let mut verdict = DeviceVerdict::default();
         let one = cx.import_of(given, &import, &mut verdict).and_then(|one| match &one {
             Some(again) if !names.insert(again.put.value.dev_eui) => {
                 Err(ApiError::invalid("devEui", "another device of this import has it"))
+            }
+            Some(new) if verdict.action == ImportAction::Created => {
+                cx.count_against_limit(&new.put.value, &mut added).map(|()| one)
             }
             Some(_) | None => Ok(one),
         });
@@ -117,6 +120,7 @@ async fn import_devices(cx: RequestContext, mut import: DevicesImport) -> ApiRes
             Err(error) if dry_run => {
                 (verdict.action, verdict.error) = (ImportAction::Refused, error.to_string());
             }
+            Err(error @ ApiError::ResourceExhausted(_)) => return Err(error),
             Err(error) => {
                 let why = format!("{error} (nothing was written; dryRun shows every reason)");
                 return Err(ApiError::invalid(&format!("devices[{at}]"), why));
@@ -132,6 +136,24 @@ async fn import_devices(cx: RequestContext, mut import: DevicesImport) -> ApiRes
 }
 
 impl RequestContext {
+    /// Checks that the tenant of a new device has room for it, as `apply` will.
+    ///
+    /// * `added`: the new devices of this import so far, by tenant.
+    fn count_against_limit(&self, new: &Device, added: &mut BTreeMap<Id, u64>) -> ApiResult<()> {
+        let state = &self.state;
+        let tenant = state.tenant_of(new.application_id).and_then(|id| state.tenant(id));
+        let Some(tenant) = tenant.filter(|one| one.max_device_count != 0) else { return Ok(()) };
+        let limit = u64::from(tenant.max_device_count);
+        let room = limit.saturating_sub(state.tenant_device_count(tenant.id));
+        let added = added.entry(tenant.id).or_default();
+        *added += 1;
+        if *added > room {
+            let why = format!("this tenant may own {limit} devices, and has room for {room} more");
+            return Err(ApiError::ResourceExhausted(why));
+        }
+        Ok(())
+    }
+
     /// Converts an imported device from its API representation to its Raft command representation.
     fn imported(&self, new: Device, import: wire::DeviceToImport) -> ApiResult<ImportedDevice> {
         if import.queue.len() > IMPORTED_ITEMS_MAX {
