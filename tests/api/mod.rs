@@ -2,5 +2,6 @@
 
 mod audit;
 mod files;
+mod invitations;
 mod load;
 pub(crate) mod tls;

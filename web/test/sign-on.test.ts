@@ -131,6 +131,27 @@ test('the claims of Entra ID and Google, and who is refused', async (world) => {
   provider.stop();
 });
 
+test("a role is in its tenant's audit log, and one that is set by hand stays", async (world) => {
+  const node = await world.spare();
+  const { tenantId } = await world.site(undefined, node);
+  const provider = await setProvider(node, [{ group: 'growers', tenantId, isDeviceAdmin: true }]);
+  const email = 'picker@example.org';
+  provider.accounts.set('p', { email, email_verified: true, roles: [] });
+  provider.userinfo.set('p', { groups: ['growers'] });
+  const roles = async () => {
+    const { tenants } = await profileOf(await signOn(world, node, 'p'), node);
+    return tenants.map((one) => [one.isDeviceAdmin, one.isGatewayAdmin]);
+  };
+  assert.deepEqual(await roles(), [[true, false]]);
+  const log = await node.run('audit', 'list', '--tenant', tenantId, '--object', email);
+  assert.match(log, /add_tenant_user.*as the identity provider says/);
+
+  await node.run('tenant', 'set-user', tenantId, email, '--gateway-admin');
+  assert.deepEqual(await roles(), [[false, true]]);
+  await assert.rejects(node.run('user', 'update', email, '--admin', 'yes'), /add a rule/);
+  provider.stop();
+});
+
 testAlone('a callback reaches another node, and works only once', async (world) => {
   const [first, second] = world.cluster.nodes;
   const { tenantId } = await world.site();

@@ -31,6 +31,8 @@ pub const SOCKET: &str = "tern.sock";
 const CALL_TIME_MAX: Duration = Duration::from_secs(40);
 /// Maximum length of one line in a stream of JSON lines, in bytes.
 const LINE_BYTES_MAX: usize = 4 << 20;
+/// Without one of these, `tern login` asks for the password of `admin`.
+const LOGIN_OPTIONS: &str = "(with --email USER, or with --sso)";
 
 /// The reason why a command failed. The text of each error tells the user what to do next.
 #[derive(Debug, thiserror::Error)]
@@ -342,8 +344,8 @@ impl Client {
                      another (tern api-key add NAME)"
                         .to_owned()
                 }
-                Some(_) => format!("the login has ended: tern login {remote}"),
-                None => format!("log in first: tern login {remote}"),
+                Some(_) => format!("the login has ended: tern login {remote} {LOGIN_OPTIONS}"),
+                None => format!("log in first: tern login {remote} {LOGIN_OPTIONS}"),
             };
         }
         CliError::Refused { status: status.as_u16(), message }

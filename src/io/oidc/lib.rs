@@ -190,8 +190,11 @@ impl RelyingParty {
         let id_token =
             token("id_token").ok_or_else(|| unusable("it has sent no ID token".into()))?;
         let mut claims = self.check(provider, &metadata, (id_token, &grant.nonce)).await?;
-        let has_groups = provider.group_claims.iter().any(|name| claims.contains_key(name));
-        let is_whole = has_groups && claims.contains_key("email");
+        let has = |name: &str| claims.contains_key(name);
+        let has_groups = provider.group_claims.iter().any(|name| has(name));
+        let is_whole = provider.group_claims.iter().all(|name| has(name))
+            && has("email")
+            && has("email_verified");
         let userinfo = metadata.userinfo_endpoint.as_ref().filter(|_| !is_whole);
         let Some((url, access_token)) = userinfo.zip(token("access_token")) else {
             return Ok(claims);

@@ -283,7 +283,7 @@ impl RequestContext {
     pub(super) fn user(&self, text: &str) -> Result<&User, ApiError> {
         let state = &self.state;
         let by_id = text.parse().ok().and_then(|id| state.user(id));
-        by_id.or_else(|| state.user_named(text)).ok_or_else(|| missing("user", text))
+        by_id.or_else(|| self.user_logging_in(text)).ok_or_else(|| missing("user", text))
     }
 
     /// Finds an application by its id or name, if the caller can see it. The name must be unique

@@ -156,7 +156,8 @@ function ChangeRole({ member, onClose }: { member: Member; onClose: () => void }
         <AccessField tenantId={member.tenantId} value={access} onChange={setAccess} />
         {member.isFromProvider && (
           <Notice>
-            This role follows the groups at the identity provider. The next login sets it again.
+            This role follows the groups at the identity provider. If you change it here, it no
+            longer does.
           </Notice>
         )}
         {!access.isAdmin && <OwnRoleWarning member={member} />}

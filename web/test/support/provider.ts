@@ -30,6 +30,8 @@ function newKey() {
 export class IdentityProvider {
   /** The people who can log in, by `sub`. */
   readonly accounts = new Map<string, Claims>();
+  /** Further claims of a person, which the ID token lacks. */
+  readonly userinfo = new Map<string, Claims>();
   /** While this is set, every request gets status 503. */
   isDown = false;
   readonly issuer: string;
@@ -92,7 +94,11 @@ export class IdentityProvider {
       ttl: { AccessToken: 60, Grant: 600, IdToken: 60, Interaction: 600, Session: 600 },
       findAccount: (_, sub) => ({
         accountId: sub,
-        claims: () => ({ ...this.accounts.get(sub), sub }),
+        claims: (use) => ({
+          ...this.accounts.get(sub),
+          ...(use === 'userinfo' ? this.userinfo.get(sub) : {}),
+          sub,
+        }),
       }),
       features: { devInteractions: { enabled: false } },
     });

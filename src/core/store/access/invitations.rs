@@ -1,4 +1,6 @@
 //! Invitations into a tenant. Each is accepted once.
+//!
+//! One also ends when its user is removed from the tenant or deleted, who could else return by it.
 
 use std::sync::Arc;
 
@@ -9,6 +11,13 @@ use crate::{Id, Put, Refusal, Reply, State};
 
 /// Maximum number of open invitations of one tenant.
 const OF_TENANT_MAX: usize = 200;
+
+impl Invitation {
+    /// Returns whether it invites this login name, in any case of its letters.
+    pub fn is_for(&self, email: &str) -> bool {
+        self.email.eq_ignore_ascii_case(email)
+    }
+}
 
 impl State {
     /// Finds an invitation. It may have expired.
@@ -21,12 +30,8 @@ impl State {
         self.invitations.values().map(AsRef::as_ref).filter(move |one| one.tenant_id == tenant)
     }
 
-    pub(crate) fn remove_invitations(
-        &mut self,
-        tenant: Id,
-        is_meant: impl Fn(&Invitation) -> bool,
-    ) {
-        let meant = self.invitations_of(tenant).filter(|one| is_meant(one));
+    pub(crate) fn remove_invitations(&mut self, is_meant: impl Fn(&Invitation) -> bool) {
+        let meant = self.invitations.values().filter(|one| is_meant(one));
         for id in meant.map(|one| one.id).collect::<Vec<_>>() {
             self.invitations.remove(&id);
         }
@@ -37,13 +42,12 @@ impl State {
         if self.tenant(tenant).is_none() {
             return Err(Refusal::NotFound(format!("tenant {tenant}")));
         }
-        let is_over =
-            |one: &Invitation| one.ends <= now || one.email.eq_ignore_ascii_case(&new.email);
+        let is_over = |one: &Invitation| one.ends <= now || one.is_for(&new.email);
         if self.invitations_of(tenant).filter(|one| !is_over(one)).count() >= OF_TENANT_MAX {
             let text = format!("a tenant has up to {OF_TENANT_MAX} open invitations");
             return Err(Refusal::LimitReached(text));
         }
-        self.remove_invitations(tenant, is_over);
+        self.remove_invitations(|one| one.tenant_id == tenant && is_over(one));
         self.invitations.insert(new.id, Arc::new(new.clone()));
         Ok(Reply::Done)
     }

@@ -239,6 +239,9 @@ impl State {
         let mut change = self.change(action, S::User(user));
         change.object.tenant = Some(tenant.0);
         change.fields = new.map(|new| old.unwrap_or(&none).changed_to(new)).unwrap_or_default();
+        if new.is_some_and(TenantUser::is_from_provider) {
+            change.detail = "as the identity provider says".to_owned();
+        }
         change
     }
 

@@ -93,13 +93,19 @@ pub(crate) struct TargetArgs {
 pub(crate) fn run(command: AuditCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
     match command {
         AuditCommand::List { filter, limit } => list(filter.call(), limit, client, out),
-        AuditCommand::Export(filter) => {
-            let write =
-                |chunk: &[u8]| std::io::stdout().write_all(chunk).map_err(|_| CliError::Closed);
-            client.fetch_as(filter.call(), ResponseFormat::AuditCsv, write)
-        }
+        AuditCommand::Export(filter) => export(filter.call(), client),
         AuditCommand::Target(args) => target(args, client, out),
     }
+}
+
+fn export(call: ops::ListAuditRecords, client: &Client) -> Result<(), CliError> {
+    // The file has the warning in a column, so one without rows would hide it.
+    let first = client.call(ops::ListAuditRecords { limit: Some(1), ..call.clone() })?.body;
+    if !first.warning.is_empty() {
+        eprintln!("note: {}", first.warning);
+    }
+    let write = |chunk: &[u8]| std::io::stdout().write_all(chunk).map_err(|_| CliError::Closed);
+    client.fetch_as(call, ResponseFormat::AuditCsv, write)
 }
 
 fn list(
@@ -133,8 +139,9 @@ fn row(one: &AuditRecord) -> [serde_json::Value; 7] {
     let who = if one.actor_name.is_empty() { &one.actor_kind } else { &one.actor_name };
     let is_eui = ["device", "gateway"].contains(&one.object_kind.as_str());
     let object = joined(&one.object_name, if is_eui { &one.object_id } else { "" });
-    let (from, detail) =
-        (joined(&one.channel, &one.address), joined(&one.fields.join(", "), &one.detail));
+    let fields = one.fields.join(", ");
+    let parts: Vec<_> = [&*fields, &*one.detail].into_iter().filter(|it| !it.is_empty()).collect();
+    let (from, detail) = (joined(&one.channel, &one.address), parts.join("; "));
     cells![one.time, who, from, one.action, object, one.outcome, detail]
 }
 

@@ -52,7 +52,7 @@ impl State {
         }
         self.remove_accounts_within(MqttScope::Tenant(id), applied);
         self.remove_alert_recipients(id);
-        self.remove_invitations(id, |_| true);
+        self.remove_invitations(|one| one.tenant_id == id);
         self.downlink_counts.remove(&id);
         self.index.tenant_names.remove(&(tenant.name.clone(), id));
         self.tenants.remove(&id);
@@ -68,9 +68,9 @@ impl State {
         if !self.tenants.contains_key(&tenant_id) {
             return Err(Refusal::NotFound(format!("tenant {tenant_id}")));
         }
-        if !self.users.contains_key(&user_id) {
+        let Some(user) = self.users.get(&user_id).cloned() else {
             return Err(Refusal::NotFound(format!("user {user_id}")));
-        }
+        };
         let key = (tenant_id, user_id);
         let old = self.tenant_users.get(&key).map(|old| old.created_at);
         match rights {
@@ -84,6 +84,9 @@ impl State {
             }
             None => {
                 self.tenant_users.remove(&key);
+                self.remove_invitations(|one| {
+                    one.tenant_id == tenant_id && one.is_for(&user.email)
+                });
             }
         }
         Ok(Reply::Done)
@@ -138,6 +141,7 @@ impl State {
         self.index.user_emails.remove(&user.email);
         self.forget_logouts(id, |_| true);
         self.unlist_logins(id, |_| true);
+        self.remove_invitations(|one| one.is_for(&user.email));
         let tenants = self.tenant_users.keys().filter(|(_, user)| *user == id);
         for key in tenants.copied().collect::<Vec<_>>() {
             self.tenant_users.remove(&key);

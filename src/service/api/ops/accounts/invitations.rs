@@ -62,10 +62,8 @@ async fn list_invitations(cx: RequestContext, tenant: String) -> ApiResult<List<
 })]
 async fn delete_invitation(cx: RequestContext, tenant: String, email: String) -> ApiResult<Empty> {
     let mut all = cx.state.invitations_of(cx.tenant_to_administer(&tenant)?);
-    let id = all
-        .find(|one| one.email.eq_ignore_ascii_case(&email))
-        .ok_or_else(|| missing("invitation for", &email))?
-        .id;
+    let id =
+        all.find(|one| one.is_for(&email)).ok_or_else(|| missing("invitation for", &email))?.id;
     cx.commit([AccessCommand::Uninvite(id).into()]).await
 }
 
@@ -97,7 +95,7 @@ async fn register_by_invitation(cx: RequestContext, given: wire::LinkUse) -> Api
     cx.take_anonymous_turn()?;
     let one = cx.invitation_of(&given.token)?;
     let password = cx.hash_password(uncommon_password(given.password, &one.email)?).await?;
-    if cx.user_logging_in(&one.email).is_some() {
+    if cx.state.users().any(|user| one.is_for(&user.email)) {
         let why = "this name cannot be registered: if it is yours, log in and open the link again";
         return Err(ApiError::PermissionDenied(why.to_owned()));
     }

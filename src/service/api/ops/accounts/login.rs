@@ -176,7 +176,7 @@ impl RequestContext {
 
     /// Finds the user whose name somebody has typed. Phones begin it with a capital, so the case
     /// counts only where two names differ in nothing else.
-    pub(super) fn user_logging_in(&self, typed: &str) -> Option<&User> {
+    pub(crate) fn user_logging_in(&self, typed: &str) -> Option<&User> {
         let typed = typed.trim();
         self.state.user_named(typed).or_else(|| {
             let mut like = self.state.users().filter(|one| one.email.eq_ignore_ascii_case(typed));

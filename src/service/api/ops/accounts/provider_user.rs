@@ -107,7 +107,7 @@ impl RequestContext {
         let identity = Identity { issuer, subject: subject.to_owned() };
         let known = self.state.user_with_identity(&identity);
         let namesake = || self.state.users().find(|one| one.email.eq_ignore_ascii_case(&email));
-        let user = known.or_else(namesake);
+        let user = known.or_else(|| self.state.user_named(&email)).or_else(namesake);
         let may_link = |user: &store::model::User| {
             address.is_some() && !user.is_admin && user.identity().is_none()
         };
@@ -123,7 +123,7 @@ impl RequestContext {
         }
         if known.is_none() && user.is_some_and(|user| !may_link(user)) {
             let why = "an existing user is taken over only by a verified address, and never if it \
-                is a global administrator or has another identity";
+                is a global administrator or has another identity. An administrator can rename it";
             return Err(refused(format!("{email} cannot log in this way: {why}")));
         }
         if user.is_some_and(|user| !user.is_active) {

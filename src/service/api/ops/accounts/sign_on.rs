@@ -13,9 +13,9 @@ use integration::url::encode;
 use secrets::{AAD_PROVIDER, Secret};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use store::Id;
 use store::access::{AccessCommand, Provider, ProviderUser};
 use store::model::User;
+use store::{Command, Id};
 
 use crate::auth::digest;
 use crate::context::{RequestContext, text_of_secret};
@@ -180,14 +180,24 @@ impl RequestContext {
     /// Commits what has changed about a user, and returns the user as it is then.
     async fn put_provider_user(&self, new: ProviderUser) -> ApiResult<User> {
         let (id, old) = (new.id, self.state.user(new.id));
-        let is_same = |old: &&User| old.identity().is_some() && old.is_admin == new.is_admin;
-        if let Some(old) =
-            old.filter(is_same).filter(|_| self.state.rights_changed_by(&new).is_empty())
-        {
-            return Ok(old.clone());
+        // Each role has a command of its own, so that the audit log of its tenant shows it.
+        let role = |(tenant_id, rights)| Command::SetTenantUser { tenant_id, user_id: id, rights };
+        let mut commands: Vec<_> =
+            self.state.rights_changed_by(&new).into_iter().map(role).collect();
+        let name = old.map_or(&new.email, |old| &old.email).clone();
+        match old.filter(|old| old.identity().is_some()) {
+            Some(old) if old.is_admin != new.is_admin => {
+                commands.push(AccessCommand::PutProviderUser(new).into());
+            }
+            Some(old) if commands.is_empty() => return Ok(old.clone()),
+            Some(_) => {}
+            None => {
+                let without_roles = ProviderUser { tenants: Vec::new(), ..new };
+                commands.insert(0, AccessCommand::PutProviderUser(without_roles).into());
+            }
         }
-        self.trail.acts_as(id, old.map_or(&new.email, |old| &old.email));
-        self.commit([AccessCommand::PutProviderUser(new).into()]).await?;
+        self.trail.acts_as(id, &name);
+        self.commit(commands).await?;
         let user = self.backend.with_node(move |node, _| node.state().user(id).cloned()).await?;
         user.ok_or_else(|| ApiError::Conflict("this user has just been deleted".to_owned()))
     }

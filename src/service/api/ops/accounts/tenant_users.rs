@@ -169,7 +169,7 @@ impl RequestContext {
         row: &wire::TenantUser,
         old: Option<&TenantUser>,
     ) -> ApiResult<TenantUser> {
-        Ok(TenantUser {
+        let new = TenantUser {
             is_admin: row.is_admin,
             is_device_admin: row.is_device_admin,
             is_gateway_admin: row.is_gateway_admin,
@@ -178,9 +178,11 @@ impl RequestContext {
                 &row.grants,
                 old.and_then(|old| old.grants.as_ref()),
             )?,
-            by_provider: old.and_then(|old| old.by_provider),
             ..TenantUser::default()
-        })
+        };
+        // A role that is changed by hand stops following the groups, or a login would undo it.
+        let by_provider = old.filter(|old| old.has_rights_of(&new)).and_then(|old| old.by_provider);
+        Ok(TenantUser { by_provider, ..new })
     }
 }
 

@@ -124,6 +124,11 @@ async fn update_user(
         let why = "you cannot remove your own rights: another administrator can";
         return Err(ApiError::invalid("isAdmin", why));
     }
+    if old.identity().is_some() && user.is_admin && !old.is_admin {
+        let why = "the next login at the identity provider would undo this: add a rule for this \
+                   user with tern login-settings add-rule";
+        return Err(ApiError::invalid("isAdmin", why));
+    }
     let value = User {
         email: checked_name("email", &user.email)?,
         note: user.note.clone(),
