@@ -152,6 +152,25 @@ test("a role is in its tenant's audit log, and one that is set by hand stays", a
   provider.stop();
 });
 
+test('a userinfo endpoint that is down takes no role away', async (world) => {
+  const node = await world.spare();
+  const { tenantId } = await world.site(undefined, node);
+  const provider = await setProvider(node, [{ group: 'growers', tenantId }]);
+  const email = 'sorter@example.org';
+  provider.accounts.set('s', { email, email_verified: true, roles: [] });
+  provider.userinfo.set('s', { groups: ['growers'] });
+  await profileOf(await signOn(world, node, 's'), node);
+
+  provider.userinfoFailure = 503;
+  await refusal(await signOn(world, node, 's'), 'status 503');
+  assert.ok((await node.run('tenant', 'users', tenantId)).includes(email));
+
+  provider.userinfoFailure = 401;
+  provider.accounts.set('s', { email, email_verified: true, roles: ['growers'] });
+  assert.equal((await profileOf(await signOn(world, node, 's'), node)).tenants.length, 1);
+  provider.stop();
+});
+
 testAlone('a callback reaches another node, and works only once', async (world) => {
   const [first, second] = world.cluster.nodes;
   const { tenantId } = await world.site();

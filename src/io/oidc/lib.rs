@@ -192,19 +192,20 @@ impl RelyingParty {
         let mut claims = self.check(provider, &metadata, (id_token, &grant.nonce)).await?;
         let has = |name: &str| claims.contains_key(name);
         let has_groups = provider.group_claims.iter().any(|name| has(name));
-        let is_whole = provider.group_claims.iter().all(|name| has(name))
-            && has("email")
-            && has("email_verified");
+        let has_all_groups = provider.group_claims.iter().all(|name| has(name));
+        let is_whole = has_all_groups && has("email") && has("email_verified");
         let userinfo = metadata.userinfo_endpoint.as_ref().filter(|_| !is_whole);
         let Some((url, access_token)) = userinfo.zip(token("access_token")) else {
             return Ok(claims);
         };
         let request =
             Request { authorization: Some(format!("Bearer {access_token}")), ..Request::get(url) };
-        // Without its answer the user would lose the rights of the groups that only it names.
+        // Without its answer the user would lose the rights of the groups that only it names. An
+        // endpoint that refuses this client's tokens has never named any.
+        let is_refusal = |why: &str| ["status 401", "status 403"].iter().any(|it| why.contains(it));
         let mut more: Map<String, Value> = match self.fetcher(provider).json(request).await {
             Ok(more) => more,
-            Err(_) if has_groups => return Ok(claims),
+            Err(why) if has_groups && (has_all_groups || is_refusal(&why)) => return Ok(claims),
             Err(why) => return Err(unusable(why)),
         };
         if more.get("sub") != claims.get("sub") {

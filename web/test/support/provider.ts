@@ -34,6 +34,8 @@ export class IdentityProvider {
   readonly userinfo = new Map<string, Claims>();
   /** While this is set, every request gets status 503. */
   isDown = false;
+  /** The status with which the userinfo endpoint fails, if it does. */
+  userinfoFailure: number | undefined;
   readonly issuer: string;
   private readonly server: Server;
   private readonly redirectUri: string;
@@ -46,7 +48,8 @@ export class IdentityProvider {
     this.provider = this.withNewKey();
     server.on('request', (request, response) => {
       const isLogin = request.url?.startsWith('/interaction/');
-      if (this.isDown) response.writeHead(503).end();
+      const failure = request.url === '/me' ? this.userinfoFailure : undefined;
+      if (this.isDown || failure) response.writeHead(failure ?? 503).end();
       else if (isLogin) void this.interact(request, response);
       else void this.provider.callback()(request, response);
     });
