@@ -40,8 +40,12 @@ pub fn header() -> String {
     line(&names.map(str::to_owned).collect::<Vec<_>>())
 }
 
-/// Returns one line for each record of a page.
+/// Returns one line for each record of a page. A warning without a record has a line of its own.
 pub fn rows(page: &AuditPage) -> String {
+    if page.records.is_empty() && !page.warning.is_empty() {
+        let cells = COLUMNS.iter().map(|_| String::new()).chain([page.warning.clone()]);
+        return line(&cells.collect::<Vec<_>>());
+    }
     let row = |record| {
         let cells = COLUMNS.iter().map(|(_, cell)| cell(record)).chain([page.warning.clone()]);
         line(&cells.collect::<Vec<_>>())
@@ -59,5 +63,12 @@ mod tests {
         let records = vec![AuditRecord { object_name, detail, ..AuditRecord::default() }];
         let text = rows(&AuditPage { records, ..AuditPage::default() });
         assert!(text.contains(",'=2+2,,\"a,\nb\","), "{text}");
+    }
+
+    #[test]
+    fn a_file_without_records_still_says_that_some_may_be_missing() {
+        assert_eq!(rows(&AuditPage::default()), "");
+        let page = AuditPage { warning: "may be outdated".to_owned(), ..AuditPage::default() };
+        assert_eq!(rows(&page).trim_end(), ",".repeat(COLUMNS.len()) + "may be outdated");
     }
 }

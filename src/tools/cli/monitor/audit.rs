@@ -99,7 +99,7 @@ pub(crate) fn run(command: AuditCommand, client: &Client, out: &Printer) -> Resu
 }
 
 fn export(call: ops::ListAuditRecords, client: &Client) -> Result<(), CliError> {
-    // The file has the warning in a column, so one without rows would hide it.
+    // The file has the warning in its last column, where it is easily overlooked.
     let first = client.call(ops::ListAuditRecords { limit: Some(1), ..call.clone() })?.body;
     if !first.warning.is_empty() {
         eprintln!("note: {}", first.warning);
