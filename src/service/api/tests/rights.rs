@@ -140,6 +140,23 @@ fn a_right_that_is_taken_away_ends_a_call_that_waits() {
 }
 
 #[test]
+fn a_call_that_waits_gets_no_event_of_a_tenant_that_its_user_has_left() {
+    let mut world = Fixture::new();
+    world.network();
+    world.activated(1);
+    let filter = EventFilter { wait: true, ..EventFilter::default() };
+    let [mut stays, mut leaves] = ["stays", "leaves"].map(|name| {
+        let user = world.user(name, wire::UserTenant::default());
+        world.api.call(user, ops::ReadEvents(filter.clone()).into())
+    });
+    assert!(world.response(&mut stays).is_none() && world.response(&mut leaves).is_none());
+    world.ok(ops::DeleteTenantUser { tenant: "home".into(), user: "leaves".into() });
+    world.uplink(1, 200);
+    assert_eq!(json(world.response(&mut stays).unwrap())["events"].as_array().unwrap().len(), 1);
+    assert!(world.response(&mut leaves).is_none());
+}
+
+#[test]
 fn a_password_link_ends_when_the_address_is_corrected() {
     let mut world = Fixture::new();
     world.user("typo", wire::UserTenant::default());
