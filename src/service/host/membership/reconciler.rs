@@ -31,7 +31,7 @@ use crate::raft::MembershipView;
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The leader hands over the leadership if it has not heard from a majority of the voters for this
-/// long. A follower sends four liveness checks within this time, so one late check does not cause a
+/// long. A follower sends two liveness checks within this time, so one late check does not cause a
 /// change of leader.
 const ISOLATED_AFTER: Duration = SILENT_AFTER;
 

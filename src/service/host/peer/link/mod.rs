@@ -2,7 +2,7 @@
 //! connection breaks.
 //!
 //! While the link is disconnected, requests fail immediately. If the connection breaks before the
-//! response arrives, the outcome of the request is *unknown*. Every 250 ms, a link sends a liveness
+//! response arrives, the outcome of the request is *unknown*. Every 500 ms, a link sends a liveness
 //! check to the peer and measures the round-trip time. If the peer is silent for three seconds, the
 //! link closes the TCP connection and reconnects.
 //!
