@@ -29,6 +29,7 @@ pub(crate) mod quorum;
 mod rpc;
 mod settings;
 mod snapshot;
+mod snapshot_pace;
 mod state_machine;
 mod transfer;
 pub(crate) mod types;

@@ -21,6 +21,7 @@ use super::log::{Fault, OrderError};
 use super::machine::{Chunks, Machine, MachineError};
 use super::settings::{APPLY_ENTRIES, LOW_SPACE_BYTES};
 use super::snapshot::StoredSnapshot;
+use super::snapshot_pace::Pace;
 use super::transfer::{Pin, Pins};
 use crate::env::disk::Disk;
 use crate::event_loop::message::{Content, Entry};
@@ -36,7 +37,7 @@ const DEFER_MAX: Duration = Duration::from_secs(600);
 const SNAPSHOT_PER_LOG_MAX: u64 = 4;
 /// Above this size, the number of log entries alone makes no snapshot due. Such a snapshot is also
 /// deleted in steps of this size, because commits wait for each step.
-const LARGE_BYTES: u64 = 4 << 20;
+pub(super) const LARGE_BYTES: u64 = 4 << 20;
 
 /// State machine data that outlives an in-process restart of openraft.
 pub(crate) struct Shared<R: AsyncRuntime> {
@@ -264,8 +265,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
     }
 
     /// Makes a stored snapshot the current snapshot, and deletes all other snapshots that are not
-    /// in use.
-    async fn publish(&self, record: SnapshotRecord) -> Result<(), io::Error> {
+    /// in use. Returns false, and changes nothing, if the current snapshot is newer.
+    async fn publish(&self, record: SnapshotRecord) -> Result<bool, io::Error> {
         let value = encode_snapshot(&record);
         let mut keep = self.shared.retained(record.generation);
         let is_large_and_unused =
@@ -283,7 +284,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
                 .as_ref()
                 .is_some_and(|current| current.meta.last_log_id > record.meta.last_log_id);
             if newer {
-                return Err(io::Error::other("a newer snapshot came first"));
+                return Ok(false);
             }
             if record.generation <= self.shared.closed.load(Ordering::Relaxed) {
                 return Err(io::Error::other("the run that wrote this snapshot has ended"));
@@ -292,16 +293,16 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
             self.disk.commit(batch)
         };
         self.settle(commit.await)?;
-        match in_steps {
-            Some(old) => self.drop_in_steps(&old).await,
-            None => Ok(()),
+        if let Some(old) = in_steps {
+            self.drop_in_steps(&old).await?;
         }
+        Ok(true)
     }
 
     /// After a crash, the next start deletes the rest.
     async fn drop_in_steps(&self, old: &SnapshotRecord) -> Result<(), io::Error> {
         let steps = u32::try_from(old.bytes.div_ceil(LARGE_BYTES)).unwrap_or(u32::MAX);
-        let step = old.chunks.div_ceil(steps).max(1);
+        let step = old.chunks.div_ceil(steps.max(1)).max(1);
         for first in (0..old.chunks).step_by(step as usize) {
             let (generation, chunks) = (old.generation, first..first + step);
             let batch = Batch::new().with(Op::DropSnapshotChunks { generation, chunks });
@@ -322,10 +323,12 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
     /// Writes a snapshot's chunks to disk under a new snapshot id (generation number).
     async fn store(
         &self,
+        pace: Pace,
         mut next: impl FnMut() -> Option<Result<bytes::Bytes, StorageError>> + Send,
     ) -> Result<StoredSnapshot<D>, io::Error> {
         let (generation, pin) = self.shared.begin();
         let (mut chunks, mut size) = (0, 0);
+        let mut begun = R::Instant::now();
         while let Some(chunk) = next() {
             let bytes = self.settle_read(chunk)?;
             size += bytes.len() as u64;
@@ -334,6 +337,13 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
             let put = Op::PutSnapshotChunk { generation, chunk: chunks, bytes };
             self.settle(self.disk.commit(Batch::new().with(put)).await)?;
             chunks += 1;
+            // Once the next snapshot is due, pauses would let the log grow without a bound.
+            if self.shared.awaits_growth.load(Ordering::Relaxed)
+                && let Some(pause) = pace.pause(size, begun.elapsed())
+            {
+                R::sleep(pause).await;
+            }
+            begun = R::Instant::now();
         }
         let (disk, pin) = (self.disk.clone(), Some(Arc::new(pin)));
         Ok(StoredSnapshot { disk, generation, chunks, bytes: size, pin })
@@ -409,7 +419,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
             tracing::debug!("no snapshot is made while one is being sent");
             return None;
         }
-        Some(self.get_snapshot_builder().await)
+        let pace = if force { Pace::AtOnce } else { Pace::WithPauses };
+        Some(SnapshotBuilder { pace, ..self.get_snapshot_builder().await })
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<R, D, M> {
@@ -422,7 +433,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
         drop(applied);
         self.shared.growth.store(0, Ordering::Relaxed);
         self.shared.awaits_growth.store(true, Ordering::Relaxed);
-        SnapshotBuilder { state_machine: self.clone_for_builder(), view: Some(view), meta }
+        let state_machine = self.clone_for_builder();
+        SnapshotBuilder { state_machine, view: Some(view), meta, pace: Pace::AtOnce }
     }
 
     async fn install_snapshot(
@@ -441,12 +453,14 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
         let mut stored = snapshot;
         if !stored.is_on(&self.disk) {
             let mut chunks = stored.read();
-            stored = self.store(|| chunks.next()).await?;
+            stored = self.store(Pace::AtOnce, || chunks.next()).await?;
         }
         if !own {
             let (generation, chunks, bytes) = (stored.generation, stored.chunks, stored.bytes);
             let meta = meta.clone();
-            self.publish(SnapshotRecord { generation, chunks, bytes, meta }).await?;
+            if !self.publish(SnapshotRecord { generation, chunks, bytes, meta }).await? {
+                return Err(io::Error::other("a newer snapshot came first"));
+            }
         }
         let mut applied = self.shared.applied.lock().await;
         self.machine.restore(stored.read()).await.map_err(io::Error::other)?;
@@ -476,6 +490,7 @@ pub struct SnapshotBuilder<R: AsyncRuntime, D, M: Machine> {
     state_machine: StateMachine<R, D, M>,
     view: Option<Result<M::Snapshot, MachineError>>,
     meta: SnapshotMeta,
+    pace: Pace,
 }
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> RaftSnapshotBuilder<TypeConfig<R>>
@@ -490,12 +505,14 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftSnapshotBuilder<TypeConfig<R>>
             return Err(io::Error::other("a view is written once"));
         };
         let mut view = view.map_err(io::Error::other)?;
-        let snapshot = self.state_machine.store(|| view.next_chunk().map(Ok)).await?;
+        let snapshot = self.state_machine.store(self.pace, || view.next_chunk().map(Ok)).await?;
         let StoredSnapshot { generation, chunks, bytes, .. } = snapshot;
         let meta = self.meta.clone();
         let record = SnapshotRecord { generation, chunks, bytes, meta: meta.clone() };
-        self.state_machine.publish(record).await?;
-        if bytes > LARGE_BYTES {
+        if !self.state_machine.publish(record.clone()).await? {
+            // One from the leader was installed meanwhile, so openraft ignores this one.
+            self.state_machine.drop_in_steps(&record).await?;
+        } else if bytes > LARGE_BYTES {
             tracing::info!(bytes, "a snapshot is stored");
         }
         Ok(Snapshot { meta, snapshot })

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
+use openraft::RaftSnapshotBuilder as _;
+use openraft::storage::RaftStateMachine as _;
 use openraft::vote::RaftLeaderId;
 
 use super::super::network::{ResponseFuture, Transport};
@@ -157,6 +159,27 @@ fn a_snapshot_built_here_spares_the_chunks_of_one_that_is_coming() {
         node.snapshot().await;
         until(&node, |health| health.snapshot > last).await;
         assert!(disk.database().snapshot_chunk(transfer, 0).unwrap().is_none());
+    });
+}
+
+#[test]
+fn a_snapshot_from_the_leader_may_overtake_one_that_is_being_built() {
+    run(async {
+        let ((), _, mut node) = Builder.build().await.unwrap();
+        node.machine.0.lock().unwrap().push(command(0));
+        let mut builder = node.get_snapshot_builder().await;
+
+        let ((), _, mut leader) = Builder.build().await.unwrap();
+        leader.machine.0.lock().unwrap().extend([command(0), command(1)]);
+        let sent = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
+        let last_log_id = Some(LogId::new(CommittedLeaderId::new(1), 9));
+        let meta = SnapshotMeta { last_log_id, ..SnapshotMeta::default() };
+        node.install_snapshot(&meta, sent.snapshot).await.unwrap();
+
+        let own = builder.build_snapshot().await.expect("an error would stop the node");
+        assert_eq!(node.disk.database().snapshot_chunk(own.snapshot.generation, 0), Ok(None));
+        let current = node.get_current_snapshot().await.unwrap().unwrap();
+        assert_eq!((current.meta.last_log_id, current.snapshot.read().count()), (last_log_id, 2));
     });
 }
 
