@@ -13,6 +13,11 @@ load() { # duration, the gateways' nodes; the first has the MQTT client
     --mqtt "127.0.0.1:2188$2" --pid "${pids[$2]}"
 }
 
+drops() { # node..
+  local node
+  for node; do get "$node" /metrics | grep -E '^tern_dropped_total.* [1-9]' | sed "s/^/n$node: /" || true; done
+}
+
 start 1
 # With fewer gateways, the duty cycle would hold acknowledgements back.
 timed import "$program" --data n1 bench setup --devices "${DEVICES:-1000000}" --gateways 499
@@ -21,6 +26,7 @@ timed 'third member' start 3
 memory 'before the uplinks'
 load "${DURATION:-20m}" 2 3 1
 memory 'after the uplinks'
+drops 1 2 3
 grep -H 'snapshot is stored' n?.log || true
 leader=$(find_leader)
 
@@ -34,4 +40,5 @@ sleep 5
 timed 'start after a crash' start "$leader"
 wait "$loading"
 memory 'at the end'
+drops 1 2 3
 grep -E ' (WARN|ERROR) ' n?.log | head -n 20 || true
