@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
 use tests::peer_client::{Hello, PeerClient, cookie_key, handshake, portion};
-use tests::proxy::Direction;
+use tests::proxy::{Conditions, Direction};
 use tests::traffic::{self, Traffic, TrafficConfig};
 use tests::{Tern, eventually};
 
@@ -263,6 +263,8 @@ fn silent_strangers_keep_no_node_out() {
             eventually("strangers have all places", SOON, || {
                 (open_files(&n1) >= files + HANDSHAKES_MAX).then_some(())
             });
+            // The strangers open hundreds of connections in the time of one handshake.
+            r1.conditions(Conditions { delay: Duration::from_millis(50), ..Conditions::default() });
             let before = r1.count();
             r1.cut();
             let since = Instant::now();

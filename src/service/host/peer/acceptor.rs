@@ -5,10 +5,12 @@
 //! Only a TLS handshake comes before that check, if this node has a certificate.
 //! The number of connections is limited, and any further connection is closed immediately. The
 //! number of handshakes in progress has a separate limit. If too many handshakes are in progress,
-//! the oldest handshake is aborted. Aborting the oldest handshake ensures that stalled handshakes
-//! cannot lock out other nodes.
+//! the source with the most loses its oldest one. So neither stalled handshakes nor a source that
+//! keeps opening new ones can lock out other nodes.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -96,28 +98,44 @@ pub(crate) struct Acceptor<W: World, D> {
     latest: LatestConnections<W::Runtime>,
 }
 
-/// The handshakes in progress, oldest first, each with a channel for aborting it.
+/// The handshakes in progress, oldest first, each with its source and a channel for aborting it.
 struct Handshakes<R: AsyncRuntime> {
     next: u64,
-    open: BTreeMap<u64, OnceTx<R, ()>>,
+    open: BTreeMap<u64, (IpAddr, OnceTx<R, ()>)>,
 }
 
 impl<R: AsyncRuntime> Handshakes<R> {
     /// Registers a new handshake. If [`HANDSHAKES_MAX`] handshakes are already in progress, this
-    /// function aborts the oldest.
+    /// function aborts one of them.
     ///
     /// * Returns the id of the new handshake, and a channel that signals when the handshake must be
     ///   aborted.
-    fn enter(&mut self) -> (u64, OnceRx<R, ()>) {
+    fn enter(&mut self, from: IpAddr) -> (u64, OnceRx<R, ()>) {
         if self.open.len() >= HANDSHAKES_MAX
-            && let Some((_, oldest)) = self.open.pop_first()
+            && let Some(number) = self.oldest_of_busiest_source()
+            && let Some((_, abort)) = self.open.remove(&number)
         {
-            oldest.send(()).ok();
+            abort.send(()).ok();
         }
         let (give_way, ending) = once::<R, ()>();
         self.next += 1;
-        self.open.insert(self.next, give_way);
+        self.open.insert(self.next, (source_of(from), give_way));
         (self.next, ending)
+    }
+
+    fn oldest_of_busiest_source(&self) -> Option<u64> {
+        let count = |source| self.open.values().filter(|(other, _)| *other == source).count();
+        let ranked =
+            self.open.iter().map(|(number, (source, _))| (Reverse(count(*source)), *number));
+        ranked.min().map(|(_, number)| number)
+    }
+}
+
+/// One machine can use every address of its IPv6 network, so they all count as one source.
+fn source_of(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        address @ IpAddr::V4(_) => address,
     }
 }
 
@@ -165,7 +183,7 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
                 continue;
             }
             let (acceptor, peers) = (Arc::clone(&self), self.peers.clone());
-            let ticket = self.handshakes().enter();
+            let ticket = self.handshakes().enter(from.ip());
             let inbound = async move {
                 acceptor.receive(stream, from, ticket).await;
                 drop(counted);
