@@ -1,7 +1,7 @@
 //! Compares the wall clocks of the cluster members, and determines which clocks agree with the
 //! majority.
 //!
-//! Each node pings every other member several times a second. The response to a ping contains the
+//! Each node pings every other member twice a second. The response to a ping contains the
 //! responder's wall-clock time. From each ping response, a node computes how far the responder's
 //! clock differs from its own (see [`ClockReading`]). A node measures each member's clock
 //! repeatedly, and uses the most precise result from the last few seconds.
