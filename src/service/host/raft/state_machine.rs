@@ -507,6 +507,10 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftSnapshotBuilder<TypeConfig<R>>
         let mut view = view.map_err(io::Error::other)?;
         let snapshot = self.state_machine.store(self.pace, || view.next_chunk().map(Ok)).await?;
         let StoredSnapshot { generation, chunks, bytes, .. } = snapshot;
+        if bytes > LARGE_BYTES {
+            // Only the view still holds the devices that have changed since. Freeing them is slow.
+            R::spawn_blocking(move || drop(view)).await.ok();
+        }
         let meta = self.meta.clone();
         let record = SnapshotRecord { generation, chunks, bytes, meta: meta.clone() };
         if !self.state_machine.publish(record.clone()).await? {
