@@ -57,3 +57,28 @@ fn an_unconfirmed_uplink_is_not_answered() {
     assert_eq!(loopback.events.len(), 1);
     assert!(pull_resps(&loopback).is_empty());
 }
+
+#[test]
+fn a_frame_that_an_overload_has_deferred_keeps_its_reading_and_its_time_but_gets_no_answer() {
+    let mut loopback = Loopback::new();
+    let device = loopback.add_device(1);
+    loopback.datagram(&device.push(1, false, 1_000_000));
+    loopback.pass(Duration::from_secs(5));
+    let arrived = loopback.with_node(|_, now| now.wall);
+    loopback.pass(Duration::from_secs(2));
+    // Newer frames go first, and many of them can overtake the deferred one.
+    for f_cnt in 3..40 {
+        loopback.datagram(&device.push(f_cnt, false, f_cnt * 3_000_000));
+        loopback.pass(Duration::from_millis(250));
+    }
+    let waited = loopback.with_node(|_, now| now.wall).since(arrived);
+    for _ in 0..2 {
+        loopback.deferred_datagram(&device.push(2, true, 6_000_000), waited);
+        loopback.pass(Duration::from_secs(3));
+    }
+    assert_eq!(loopback.events.len(), 39);
+    let record = &loopback.events[38];
+    let Event::Up(up) = &record.event else { panic!("{record:?}") };
+    assert_eq!((up.f_cnt, up.late, record.time), (2, true, arrived));
+    assert!(pull_resps(&loopback).is_empty());
+}

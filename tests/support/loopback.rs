@@ -174,6 +174,13 @@ impl Loopback {
         self.input(Input::Datagram { listener: 0, from, bytes });
     }
 
+    /// Passes a datagram that has waited so long for the end of an overload.
+    pub fn deferred_datagram(&mut self, bytes: &[u8], waited: Duration) {
+        let from = SocketAddr::from(([127, 0, 0, 1], 40_000));
+        let bytes = Bytes::copy_from_slice(bytes);
+        self.input(Input::DeferredDatagram { listener: 0, from, bytes, waited });
+    }
+
     /// Advances the clock by `duration`, and handles all timeouts that expire in that period.
     pub fn pass(&mut self, duration: Duration) {
         let until = Instant::ZERO + self.now + duration;

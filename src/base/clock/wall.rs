@@ -47,6 +47,13 @@ impl WallTime {
         Self { micros: self.micros.saturating_add(micros) }
     }
 
+    /// Returns the time that lies `duration` earlier.
+    #[must_use]
+    pub fn saturating_sub(self, duration: Duration) -> Self {
+        let micros = i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
+        Self { micros: self.micros.saturating_sub(micros) }
+    }
+
     /// Time since `earlier`; zero if `earlier` is later than `self`.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(

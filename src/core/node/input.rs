@@ -52,6 +52,17 @@ pub enum Input {
         /// Content of the datagram.
         bytes: Bytes,
     },
+    /// A datagram that the I/O layer has kept back until an overload was over.
+    DeferredDatagram {
+        /// As in [`Self::Datagram`].
+        listener: u8,
+        /// Network address of the sender.
+        from: SocketAddr,
+        /// Content of the datagram.
+        bytes: Bytes,
+        /// The time since its arrival.
+        waited: clock::Duration,
+    },
     /// The I/O layer has accepted an MQTT connection.
     StreamOpened {
         /// The new connection.

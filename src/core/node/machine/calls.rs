@@ -317,7 +317,7 @@ impl Node {
         self.cx.mac.frames_in_progress()
     }
 
-    /// Notes that the connections of gateways have more frames than the I/O layer can pass on.
+    /// Notes that gateways send more frames than the I/O layer can pass on.
     pub fn note_gateways_wait(&mut self, now: clock::Instant) {
         self.cx.metrics.drops.note_gateways_wait(now);
     }

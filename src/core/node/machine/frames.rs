@@ -20,8 +20,8 @@ use crate::live_view;
 use crate::metrics::drops::{self, DropReason};
 use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
 
-/// A frame that has waited less for the node's start can still be answered. Proposed as late, it
-/// could overtake the copy that another node is about to answer.
+/// A frame that has waited less, for the node's start or in an overload, can still be answered.
+/// Proposed as late, it could overtake the copy that another node is about to answer.
 const ANSWERABLE_FOR: Duration = Duration::from_millis(500);
 
 impl Node {
@@ -66,16 +66,46 @@ impl Node {
                 self.handle_uplink(then, uplink);
                 continue;
             }
-            let (mac, devices) = self.cx.mac_with_view(now);
-            match mac.handle_delayed_uplink(then, &devices, &uplink) {
-                Ok(true) => self.cx.metrics.uplinks.count("taken_up"),
-                Ok(false) => self.cx.metrics.uplinks_refused.count("not_serving"),
-                Err(error) => {
-                    drops::count_refused_uplink(&mut self.cx, then, &uplink, &error);
-                    self.report_refused_uplink(now, &uplink, None, error);
-                }
+            if !self.handle_delayed_uplink(now, then, &uplink) {
+                self.cx.metrics.uplinks_refused.count("not_serving");
             }
         }
+    }
+
+    /// Handles the outputs of a datagram that has waited for the end of an overload.
+    pub(super) fn take_deferred_frames(&mut self, now: Now, waited: Duration) {
+        if waited < ANSWERABLE_FOR || self.cx.phase == Phase::Starting {
+            return;
+        }
+        let then = Now { wall: now.wall.saturating_sub(waited), ..now };
+        while let Some(output) = self.cx.gateways.poll_output() {
+            self.history.count_output(now.instant, &self.cx.state, &output);
+            let Output::Uplink(uplink) = &output else {
+                self.handle_output(now, output);
+                continue;
+            };
+            self.cx.metrics.uplinks.count("deferred");
+            if !self.handle_delayed_uplink(now, then, uplink) {
+                self.count_overload(now, 0, 1);
+            }
+        }
+    }
+
+    /// Keeps the reading of a frame whose receive windows are over. Returns false if the frame is
+    /// no data uplink, and thus has none.
+    ///
+    /// * `then`: the present instant, with the wall time of the frame's arrival.
+    fn handle_delayed_uplink(&mut self, now: Now, then: Now, uplink: &Uplink) -> bool {
+        let (mac, devices) = self.cx.mac_with_view(now);
+        match mac.handle_delayed_uplink(then, &devices, uplink) {
+            Ok(true) => self.cx.metrics.uplinks.count("taken_up"),
+            Ok(false) => return false,
+            Err(error) => {
+                drops::count_refused_uplink(&mut self.cx, then, uplink, &error);
+                self.report_refused_uplink(now, uplink, None, error);
+            }
+        }
+        true
     }
 
     /// Counts, shows and records a reception that was refused at once.

@@ -281,6 +281,10 @@ impl Node {
             Input::Datagram { listener, from, bytes } => {
                 self.handle_datagram(now, listener, from, &bytes);
             }
+            Input::DeferredDatagram { listener, from, bytes, waited } => {
+                self.handle_datagram(now, listener, from, &bytes);
+                self.take_deferred_frames(now, waited);
+            }
             Input::StreamOpened { stream, origin } => {
                 self.cx.broker.handle_opened(view, stream, origin);
             }

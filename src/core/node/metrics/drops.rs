@@ -256,7 +256,7 @@ impl Drops {
 
     pub(crate) fn note_gateways_wait(&mut self, now: Instant) {
         if !self.is_overloaded(now) {
-            tracing::warn!("overloaded: frames wait in the connections of gateways");
+            tracing::warn!("overloaded: frames of gateways have to wait");
         }
         self.gateways_waited_at = Some(now);
     }

@@ -1,13 +1,13 @@
 //! The datagrams of gateways that wait for the node's loop, and what happens to too many.
 //!
-//! | state | begins when | order | dropped |
+//! | state | begins when | order | [deferred](super::deferred) |
 //! |---|---|---|---|
 //! | normal | the queue is empty | arrival | nothing |
 //! | backlog | many have waited 50 ms | gateways in turn; urgent ones first | nothing |
 //! | overload | one has waited 1 s, and the queue grows | newest first | what has waited too long |
 //!
 //! Each gateway is in overload by itself: one that sends little never has to wait that long.
-//! So a burst or a stall loses nothing, and under lasting overload the rest is served in time.
+//! So a short burst is served in order, and under overload the rest is served in time.
 //! Source: Shreedhar and Varghese, "Efficient fair queuing using deficit round robin".
 
 use std::collections::{BTreeMap, VecDeque};
@@ -18,13 +18,15 @@ use clock::{Duration, Instant};
 use gateway::semtech::Preview;
 use lorawan::GatewayEui;
 
+use super::deferred::{Deferred, OVERLOAD_ENDS_AFTER};
+
 /// A longer wait is a backlog. Under overload it is the longest wait of an unconfirmed frame.
 const WAIT_TARGET: Duration = Duration::from_millis(50);
 /// A longer wait is overload, if the queue grows. Then it is the longest wait of any datagram.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 /// Fewer datagrams than this are no backlog, however long they have waited.
 const BACKLOG_MIN: usize = 256;
-/// The period over which the queue's growth is measured. Overload ends after one without a drop.
+/// The period over which the queue's growth is measured.
 const PERIOD: Duration = Duration::from_millis(500);
 /// Size limit of the queue, in bytes. A gateway with less than [`QUANTUM`] in it is exempt.
 const BYTES_MAX: usize = 32 << 20;
@@ -45,7 +47,7 @@ pub(crate) struct Datagram {
 }
 
 impl Datagram {
-    const fn cost(&self) -> usize {
+    pub(super) const fn cost(&self) -> usize {
         self.bytes.len() + OVERHEAD
     }
 }
@@ -69,24 +71,33 @@ pub(crate) struct DatagramQueue {
     /// When the present period began, and the size of the queue then.
     period: (Instant, usize),
     is_growing: bool,
-    /// The gateways that are in overload, with the time of their last drop.
-    dropped_at: BTreeMap<Option<GatewayEui>, Instant>,
+    /// The gateways that are in overload, with the time at which a datagram was last deferred.
+    overloaded_at: BTreeMap<Option<GatewayEui>, Instant>,
+    deferred: Deferred,
+    /// Whether a datagram was deferred since [`Self::take_has_deferred`].
+    has_deferred: bool,
     /// Datagrams, and the frames in them.
     dropped: (u64, u64),
 }
 
 impl DatagramQueue {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.arrived.is_empty() && !self.has_backlog()
+    /// Returns from when on a datagram can be taken, if one waits.
+    pub(crate) fn due_at(&self) -> Option<Instant> {
+        let has_recent = !self.arrived.is_empty() || !self.round.is_empty();
+        if has_recent { Some(Instant::ZERO) } else { self.deferred.due_at() }
     }
 
     pub(crate) fn len(&self) -> usize {
         let backlog = self.gateways.values().flat_map(|queue| &queue.classes);
-        self.arrived.len() + backlog.map(VecDeque::len).sum::<usize>()
+        self.arrived.len() + backlog.map(VecDeque::len).sum::<usize>() + self.deferred.len()
     }
 
     pub(crate) fn has_backlog(&self) -> bool {
-        !self.round.is_empty()
+        !self.round.is_empty() || self.deferred.due_at().is_some()
+    }
+
+    pub(crate) fn take_has_deferred(&mut self) -> bool {
+        core::mem::take(&mut self.has_deferred)
     }
 
     /// Returns how many datagrams and frames were dropped since the last call.
@@ -105,11 +116,11 @@ impl DatagramQueue {
             let is_recent = now.since(self.period.0) < 2 * PERIOD;
             self.is_growing = is_recent && self.bytes > self.period.1;
             self.period = (now, self.bytes);
-            self.dropped_at.retain(|_, at| now.since(*at) < PERIOD);
+            self.overloaded_at.retain(|_, at| now.since(*at) < OVERLOAD_ENDS_AFTER);
         }
         let is_late =
             self.arrived.len() >= BACKLOG_MIN && now.since(self.arrived[0].at) > WAIT_TARGET;
-        if !is_late && !self.has_backlog() && self.bytes <= BYTES_MAX {
+        if !is_late && self.round.is_empty() && self.bytes <= BYTES_MAX {
             return;
         }
         while let Some(datagram) = self.arrived.pop_front() {
@@ -120,7 +131,7 @@ impl DatagramQueue {
                 GatewayQueue::default()
             });
             if self.bytes > BYTES_MAX && queue.bytes >= QUANTUM {
-                self.count_drop(now, key, datagram.cost(), frames);
+                self.defer(now, key, datagram, frames);
             } else {
                 queue.bytes += datagram.cost();
                 queue.classes[usize::from(!is_urgent)].push_back((datagram, frames));
@@ -128,16 +139,21 @@ impl DatagramQueue {
         }
     }
 
-    /// Returns the next datagram to handle.
+    /// Returns the next datagram that is not deferred.
     pub(crate) fn pop(&mut self, now: Instant) -> Option<Datagram> {
         let datagram = self.pop_backlog(now).or_else(|| self.arrived.pop_front())?;
         self.bytes -= datagram.cost();
         Some(datagram)
     }
 
+    /// Returns a deferred datagram. Call it when [`Self::pop`] has none.
+    pub(crate) fn pop_deferred(&mut self, now: Instant) -> Option<Datagram> {
+        self.deferred.pop(now)
+    }
+
     fn pop_backlog(&mut self, now: Instant) -> Option<Datagram> {
         while let Some(&key) = self.round.front() {
-            self.drop_late(now, key);
+            self.defer_late(now, key);
             let is_overloaded = self.is_overloaded(now, key);
             let queue = self.gateways.get_mut(&key)?;
             let Some(class) = queue.classes.iter().position(|class| !class.is_empty()) else {
@@ -146,7 +162,7 @@ impl DatagramQueue {
                 continue;
             };
             let fits = |(it, _): &mut (Datagram, usize)| it.cost() <= queue.deficit;
-            // When some will be dropped anyway, the others gain nothing by waiting.
+            // When some will be deferred anyway, the others gain nothing by waiting.
             let next = match is_overloaded && class == NOT_URGENT {
                 true => queue.classes[class].pop_back_if(fits),
                 false => queue.classes[class].pop_front_if(fits),
@@ -163,10 +179,10 @@ impl DatagramQueue {
     }
 
     fn is_overloaded(&self, now: Instant, key: Option<GatewayEui>) -> bool {
-        self.dropped_at.get(&key).is_some_and(|at| now.since(*at) < PERIOD)
+        self.overloaded_at.get(&key).is_some_and(|at| now.since(*at) < OVERLOAD_ENDS_AFTER)
     }
 
-    fn drop_late(&mut self, now: Instant, key: Option<GatewayEui>) {
+    fn defer_late(&mut self, now: Instant, key: Option<GatewayEui>) {
         let limits = match (self.is_overloaded(now, key), self.is_growing) {
             (true, _) => [WAIT_MAX, WAIT_TARGET],
             (false, true) => [WAIT_MAX; 2],
@@ -178,15 +194,27 @@ impl DatagramQueue {
                     queue.classes[class].pop_front_if(|(it, _)| now.since(it.at) > limit)
             {
                 queue.bytes -= late.cost();
-                self.count_drop(now, key, late.cost(), frames);
+                self.defer(now, key, late, frames);
             }
         }
     }
 
-    fn count_drop(&mut self, now: Instant, key: Option<GatewayEui>, cost: usize, frames: usize) {
-        self.bytes -= cost;
+    fn defer(&mut self, now: Instant, key: Option<GatewayEui>, datagram: Datagram, frames: usize) {
+        self.bytes -= datagram.cost();
+        self.overloaded_at.insert(key, now);
+        // Only the frames of a registered gateway are of use later.
+        if key.is_none() || frames == 0 {
+            return self.count_drop(frames);
+        }
+        self.has_deferred = true;
+        self.deferred.push(now, datagram, frames);
+        while let Some(frames) = self.deferred.evict(now) {
+            self.count_drop(frames);
+        }
+    }
+
+    const fn count_drop(&mut self, frames: usize) {
         self.dropped = (self.dropped.0 + 1, self.dropped.1 + frames as u64);
-        self.dropped_at.insert(key, now);
     }
 }
 
@@ -203,6 +231,10 @@ mod tests {
         Datagram { listener: 0, from: ([192, 0, 2, 1], 1_700).into(), bytes, at }
     }
 
+    fn next(queue: &mut DatagramQueue, now: Instant) -> Option<Datagram> {
+        queue.pop(now).or_else(|| queue.pop_deferred(now))
+    }
+
     /// The waits of what was served, in milliseconds, by gateway and urgency.
     type Waits = BTreeMap<(u8, bool), Vec<u128>>;
 
@@ -215,7 +247,7 @@ mod tests {
             }
             queue.sort(now, |gateway| gateway.to_be_bytes()[0] < 100);
             assert!(queue.bytes < BYTES_MAX + 100 * 2 * QUANTUM);
-            for served in core::iter::from_fn(|| queue.pop(now)).take(10) {
+            for served in core::iter::from_fn(|| next(&mut queue, now)).take(10) {
                 let key = (served.bytes[4], Preview::of(&served.bytes).is_urgent);
                 waits.entry(key).or_default().push(now.since(served.at).as_millis());
             }
@@ -231,9 +263,18 @@ mod tests {
     }
 
     #[test]
+    fn three_seconds_of_overload_lose_nothing_and_delay_no_later_frame() {
+        let count = |millis| if millis < 3_000 { 20 } else { 1 };
+        let gateway = |millis| if millis < 5_000 { 1 } else { 2 };
+        let (waits, dropped) = run(9_000, |at| vec![(gateway(at), UNCONFIRMED); count(at)]);
+        assert_eq!((waits[&(1, false)].len(), dropped), (62_000, 0));
+        assert!(waits[&(2, false)].iter().all(|wait| *wait == 0));
+    }
+
+    #[test]
     fn under_overload_the_rest_is_in_time_confirmed_frames_go_first_and_drops_are_counted() {
         let mixed = || (0..40).map(|n| (1 + n % 8, if n == 0 { CONFIRMED } else { UNCONFIRMED }));
-        let (waits, dropped) = run(9_000, |at| mixed().filter(|_| at < 8_000).collect());
+        let (waits, dropped) = run(20_000, |at| mixed().filter(|_| at < 8_000).collect());
         let served: usize = waits.values().map(Vec::len).sum();
         assert!(served >= 80_000 && served as u64 + dropped == 320_000, "{served} + {dropped}");
         assert_eq!(waits[&(1, true)].len(), 8_000);
@@ -254,7 +295,7 @@ mod tests {
             let served = served.take(if millis % 400 < 80 { 0 } else { 10 });
             quiet += served.filter(|it| it.bytes[4] == 2).count();
         }
-        assert!(queue.take_dropped().1 > 0);
+        assert!(queue.take_has_deferred());
         assert_eq!(quiet, 40);
     }
 

@@ -242,8 +242,9 @@ impl<W: World> EventLoop<W> {
 
     /// Returns when the pacer allows the next input of a gateway, if one waits.
     fn frames_due(&self) -> Option<Instant> {
-        let is_idle = self.datagrams.is_empty() && self.gateway_streams.reads.is_empty();
-        (!is_idle).then(|| self.pacer.next_at())
+        let has_reads = !self.gateway_streams.reads.is_empty();
+        let due = if has_reads { Instant::ZERO } else { self.datagrams.due_at()? };
+        Some(due.max(self.pacer.next_at()))
     }
 
     /// Gives datagrams and the connections of gateways a turn, as far as the pacer allows.
@@ -288,22 +289,17 @@ impl<W: World> EventLoop<W> {
     }
 
     fn take_datagrams(&mut self) {
-        if self.datagrams.is_empty() {
-            return;
-        }
+        let Some(due) = self.datagrams.due_at() else { return };
         let (begun, state) = (self.world.now().instant, self.node.state());
         self.datagrams.sort(begun, |gateway| state.gateway(gateway).is_some());
-        if begun < self.pacer.next_at() {
+        if begun < due.max(self.pacer.next_at()) {
             return;
         }
         self.streams_are_next = true;
         let mut now = self.world.now();
         for _ in 0..INPUTS_PER_TURN {
-            let Some(Datagram { listener, from, bytes, .. }) = self.datagrams.pop(now.instant)
-            else {
-                break;
-            };
-            self.node.handle(now, Input::Datagram { listener, from, bytes });
+            let Some(input) = self.next_datagram(now.instant) else { break };
+            self.node.handle(now, input);
             self.do_effects();
             now = self.world.now();
             if now.instant.since(begun) >= DATAGRAMS_TIME {
@@ -312,7 +308,18 @@ impl<W: World> EventLoop<W> {
         }
         self.pacer.note_spent(now.instant, now.instant.since(begun), self.datagrams.has_backlog());
         let (datagrams, frames) = self.datagrams.take_dropped();
+        if self.datagrams.take_has_deferred() {
+            self.node.note_gateways_wait(now.instant);
+        }
         self.node.count_overload(now, datagrams, frames);
+    }
+
+    fn next_datagram(&mut self, now: Instant) -> Option<Input> {
+        if let Some(Datagram { listener, from, bytes, .. }) = self.datagrams.pop(now) {
+            return Some(Input::Datagram { listener, from, bytes });
+        }
+        let Datagram { listener, from, bytes, at } = self.datagrams.pop_deferred(now)?;
+        Some(Input::DeferredDatagram { listener, from, bytes, waited: now.since(at) })
     }
 
     fn take_streams(

@@ -1,5 +1,5 @@
-//! Takes the uplinks that have waited for the node's start. They pass the checks of a live frame,
-//! are proposed as late, and get no answer.
+//! Takes the uplinks that have waited for the node's start, or for the end of an overload. They
+//! pass the checks of a live frame, are proposed as late, and get no answer.
 
 use clock::Now;
 use lorawan::{CrcStatus, Direction, Frame, Uplink};
