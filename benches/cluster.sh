@@ -14,8 +14,8 @@ load() { # duration, the gateways' nodes; the first has the MQTT client
 }
 
 drops() { # node..
-  local node
-  for node; do get "$node" /metrics | grep -E '^tern_dropped_total.* [1-9]' | sed "s/^/n$node: /" || true; done
+  local node counters='^tern_(dropped_total|udp_receive_drops_total|uplinks_total.*"deferred").* [1-9]'
+  for node; do get "$node" /metrics | grep -E "$counters" | sed "s/^/n$node: /" || true; done
 }
 
 start 1
