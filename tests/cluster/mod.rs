@@ -42,6 +42,7 @@ mod scheduled_backups;
 mod schema;
 mod sessions;
 mod sites;
+mod slow_link;
 mod split;
 mod stop;
 mod stopped_node;

@@ -200,7 +200,7 @@ fn inject_all(site: &mut Site<'_>) {
     let slow = Conditions {
         delay: Duration::from_millis(25),
         jitter: Duration::from_millis(30),
-        blackhole: false,
+        ..Conditions::default()
     };
     site.inject(
         "wires are slow",

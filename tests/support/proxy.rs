@@ -49,6 +49,8 @@ pub struct Conditions {
     pub delay: Duration,
     /// Upper limit of the random time that is added to `delay` for each message.
     pub jitter: Duration,
+    /// The bandwidth of each connection in each direction, if it is limited.
+    pub bytes_per_s: Option<u64>,
     /// Whether the proxy blocks all data. Blocked data is delivered when the block is lifted, just
     /// as TCP delivers data after a network outage.
     pub blackhole: bool,
@@ -257,6 +259,10 @@ fn take_portion(buffer: &mut Vec<u8>) -> Option<Vec<u8>> {
 fn write(shared: &Shared, mut to: TcpStream, receiver: &Receiver<(Instant, Vec<u8>)>) {
     while let Ok((due, bytes)) = receiver.recv() {
         std::thread::sleep(due.saturating_duration_since(Instant::now()));
+        let limit = locked(&shared.conditions).bytes_per_s;
+        if let Some(limit) = limit {
+            std::thread::sleep(Duration::from_micros(bytes.len() as u64 * 1_000_000 / limit));
+        }
         shared.wait_while_held();
         if to.write_all(&bytes).is_err() {
             break;

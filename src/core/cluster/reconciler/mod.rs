@@ -71,7 +71,7 @@ pub struct View {
     /// The voters in the latest Raft configuration.
     pub voters: BTreeSet<RaftId>,
     /// The learners in the latest Raft configuration. Each map value is the number of log entries
-    /// by which the learner lags behind, or `None` if the learner has not responded yet.
+    /// by which the learner lags behind, or `None` if that is unknown or far too much.
     pub learners: BTreeMap<RaftId, Option<u64>>,
     /// Whether the latest Raft configuration is a joint configuration or is not yet committed.
     pub is_changing: bool,

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clock::{Duration, Instant};
-use cluster::reconciler::{self, Status, Step, View};
+use cluster::reconciler::{self, PROMOTE_LAG_MAX, Status, Step, View};
 use store::{Command, MemberStatus, NodeId, Reply, RequestId, State};
 
 use crate::env::world::World;
@@ -40,6 +40,10 @@ const ISOLATED_AFTER: Duration = SILENT_AFTER;
 /// The delay prevents a brief problem, such as a momentarily full disk, from causing a change of
 /// leader.
 const UNFIT_AFTER: Duration = Duration::from_secs(1);
+
+/// A learner that lacks so many bytes of the log gets no vote yet, however few entries they are.
+/// Commits might have to wait for it, and this takes a second at 1 Mbit/s.
+const PROMOTE_LAG_BYTES_MAX: usize = 128 << 10;
 
 /// Tracks how long this node has been the leader without interruption.
 #[derive(Clone, Copy, Debug)]
@@ -119,7 +123,7 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
             term = None;
             continue;
         }
-        let composition = context.consensus.membership();
+        let mut composition = context.consensus.membership();
         if let Some(voters) = composition.half_way_to.clone() {
             if let Err(why) = context.consensus.finish_change(voters).await {
                 peers.note("change of members".to_owned(), |count| {
@@ -129,6 +133,11 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
             continue;
         }
         let Some(members) = context.with_state(members_of).await else { return };
+        composition.lag.retain(|id, lag| {
+            composition.learners.contains(id)
+                && *lag < PROMOTE_LAG_MAX
+                && context.consensus.lag_is_smaller(*lag, PROMOTE_LAG_BYTES_MAX)
+        });
         let ranking = context.consensus.ranking();
         let view = View { ranking, ..view_of(status.id, members, &composition, &peers) };
         let step = step_after_hand_over(view, &mut hand_over, &peers, &context).await;

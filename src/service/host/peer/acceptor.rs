@@ -21,6 +21,7 @@ use cluster::identity::NodeKey;
 use super::Peers;
 use super::latest_connection::LatestConnections;
 use super::noise::{self, Channel, Decryptor, Encryptor, NoiseError};
+use super::slow_link::transfer_time;
 use crate::env::mailbox::{Inbox, Mailbox, mailbox};
 use crate::env::net::{Listener, Stream, Writer};
 use crate::env::runtime::{
@@ -310,8 +311,9 @@ impl<W: World, D: RpcHandler> RequestReader<W, D> {
                     return;
                 }
             }
-            let next = W::Runtime::timeout(SILENT_MAX, opener.next()).await;
-            let Ok(Ok(bytes)) = next else { return };
+            let next = W::Runtime::timeout(SILENT_MAX, opener.next_record()).await;
+            let Ok(Ok(message)) = next else { return };
+            let Some(bytes) = message else { continue };
             if self.is_cookie_retired() {
                 return;
             }
@@ -386,7 +388,8 @@ async fn write<W: World>(
         for message in messages {
             sealer.seal(&message, &mut out);
         }
-        let written = W::Runtime::timeout(WRITE_MAX, writer.write_all(&out)).await;
+        let timeout = WRITE_MAX + transfer_time(out.len());
+        let written = W::Runtime::timeout(timeout, writer.write_all(&out)).await;
         if !written.is_ok_and(|written| written.is_ok()) {
             return;
         }

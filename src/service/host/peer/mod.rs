@@ -2,6 +2,7 @@
 //!
 //! * `noise` is the encrypted channel, `cookie_key` its pre-shared key, `message` what it carries.
 //! * `link` opens outgoing connections, `acceptor` accepts incoming ones, `rpc` serves requests.
+//! * `slow_link` gives large messages more time.
 //! * `hello_check` decides who may connect, and `processes` detects cloned or rolled-back nodes.
 //! * `addresses` and `address_gossip` follow members whose addresses change.
 //! * `outages` logs unreachable members, and `log_limit` limits the rate of such lines.
@@ -27,6 +28,7 @@ pub(crate) mod noise;
 pub(crate) mod outages;
 mod processes;
 pub(crate) mod rpc;
+pub(crate) mod slow_link;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

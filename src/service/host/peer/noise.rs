@@ -357,27 +357,33 @@ impl<R: Reader> Decryptor<R> {
     ///   the channel cannot be used any more.
     pub(crate) async fn next(&mut self) -> Result<Bytes, NoiseError> {
         loop {
-            let record = self.input.record().await?;
-            let at = self.message.len();
-            if record.len() < RECORD_OVERHEAD {
-                return Err(NoiseError::Malformed("a record that is too short"));
-            }
-            let mut plain = vec![0; record.len()];
-            let length = self
-                .transport
-                .read_message(self.next, &record, &mut plain)
-                .map_err(|_| NoiseError::Malformed("a record that does not open"))?;
-            self.next += 1;
-            let Some((more, part)) = plain[..length].split_first() else {
-                return Err(NoiseError::Malformed("an empty record"));
-            };
-            if at + part.len() > MESSAGE_MAX {
-                return Err(NoiseError::Malformed("a message that is too long"));
-            }
-            self.message.extend_from_slice(part);
-            if *more == 0 {
-                return Ok(self.message.split().freeze());
+            if let Some(message) = self.next_record().await? {
+                return Ok(message);
             }
         }
+    }
+
+    /// Like [`Self::next`], but also returns after a record that does not end its message. On a
+    /// slow link, such a record is the only sign of life.
+    pub(crate) async fn next_record(&mut self) -> Result<Option<Bytes>, NoiseError> {
+        let record = self.input.record().await?;
+        let at = self.message.len();
+        if record.len() < RECORD_OVERHEAD {
+            return Err(NoiseError::Malformed("a record that is too short"));
+        }
+        let mut plain = vec![0; record.len()];
+        let length = self
+            .transport
+            .read_message(self.next, &record, &mut plain)
+            .map_err(|_| NoiseError::Malformed("a record that does not open"))?;
+        self.next += 1;
+        let Some((more, part)) = plain[..length].split_first() else {
+            return Err(NoiseError::Malformed("an empty record"));
+        };
+        if at + part.len() > MESSAGE_MAX {
+            return Err(NoiseError::Malformed("a message that is too long"));
+        }
+        self.message.extend_from_slice(part);
+        Ok((*more == 0).then(|| self.message.split().freeze()))
     }
 }

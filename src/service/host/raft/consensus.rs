@@ -21,7 +21,7 @@ use openraft::{Raft, RaftMetrics};
 use openraft_rt::{AsyncRuntime, Select2, Select3, WatchReceiver, WatchSender};
 
 use super::health::{ConsensusError, Health, ProposeError, RaftStatus};
-use super::log::{Fault, LogStore};
+use super::log::{Fault, LogReader, LogStore};
 use super::machine::Machine;
 use super::network::{NoPeers, PeerNetwork, Transport};
 use super::rpc::Incoming;
@@ -78,6 +78,8 @@ pub(super) struct Inner<R: AsyncRuntime, D: Disk, M: Machine> {
     incoming: Mutex<Option<Incoming>>,
     /// The running openraft instance; `None` after shutdown, and while the disk is full.
     raft: RwLock<Option<RaftOf<R, D, M>>>,
+    /// The log of the latest openraft instance.
+    pub(super) log: Mutex<Option<LogReader<D>>>,
     /// Whether this node was the only voter when openraft last stopped.
     pub(super) was_alone: AtomicBool,
     // The lock allows several threads to share the sender.
@@ -170,6 +172,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             shared,
             incoming: Mutex::new(None),
             raft,
+            log: Mutex::default(),
             was_alone: AtomicBool::new(false),
             health,
             watch,
@@ -345,6 +348,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         let growth = Arc::clone(&self.shared.growth);
         let (disk, cache) = (self.disk.clone(), self.settings.cache_bytes);
         let log = LogStore::open(disk.clone(), cache, Arc::clone(&fault), growth)?;
+        *self.log.lock().unwrap_or_else(PoisonError::into_inner) = Some(log.reader());
         let run = self.shared.take_over().await;
         let mut state_machine = StateMachine {
             shared: Arc::clone(&self.shared),

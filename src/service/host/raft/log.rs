@@ -30,7 +30,7 @@ use crate::storage::{Batch, Meta, Op, StorageError};
 const FLUSHES: usize = 1_024;
 
 /// Maximum size of the log entries that are read at a time for replication to a follower, in bytes.
-const READ_BYTES: usize = 1024 * 1024;
+pub(super) const READ_BYTES: usize = 1024 * 1024;
 
 /// The first storage error since openraft was last started.
 pub(crate) type Fault = Arc<OnceLock<StorageError>>;
@@ -154,6 +154,10 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
     /// Returns the id of the last log entry, or of the last purged entry if the log is empty.
     pub(crate) fn last(&self) -> Option<LogId> {
         self.reader.shared.state().last
+    }
+
+    pub(crate) fn reader(&self) -> LogReader<D> {
+        self.reader.clone()
     }
 
     async fn flush(
@@ -389,6 +393,13 @@ impl<D: Disk> LogReader<D> {
         }
         let whole = next == range.end || bytes >= max_bytes;
         if whole { Ok(entries) } else { Err(StorageError::LogMissing { index: next }.into()) }
+    }
+
+    /// Returns whether the last `count` entries are together smaller than `bytes`.
+    pub(super) fn tail_is_smaller(&self, count: u64, bytes: usize) -> bool {
+        let next = self.shared.state().next();
+        let tail = self.read(next.saturating_sub(count)..next, bytes);
+        tail.is_ok_and(|tail| tail.iter().map(cost).sum::<usize>() < bytes)
     }
 }
 

@@ -14,6 +14,7 @@
 //!
 //! The version of openraft is pinned.
 
+mod append_size;
 mod cache;
 mod clock_watch;
 pub(crate) mod codec;

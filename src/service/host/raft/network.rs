@@ -2,7 +2,8 @@
 //!
 //! Each kind of request has its own timeout. If an AppendEntries request carries log entries, this
 //! module extends the timeout that openraft passes in. The longer timeout keeps a member with a
-//! slow disk from appearing dead. Heartbeats keep openraft's original timeout.
+//! slow disk from appearing dead. Heartbeats keep openraft's original timeout. Large requests get
+//! more time, for slow links.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -20,8 +21,10 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
-use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{Instant as _, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
+use super::append_size::AppendSize;
+use super::cache::cost;
 use super::snapshot::StoredSnapshot;
 use super::transfer::Pins;
 use crate::env::disk::Disk;
@@ -31,6 +34,7 @@ use crate::peer::Peers;
 use crate::peer::link::RequestError;
 use crate::peer::message::log_state::{LogState, log_position};
 use crate::peer::message::{NodeStatus, Rejection, Request, Response};
+use crate::peer::slow_link::transfer_time;
 use crate::raft::types::{RaftVote, TypeConfig};
 use crate::raft::wire::{
     SnapshotHeader, WireAppend, WireAppendResponse, WireTransfer, WireVote, WireVoteRequest,
@@ -127,6 +131,7 @@ pub(crate) struct PeerClient<R, D> {
     members: Arc<dyn Transport>,
     pins: Pins,
     target: u64,
+    append_size: AppendSize,
     types: PhantomData<fn() -> (R, D)>,
 }
 
@@ -135,7 +140,7 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkFactory<TypeConfig<R>> for PeerNetwork
 
     async fn new_client(&mut self, target: u64, (): &()) -> PeerClient<R, D> {
         let (members, pins) = (Arc::clone(&self.members), self.pins.clone());
-        PeerClient { members, pins, target, types: PhantomData }
+        PeerClient { members, pins, target, append_size: AppendSize::default(), types: PhantomData }
     }
 }
 
@@ -197,20 +202,31 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
 
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<TypeConfig<R>>,
+        mut request: AppendEntriesRequest<TypeConfig<R>>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
-        let heartbeat = request.entries.is_empty();
-        let timeout = if heartbeat { option.hard_ttl() } else { APPEND_MAX };
-        let last = request.entries.last().map(|entry| log_position(&entry.log_id));
-        match self.request(Request::Append(WireAppend::of(&request)), timeout).await {
-            Ok(Response::Append(response)) => {
-                if last.is_some() && response == WireAppendResponse::Success {
-                    let term = request.vote.leader_id.term;
-                    self.members.confirmed(self.target, LogState { term, last });
-                }
-                Ok(response.build())
+        let is_truncated = self.append_size.truncate(&mut request.entries);
+        let last = request.entries.last().map(|entry| entry.log_id);
+        let timeout = match last {
+            None => option.hard_ttl(),
+            Some(_) => APPEND_MAX + transfer_time(request.entries.iter().map(cost).sum()),
+        };
+        let begun = R::Instant::now();
+        let response = self.request(Request::Append(WireAppend::of(&request)), timeout).await;
+        if last.is_some() && !matches!(response, Err(RequestError::Unreachable(_))) {
+            self.append_size.note(begun.elapsed(), is_truncated);
+        }
+        match response {
+            Ok(Response::Append(WireAppendResponse::Success)) if last.is_some() => {
+                let term = request.vote.leader_id.term;
+                let state = LogState { term, last: last.as_ref().map(log_position) };
+                self.members.confirmed(self.target, state);
+                Ok(match is_truncated {
+                    true => AppendEntriesResponse::PartialSuccess(last),
+                    false => AppendEntriesResponse::Success,
+                })
             }
+            Ok(Response::Append(response)) => Ok(response.build()),
             Ok(other) => Err(unexpected::<R>(&other)),
             Err(error) => Err(self.failure(&error, RPCTypes::AppendEntries, timeout)),
         }
@@ -303,8 +319,9 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
                 let why = format!("the snapshot cannot be read here: {error}");
                 StreamingError::Unreachable(Unreachable::from_string(why))
             })?;
+            let timeout = CHUNK_TIMEOUT + transfer_time(bytes.len());
             let request = Request::SnapshotChunk { transfer, chunk, bytes: bytes.into() };
-            let taken = self.send_chunk(request).await?;
+            let taken = self.send_chunk(request, timeout).await?;
             if taken != Response::Yes {
                 return Err(unexpected::<R>(&taken).into());
             }
@@ -321,14 +338,15 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
     async fn send_chunk(
         &self,
         request: Request,
+        timeout: Duration,
     ) -> Result<Response, StreamingError<TypeConfig<R>>> {
         for _ in 0..CHUNK_TRIES {
-            if let Ok(response) = self.request(request.clone(), CHUNK_TIMEOUT).await {
+            if let Ok(response) = self.request(request.clone(), timeout).await {
                 return Ok(response);
             }
             R::sleep(CHUNK_PAUSE).await;
         }
-        self.step(request, CHUNK_TIMEOUT).await
+        self.step(request, timeout).await
     }
 
     async fn step(

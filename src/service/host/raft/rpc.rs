@@ -3,8 +3,8 @@
 
 use std::cmp::Ordering as Order;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
 use clock::Duration;
@@ -267,6 +267,12 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             lag: lag.collect(),
             sending: self.inner.shared.pins.sends(),
         }
+    }
+
+    /// Returns whether a member that lacks the last `lag` entries lacks less than `bytes`.
+    pub(crate) fn lag_is_smaller(&self, lag: u64, bytes: usize) -> bool {
+        let log = self.inner.log.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        log.is_some_and(|log| log.tail_is_smaller(lag, bytes))
     }
 
     /// Returns whether this node is the only voter. If openraft is not running, the result is based

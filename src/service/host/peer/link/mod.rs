@@ -4,7 +4,8 @@
 //! While the link is disconnected, requests fail immediately. If the connection breaks before the
 //! response arrives, the outcome of the request is *unknown*. Every 500 ms, a link sends a liveness
 //! check to the peer and measures the round-trip time. If the peer is silent for three seconds, the
-//! link closes the TCP connection and reconnects.
+//! link closes the TCP connection and reconnects. It waits longer while a large request is in
+//! flight.
 //!
 //! * The submodule `connect` makes a single connection attempt and checks the identity of the
 //!   remote node.
@@ -23,6 +24,7 @@ use planted_bugs::Bug;
 
 use super::Peers;
 use super::noise::{Decryptor, Encryptor};
+use super::slow_link::transfer_time;
 use crate::env::mailbox::{Inbox, Mailbox, mailbox};
 use crate::env::net::Writer;
 use crate::env::runtime::{
@@ -430,12 +432,16 @@ impl<W: World> Shared<W> {
     }
 
     async fn read(&self, mut opener: Decryptor<ReaderOf<W>>, pending: &Pending<W::Runtime>) {
-        while let Ok(bytes) = opener.next().await {
+        while let Ok(message) = opener.next_record().await {
+            let Some(bytes) = message else {
+                self.note_received(None);
+                continue;
+            };
             // The peer must send nothing but responses over this connection. The peer sends its own
             // requests over a separate connection, which the peer opens.
             let Some(Frame::Response { number, body }) = Frame::decode(&bytes) else { return };
             match pending.take(number) {
-                Some(Waiting::Request(response)) => {
+                Some(Waiting::Request { response, .. }) => {
                     self.note_received(None);
                     response.send(Ok(body)).ok();
                 }
@@ -471,7 +477,8 @@ impl<W: World> Shared<W> {
                             Outgoing::Request { body, response } => {
                                 self.waiting.fetch_sub(body.len(), Ordering::Relaxed);
                                 next_number += 1;
-                                pending.put(next_number, Waiting::Request(response));
+                                let bytes = body.len();
+                                pending.put(next_number, Waiting::Request { response, bytes });
                                 let request = Frame::Request { number: next_number, body };
                                 frame(&mut sealer, &mut out, &request);
                             }
@@ -491,14 +498,12 @@ impl<W: World> Shared<W> {
                 let request = Frame::Request { number: next_number, body: encode(&Request::Ping) };
                 frame(&mut sealer, &mut out, &request);
             }
-            if self
-                .health()
-                .received_at
-                .is_none_or(|received_at| now.since(received_at) > DEAD_AFTER)
-            {
+            let received_at = self.health().received_at;
+            if received_at.is_none_or(|at| pending.is_dead_after(now.since(at))) {
                 return;
             }
-            let written = W::Runtime::timeout(WRITE_MAX, writer.write_all(&out)).await;
+            let timeout = WRITE_MAX + transfer_time(out.len());
+            let written = W::Runtime::timeout(timeout, writer.write_all(&out)).await;
             if !written.is_ok_and(|written| written.is_ok()) {
                 return;
             }
@@ -515,7 +520,7 @@ struct Connection<W: World> {
 }
 
 enum Waiting<R: AsyncRuntime> {
-    Request(OnceTx<R, Result<Bytes, RequestError>>),
+    Request { response: OnceTx<R, Result<Bytes, RequestError>>, bytes: usize },
     Ping(Instant),
 }
 
@@ -552,13 +557,26 @@ impl<R: AsyncRuntime> Pending<R> {
         pinged_at.map_or(Duration::ZERO, |at| PING_INTERVAL.saturating_sub(now.since(at)))
     }
 
+    /// Returns whether a silence is too long to be explained by the largest request in flight.
+    fn is_dead_after(&self, silence: Duration) -> bool {
+        if silence <= DEAD_AFTER {
+            return false;
+        }
+        let in_flight = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let sizes = in_flight.waiting.values().map(|waiting| match waiting {
+            Waiting::Request { bytes, .. } => *bytes,
+            Waiting::Ping(_) => 0,
+        });
+        silence > DEAD_AFTER + transfer_time(sizes.max().unwrap_or(0))
+    }
+
     fn fail(&self) {
         let all = {
             let mut in_flight = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             core::mem::take(&mut in_flight.waiting)
         };
         for waiting in all.into_values() {
-            if let Waiting::Request(response) = waiting {
+            if let Waiting::Request { response, .. } = waiting {
                 response.send(Err(RequestError::Unknown)).ok();
             }
         }

@@ -30,8 +30,9 @@ use crate::peer::rpc::MemberContext;
 use crate::storage::missing_events::MissingEvents;
 use crate::storage::{Batch, Database, Meta, Op, StorageError};
 
-/// Timeout for a member to send one chunk of the event log.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a member to send one chunk of the event log, which takes 33 s at 256 kbit/s. A
+/// silent member is noticed sooner, by its link.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(45);
 /// Delay between two requests for missing events. The delay keeps the transfer from slowing down
 /// Raft, which uses the same peer links and the same disk.
 const CHUNK_PAUSE: Duration = Duration::from_millis(5);
