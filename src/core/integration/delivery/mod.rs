@@ -7,6 +7,7 @@
 //! owner that does not reach the target hands the integration on to the next node.
 
 mod device_queue;
+mod gaps;
 mod local;
 mod outcome;
 mod owners;
@@ -22,6 +23,7 @@ use planted_bugs::Bug;
 use store::integrations::{DeliveryStep, Integration, Progress};
 use store::{Event, EventRecord, Feature, NodeId, State};
 
+use self::gaps::Gaps;
 pub use self::local::{LocalDelivery, LocalStep};
 pub use self::outcome::{Cause, Outcome};
 pub use self::owners::Owners;
@@ -71,6 +73,7 @@ pub struct Delivery {
     set_aside: SetAsideLog,
     /// The first event that is not read.
     read_to: u64,
+    gaps: Gaps,
     read_at: Instant,
     /// The event that is being read because an operator has asked for it again.
     rereading: Option<u64>,
@@ -93,6 +96,7 @@ impl Delivery {
             scheduler: Scheduler::new(Kind::Http),
             set_aside: SetAsideLog::default(),
             read_to: 0,
+            gaps: Gaps::default(),
             read_at: Instant::ZERO,
             rereading: None,
             settings_of: WallTime::UNIX_EPOCH,
@@ -171,6 +175,7 @@ impl Delivery {
             if planted_bugs::planted(Bug::DeliveryStartsOver) {
                 self.read_to = state.first_event();
             }
+            self.gaps = Gaps::default();
             self.scheduler = self.scheduler.successor(target.kind);
             self.set_aside.forget_resends();
         } else if self.target != *target || self.scheduler.error().is_some() && !one.is_paused {
@@ -182,7 +187,7 @@ impl Delivery {
     /// Brings the progress up to date, and returns its record if one is due.
     fn record(&mut self, idle: Duration, state: &State, one: &Integration) -> Option<DeliveryStep> {
         let progress = self.progress.as_mut()?;
-        progress.lost += state.first_event().saturating_sub(self.read_to);
+        self.gaps.push(self.read_to..state.first_event());
         self.read_to = self.read_to.max(state.first_event());
         if idle < if self.set_aside.has_backlog() { PROPOSE_SOON } else { PROPOSE_EVERY } {
             return None;
@@ -191,6 +196,7 @@ impl Delivery {
         let oldest = oldest.filter(|_| !planted_bugs::planted(Bug::PositionBeforeDelivery));
         let next = oldest.map_or(self.read_to, |(sequence, _)| sequence);
         progress.next = self.set_aside.limit_position(next).max(progress.next);
+        progress.lost += self.gaps.take_below(progress.next);
         self.inherited_error.take_if(|why| why.is_empty() || next >= state.next_event());
         let error = self.scheduler.error().or(self.inherited_error.as_deref());
         progress.error = error.unwrap_or(&self.connection_error).to_owned();

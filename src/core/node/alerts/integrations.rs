@@ -17,7 +17,9 @@ impl Search<'_> {
         let state = self.state;
         for one in state.integrations() {
             let (name, error) = (&one.name, &one.progress.error);
-            let detail = if state.will_drop_event(one.progress.next) {
+            let detail = if state.events_dropped_from(one.progress.next) > 0 {
+                format!("The event log is dropping events that {name} has not delivered.")
+            } else if state.will_drop_event(one.progress.next) {
                 format!("The event log will soon drop events that {name} has not delivered.")
             } else if one.is_paused {
                 format!("The events for {name} wait, because it is paused.")

@@ -78,7 +78,7 @@ pub struct Progress {
     /// Number of events that were skipped.
     #[n(5)]
     pub skipped: u64,
-    /// Number of events, of any application, that the log dropped before they were read.
+    /// Number of events below `next`, of any application, that the log dropped unread.
     #[n(6)]
     pub lost: u64,
     /// Why the last try has failed; empty if it has not.
@@ -153,6 +153,11 @@ impl State {
     /// Returns all integrations.
     pub fn integrations(&self) -> impl Iterator<Item = &Integration> {
         self.integrations.values().map(AsRef::as_ref)
+    }
+
+    /// Returns the number of events, from this one on, that the log has dropped.
+    pub const fn events_dropped_from(&self, sequence: u64) -> u64 {
+        self.first_event().saturating_sub(sequence)
     }
 
     /// Returns whether an event has used up half of the age or the room that the log gives it.

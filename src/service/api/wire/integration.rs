@@ -113,7 +113,7 @@ pub struct IntegrationDetails {
     pub unlisted_since: Option<WallTime>,
     /// Number of set-aside events that the event log has dropped. To discard all clears it.
     pub expired: u64,
-    /// Number of events, of any application, that the event log dropped before they were read.
+    /// Number of events, of any application, that the event log dropped before their delivery.
     pub lost: u64,
     /// The latest 20 skipped events, oldest first.
     pub latest_skipped: Vec<SkippedEvent>,

@@ -315,6 +315,7 @@ fn list_integrations(
             status.last_error
         ]
     })?;
+    page.result.iter().try_for_each(|status| tell_lost(out, status))?;
     page.result.iter().try_for_each(|status| tell_unlisted(out, status))
 }
 
@@ -346,6 +347,14 @@ fn list_set_aside(
 }
 
 /// Says how to send the events for which the list of those that are set aside had no room.
+fn tell_lost(out: &Printer, status: &IntegrationDetails) -> Result<(), CliError> {
+    if status.lost == 0 || out.json {
+        return Ok(());
+    }
+    let (name, lost) = (clean(&status.integration.name), status.lost);
+    out.line(&format!("{name} has lost up to {lost} events, which the event log has dropped."))
+}
+
 fn tell_unlisted(out: &Printer, status: &IntegrationDetails) -> Result<(), CliError> {
     let Some(since) = status.unlisted_since.filter(|_| !out.json) else { return Ok(()) };
     let name = clean(&status.integration.name);

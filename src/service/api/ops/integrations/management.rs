@@ -334,7 +334,7 @@ impl RequestContext {
             set_aside: list.map_or(0, |list| list.events.len().try_into().unwrap_or(u32::MAX)),
             unlisted_since: list.and_then(|list| list.unlisted_since),
             expired: list.map_or(0, |list| list.expired),
-            lost,
+            lost: lost + self.state.events_dropped_from(next),
             latest_skipped: named
                 .map(|(sequence, reason)| wire::SkippedEvent { sequence, reason })
                 .collect(),
