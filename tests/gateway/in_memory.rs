@@ -82,3 +82,17 @@ fn a_frame_that_an_overload_has_deferred_keeps_its_reading_and_its_time_but_gets
     assert_eq!((up.f_cnt, up.late, record.time), (2, true, arrived));
     assert!(pull_resps(&loopback).is_empty());
 }
+
+#[test]
+fn a_single_node_that_stops_takes_its_deferred_frames_first() {
+    let mut loopback = Loopback::new();
+    let device = loopback.add_device(1);
+    loopback.with_node(|node, now| {
+        node.set_datagrams_wait(true);
+        node.handle(now, node::Input::Stop);
+    });
+    loopback.pass(Duration::from_secs(3));
+    loopback.deferred_datagram(&device.push(1, false, 1_000_000), Duration::from_secs(3));
+    loopback.pass(Duration::from_secs(1));
+    assert_eq!(loopback.events.len(), 1);
+}

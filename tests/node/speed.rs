@@ -98,3 +98,21 @@ fn the_flood_of_one_gateway_is_dropped_and_told_while_the_others_are_served() {
     });
     assert!(tern.call("GET", "/api/v1/node", "").1.to_string().contains("uplink_overload"));
 }
+
+#[test]
+fn what_the_kernel_drops_while_the_process_stands_still_is_reported() {
+    let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let send = |bytes: usize| socket.send_to(&vec![0; bytes], tern.udp()).unwrap();
+    tern.signal("STOP");
+    // Three times the largest buffer that the node can get.
+    for _ in 0..400 {
+        send(60_000);
+    }
+    tern.signal("CONT");
+    eventually("the report", SOON, || {
+        send(1);
+        let (_, node) = tern.call("GET", "/api/v1/node", "");
+        node.to_string().contains("datagram_not_received").then_some(())
+    });
+}

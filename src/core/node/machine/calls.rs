@@ -322,6 +322,16 @@ impl Node {
         self.cx.metrics.drops.note_gateways_wait(now);
     }
 
+    /// Notes whether the I/O layer has a backlog of datagrams. A stop waits for them.
+    pub const fn set_datagrams_wait(&mut self, wait: bool) {
+        self.datagrams_wait = wait;
+    }
+
+    /// Counts datagrams that the kernel has dropped before the I/O layer could read them.
+    pub fn count_kernel_drops(&mut self, now: Now, datagrams: u64) {
+        self.cx.metrics.drops.add(now, DropReason::DatagramNotReceived, datagrams, "");
+    }
+
     /// Counts datagrams that the I/O layer has dropped unread, and the frames in them.
     pub fn count_overload(&mut self, now: Now, datagrams: u64, frames: u64) {
         if datagrams > 0 {

@@ -10,7 +10,7 @@
 //!    a PULL_DATA from it. While waiting, the draining node keeps accepting uplinks from its
 //!    gateways. It also keeps relaying downlinks to its gateways, including downlinks from other
 //!    nodes. If no other node is available to take over the gateways, the draining node does not
-//!    wait for them to move.
+//!    wait for them to move. It always waits for the datagrams that an overload has left.
 //! 2. `DrainStep::Finishing`: the node finishes processing its pending uplinks. It no longer
 //!    accepts uplinks from gateways or acknowledges gateway packets. The node waits until every
 //!    uplink that it has accepted is committed and any resulting downlink is sent. What a
@@ -113,6 +113,11 @@ impl Drain {
     /// service.
     pub(crate) fn takes_forwarded_frames(&self) -> bool {
         self.step != DrainStep::Done
+    }
+
+    /// Returns whether the time for committing frames is over.
+    pub(crate) const fn has_finished_frames(&self) -> bool {
+        matches!(self.step, DrainStep::Disconnecting | DrainStep::Done)
     }
 
     /// Returns whether the node is shutting down, rather than just being taken out of service.
@@ -246,7 +251,7 @@ impl Node {
             match step {
                 DrainStep::Finishing => {
                     self.cx.gateways.set_acknowledging(Acknowledging::Nothing);
-                    if is_blocked {
+                    if is_blocked && !self.datagrams_wait {
                         tracing::info!("not all gateways have turned to another node in time");
                     }
                 }
@@ -309,7 +314,7 @@ impl Node {
                         .registered()
                         .filter(|(_, known)| known.link.is_none())
                         .any(stays);
-                drain.ends && self.cx.peers.has_server() && waits
+                drain.ends && (self.datagrams_wait || self.cx.peers.has_server() && waits)
             }
             DrainStep::Finishing if planted_bugs::planted(Bug::FramesDroppedAtStop) => false,
             DrainStep::Finishing => {

@@ -78,6 +78,7 @@ impl Node {
             return;
         }
         let then = Now { wall: now.wall.saturating_sub(waited), ..now };
+        let is_too_late = matches!(self.cx.phase, Phase::Draining(it) if it.has_finished_frames());
         while let Some(output) = self.cx.gateways.poll_output() {
             self.history.count_output(now.instant, &self.cx.state, &output);
             let Output::Uplink(uplink) = &output else {
@@ -85,7 +86,7 @@ impl Node {
                 continue;
             };
             self.cx.metrics.uplinks.count("deferred");
-            if !self.handle_delayed_uplink(now, then, uplink) {
+            if is_too_late || !self.handle_delayed_uplink(now, then, uplink) {
                 self.count_overload(now, 0, 1);
             }
         }

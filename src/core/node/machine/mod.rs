@@ -72,6 +72,8 @@ pub struct Node {
     proposed_reports: ProposedReports,
     stations: Stations,
     startup_queue: StartupQueue,
+    /// Whether the I/O layer has a backlog of datagrams.
+    datagrams_wait: bool,
     unregistered_frames: u64,
     held: HeldDecoder,
     multicast: Senders,
@@ -163,6 +165,7 @@ impl Node {
             proposed_reports: ProposedReports::default(),
             stations,
             startup_queue: StartupQueue::default(),
+            datagrams_wait: false,
             unregistered_frames: 0,
             held: HeldDecoder::default(),
             multicast: Senders::default(),

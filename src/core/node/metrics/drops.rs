@@ -29,10 +29,11 @@ const LOSS_REPORTED_FOR: Duration = Duration::from_secs(600);
 const LIVE_WITHIN: Duration = Duration::from_secs(20);
 
 /// The reasons that raise the alert `frames_dropped`, the worst first.
-const LOST_FRAMES: [DropReason; 8] = [
+const LOST_FRAMES: [DropReason; 9] = [
     DropReason::UplinkBufferFull,
     DropReason::JoinBufferFull,
     DropReason::UplinkOverload,
+    DropReason::DatagramNotReceived,
     DropReason::UplinkTooOld,
     DropReason::UplinkFCnt,
     DropReason::UplinkNotServing,
@@ -67,6 +68,7 @@ pub(crate) enum DropReason {
     DownlinkDiscarded,
     MulticastMissed,
     MulticastFCntForgotten,
+    DatagramNotReceived,
     DatagramNotSent,
     SessionQueueFull,
     SessionExpired,
@@ -145,6 +147,11 @@ impl DropReason {
                 "multicast_f_cnt_forgotten",
                 "frame counters of deleted multicast groups for which there was no room",
                 "give each new group new keys",
+            ),
+            Self::DatagramNotReceived => (
+                "datagram_not_received",
+                "datagrams of gateways that the kernel dropped before the node could read them",
+                "raise net.core.rmem_max to 4 MiB, and look for stalls of the machine",
             ),
             Self::DatagramNotSent => (
                 "datagram_not_sent",

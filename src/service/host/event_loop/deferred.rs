@@ -11,7 +11,7 @@ use super::datagram_queue::Datagram;
 
 /// The overload is over when nothing was deferred for so long.
 pub(super) const OVERLOAD_ENDS_AFTER: Duration = Duration::from_millis(500);
-/// The longest wait. Nodes tell a late copy of a frame from a new frame for only 30 s.
+/// The longest wait under lasting overload. Nodes recognise a copy of a frame for only 30 s.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 /// Size limit, in bytes. This is about 45,000 datagrams with one frame each.
 const BYTES_MAX: usize = 16 << 20;

@@ -128,6 +128,8 @@ pub(crate) enum ForwardError {
 pub(crate) enum Event<R: AsyncRuntime> {
     /// A datagram from a gateway.
     Datagram(Datagram),
+    /// The kernel has dropped so many more datagrams of a gateway socket.
+    KernelDrops(u64),
     /// An input from an MQTT connection. The main loop drops the sender when it has handled the
     /// input.
     Stream(Input, Option<OnceTx<R, ()>>),

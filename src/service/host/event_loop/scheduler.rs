@@ -259,6 +259,7 @@ impl<W: World> EventLoop<W> {
             self.take_datagrams();
             self.take_gateway_streams();
         }
+        self.node.set_datagrams_wait(self.datagrams.has_backlog());
     }
 
     fn take_gateway_streams(&mut self) {
@@ -352,6 +353,7 @@ impl<W: World> EventLoop<W> {
     fn handle_event(&mut self, event: Event<W::Runtime>) {
         match event {
             Event::Datagram(datagram) => self.datagrams.push(datagram),
+            Event::KernelDrops(count) => self.node.count_kernel_drops(self.world.now(), count),
             Event::Stream(input, guard) if self.gateway_streams.takes(&input) => {
                 self.gateway_streams.reads.push(input, guard);
             }

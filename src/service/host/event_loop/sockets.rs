@@ -16,6 +16,8 @@ use crate::event_loop::message::Event;
 
 /// Maximum size of a UDP datagram in bytes.
 const DATAGRAM_MAX: usize = 65_535;
+/// While datagrams come, the kernel is asked so often how many it has dropped.
+const CHECK_DROPS_EVERY: clock::Duration = clock::Duration::from_secs(1);
 
 /// Returns the address at which other nodes reach this node. If the text has no port, or port 0,
 /// the address gets the port on which the node listens.
@@ -99,15 +101,23 @@ pub(crate) async fn receive<W: World>(
     events: Tx<W::Runtime, Event<W::Runtime>>,
 ) {
     let mut buffer = vec![0; DATAGRAM_MAX];
+    let (mut dropped, mut checked_at) = (0, world.now().instant);
     loop {
         let Ok((length, from)) = socket.recv(&mut buffer).await else {
             W::Runtime::sleep(clock::Duration::from_millis(1)).await;
             continue;
         };
         let bytes = Bytes::copy_from_slice(&buffer[..length]);
-        let datagram = Datagram { listener, from, bytes, at: world.now().instant };
-        if events.send(Event::Datagram(datagram)).await.is_err() {
+        let at = world.now().instant;
+        if events.send(Event::Datagram(Datagram { listener, from, bytes, at })).await.is_err() {
             return;
+        }
+        if at.since(checked_at) >= CHECK_DROPS_EVERY {
+            checked_at = at;
+            if let Some(total) = socket.dropped().filter(|total| *total > dropped) {
+                let count = total - core::mem::replace(&mut dropped, total);
+                events.send(Event::KernelDrops(count)).await.ok();
+            }
         }
     }
 }
