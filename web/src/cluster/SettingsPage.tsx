@@ -118,7 +118,7 @@ function SettingsForm({ stored }: { stored: Settings }) {
           <NumberField {...whole('maxEventBytes')} />
         </div>
         <p class="muted small">
-          Every node needs this much room. Lower bounds delete the oldest events.
+          Every node needs about twice this much room. Lower bounds delete the oldest events.
         </p>
       </Card>
       <Card title="MQTT broker">
