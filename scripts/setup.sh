@@ -18,6 +18,7 @@ if [ "$tier" != dist ]; then
   debian oathtool command -v oathtool
   debian openssl command -v openssl
   debian mosquitto-clients command -v mosquitto_sub
+  debian python3-paho-mqtt /usr/bin/python3 -c 'import paho.mqtt.client'
   [ -n "${CHROMIUM:-}" ] || debian chromium-headless-shell command -v chromium-headless-shell
   # This fails also if the installed version is older than .config/nextest.toml asks for.
   cargo nextest show-config version >/dev/null 2>&1 ||
@@ -58,7 +59,6 @@ if [ "$tier" = full ]; then
   debian nftables test -x /usr/sbin/nft
   debian nginx-light test -x /usr/sbin/nginx
   debian postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb'
-  debian python3-paho-mqtt /usr/bin/python3 -c 'import paho.mqtt.client'
   debian python3-pika /usr/bin/python3 -c 'import pika'
   debian rabbitmq-server test -x /usr/lib/rabbitmq/bin/rabbitmq-server
   debian systemd command -v systemd-analyze
