@@ -41,6 +41,8 @@ export function queryParam(name: string): string {
 /** Changes parameters without a step in the history. A new filter goes back to the first page. */
 export function setQuery(changes: Query): void {
   const { path, query } = address.peek();
+  // `hashchange` comes some time after a click, and the view that was left must not undo that.
+  if (read().path !== path) return;
   const next = { ...Object.fromEntries(query), page: undefined, ...changes };
   history.replaceState(null, '', `#${path}${queryText(next)}`);
   address.value = read();
