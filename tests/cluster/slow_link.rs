@@ -26,7 +26,8 @@ fn a_new_member_catches_up_over_a_slow_link_before_it_gets_a_vote() {
     let promoted = || first.log().contains("gets a vote").then_some(());
     eventually("the promotion", Duration::from_secs(90), promoted);
     let sent: usize = proxy.recordings().iter().flat_map(|one| &one.up).map(Vec::len).sum();
-    assert!(sent > 1_000_000, "the vote came after {sent} bytes");
+    // The log has about 1.1 MB, and a learner may lack 128 KiB of it.
+    assert!(sent > 800_000, "the vote came after {sent} bytes");
     second.wait_ready();
     members_are(&second, &[1, 2]);
     first.ok(&["tenant", "add", "later"]);
