@@ -57,7 +57,9 @@ impl Mac {
         let is_open = matches!(flow.stage, Stage::Collecting);
         if let (true, Body::Data(body)) = (is_open, &mut flow.body) {
             (body.accept.decoded, body.accept.awaits_codec) = (Some(decoded), false);
-            flow.deadline = (flow.opened_at + self.config.dedup).max(now.instant);
+            // A window that is overdue keeps its place, or later uplinks would overtake this one.
+            let window_end = (flow.opened_at + self.config.dedup).max(now.instant);
+            flow.deadline = flow.deadline.min(window_end);
         }
         self.flows.put(id, flow);
         is_open

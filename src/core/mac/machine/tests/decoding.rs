@@ -50,6 +50,18 @@ fn a_slow_codec_does_not_delay_the_uplink() {
 }
 
 #[test]
+fn an_answer_between_the_end_of_the_window_and_its_timer_keeps_the_order() {
+    let mut world = with_codec();
+    world.hear_868(1_000, &reading(10));
+    world.hear_868(1_001, &reading(11));
+    world.now_micros = 1_205_000;
+    assert!(world.mac.handle_decoded(world.now(), world.seen.decodes[0], object()));
+    world.run_to(1_206);
+    let proposed: Vec<_> = world.seen.accepts.iter().map(|accept| accept.f_cnt).collect();
+    assert_eq!(proposed, [10, 11]);
+}
+
+#[test]
 fn a_forwarded_uplink_is_decoded_only_when_its_owner_is_lost() {
     let mut world = with_codec();
     world.state.owner = Some(OTHER);

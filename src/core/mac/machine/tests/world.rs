@@ -270,7 +270,7 @@ pub(super) struct World {
     /// Whether the mock disk is stalled, so that writes of buffered uplinks never complete.
     pub(super) disk_stalled: bool,
     pub(super) pending: Vec<Effect>,
-    now_micros: u64,
+    pub(super) now_micros: u64,
     /// Time at which the gateways' `tmst` counters were last reset to 0, in microseconds.
     pub(super) counters_began: u64,
     /// What the gateways report with each frame.
