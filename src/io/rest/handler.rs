@@ -350,6 +350,7 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
     }
     let next = request.operation.timeout_response();
     let limit = if next.is_some() { WAIT_TIME_MAX } else { CALL_TIME_MAX };
+    let is_list = request.operation.kind().is_list();
     let called = stale::call(app, request.credentials, request.operation);
     let (result, is_stale) = match tokio::time::timeout(limit, called).await {
         Ok(result) => result,
@@ -358,7 +359,7 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
             None => (Err(ApiError::UnknownOutcome), false),
         },
     };
-    let mut response = response_to(app, route, result, &request.cookies);
+    let mut response = response_to(app, route, result, is_list, &request.cookies).await;
     // Also after an error: without a quorum, a logout at least holds in this browser.
     if route.form == ResponseFormat::ClearCookie {
         request.cookies.clear(&mut response);
@@ -370,10 +371,11 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
 }
 
 /// Converts the result of an API call into an HTTP response.
-fn response_to(
+async fn response_to(
     app: &App,
     route: &Route,
     result: CallResult,
+    is_list: bool,
     cookies: &CookieNames,
 ) -> Response<Body> {
     match result {
@@ -398,6 +400,6 @@ fn response_to(
             let list = servers::list(&cluster);
             json_response(StatusCode::OK, list.to_string().into_bytes())
         }
-        Ok(outcome) => outcome_response(&outcome),
+        Ok(outcome) => outcome_response(outcome, is_list).await,
     }
 }

@@ -4,6 +4,7 @@ use api::{ApiError, Outcome};
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use serde_json::{Value, json};
+use tokio::sync::Semaphore;
 
 /// Value of the `Retry-After` header in a 503 response, in seconds.
 const RETRY_AFTER: &str = "5";
@@ -36,11 +37,33 @@ pub(super) fn unbuffered(content_type: &'static str, body: Body) -> Response<Bod
     response
 }
 
+/// Runs the encoding of an outcome. Returns `None` if that has panicked.
+///
+/// A list of 100,000 devices takes up to seconds, and the node's loop shares the runtime's threads.
+/// Lists are therefore encoded on a thread of their own, one at a time.
+pub(super) async fn run_encoding<T: Send + 'static>(
+    is_list: bool,
+    encode: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    static TURN: Semaphore = Semaphore::const_new(1);
+    if !is_list {
+        return Some(encode());
+    }
+    let turn = TURN.acquire().await.ok()?;
+    let encoding = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        encode()
+    });
+    encoding.await.ok()
+}
+
 /// Builds the HTTP response for a successful API operation.
-pub(super) fn outcome_response(outcome: &Outcome) -> Response<Body> {
-    match serde_json::to_vec(outcome) {
-        Ok(body) => json_response(StatusCode::OK, body),
-        Err(_) => plain_error(StatusCode::INTERNAL_SERVER_ERROR, 13, "this has no JSON"),
+pub(super) async fn outcome_response(outcome: Outcome, is_list: bool) -> Response<Body> {
+    match run_encoding(is_list, move || serde_json::to_vec(&outcome)).await {
+        Some(Ok(body)) => json_response(StatusCode::OK, body),
+        Some(Err(_)) | None => {
+            plain_error(StatusCode::INTERNAL_SERVER_ERROR, 13, "this has no JSON")
+        }
     }
 }
 

@@ -90,7 +90,7 @@ impl Kind {
     }
 
     /// Returns whether the operation runs on the thread for long jobs.
-    pub(crate) const fn is_list(self) -> bool {
+    pub const fn is_list(self) -> bool {
         match self {
             Self::List | Self::ListWithPaths => true,
             Self::Read | Self::FreshRead | Self::Write | Self::Local | Self::AlwaysLocal => false,

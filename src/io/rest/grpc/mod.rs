@@ -21,6 +21,7 @@ use serde_json::Value;
 
 use self::body::{Messages, Status};
 use super::handler::{App, BODY_BYTES_MAX, CALL_TIME_MAX, credentials};
+use super::response::run_encoding;
 use super::stale;
 
 /// The metadata with the code of a second factor, for which ChirpStack's message has no field.
@@ -89,8 +90,9 @@ impl Call<'_> {
         if route.verb == HttpMethod::Put {
             self.keep_own_fields(route, &mut params).await?;
         }
-        let response = self.run(route, &params).await?;
-        let response = proto::encode(&self.method.output(), &response).map_err(Status::Internal);
+        let output = self.method.output();
+        let response = self.run(route, &params, move |json| proto::encode(&output, &json)).await?;
+        let response = response.map_err(Status::Internal);
         Ok(body::response(stream::iter([response])))
     }
 
@@ -104,7 +106,13 @@ impl Call<'_> {
         credentials(route, self.head, self.head.extensions.get().copied(), Channel::Grpc)
     }
 
-    async fn run(&self, route: &Route, params: &Params) -> Result<Value, Status> {
+    /// Calls the route's operation, and returns what `encode` makes of its JSON.
+    async fn run<T: Send + 'static>(
+        &self,
+        route: &Route,
+        params: &Params,
+        encode: impl FnOnce(Value) -> T + Send + 'static,
+    ) -> Result<T, Status> {
         let (credentials, mut operation) = (self.credentials(route)?, (route.build)(params)?);
         if let Operation::Login(login) = &mut operation {
             let code = self.head.headers.get(CODE_HEADER).and_then(|code| code.to_str().ok());
@@ -112,10 +120,14 @@ impl Call<'_> {
         } else if matches!(self.method.name(), "Create" | "Update") {
             operation = Operation::AllowingEqualName(Box::new(operation));
         }
+        let is_list = operation.kind().is_list();
         let called =
             tokio::time::timeout(CALL_TIME_MAX, stale::call(self.app, credentials, operation));
         let outcome = called.await.map_err(|_| ApiError::UnknownOutcome)?.0?;
-        serde_json::to_value(outcome).map_err(|error| Status::Internal(error.to_string()))
+        run_encoding(is_list, move || serde_json::to_value(outcome).map(encode))
+            .await
+            .ok_or_else(|| Status::Internal("this cannot be encoded".into()))?
+            .map_err(|error| Status::Internal(error.to_string()))
     }
 
     /// A message cannot carry the fields that only this server has, so an update keeps them.
@@ -125,7 +137,8 @@ impl Call<'_> {
         else {
             return Ok(());
         };
-        let mut old = self.run(self.route("GET", |path| path == route.path)?, params).await?;
+        let read = self.route("GET", |path| path == route.path)?;
+        let mut old = self.run(read, params, |json| json).await?;
         let fields = self.method.input().get_field_by_json_name(name).map(|it| it.kind());
         let fields = fields.as_ref().and_then(|kind| kind.as_message());
         if let (Value::Object(old), Some(Value::Object(new)), Some(fields)) =
