@@ -15,6 +15,7 @@ test('cluster settings are refused, saved, and leave other changes alone', async
   await assertAccessible(page);
   await wait.fill('10m');
   await field(page, 'Retained bytes').fill('50000000');
+  await field(page, 'Keep at most, in MiB').fill('2048');
   const line = await commandIn(page.getByRole('main'));
   assert.ok(await page.getByText(line).isHidden());
   await page.getByText('On the command line').click();
@@ -25,6 +26,7 @@ test('cluster settings are refused, saved, and leave other changes alone', async
   const read = () => node.call<Schema<'ClusterSettings'>>('GET', '/api/v1/cluster/settings');
   const saved = await read();
   assert.deepEqual([saved.autoclean, saved.maxRetainedBytes, saved.maxWills], ['10m', 5e7, 5_000]);
+  assert.equal(saved.maxEventBytes, 2 ** 31);
   await paste(node, line);
   assert.deepEqual(await read(), saved);
 });

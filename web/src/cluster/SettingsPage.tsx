@@ -28,7 +28,7 @@ const FIELDS: Record<Setting, [label: string, option: keyof CommandOptions<'clus
   region: ['Default region', 'region'],
   lateMax: ['Accept late uplinks for', 'late-max'],
   maxEventAge: ['Keep events for', 'max-event-age'],
-  maxEventBytes: ['Bytes of events', 'max-event-bytes'],
+  maxEventBytes: ['Keep at most, in MiB', 'max-event-bytes'],
   sharedStrategy: ['A shared subscription delivers to', 'shared-strategy'],
   maxSessions: ['Persistent sessions', 'max-sessions'],
   maxSubscriptions: ['Persistent subscriptions', 'max-subscriptions'],
@@ -42,6 +42,7 @@ const FIELDS: Record<Setting, [label: string, option: keyof CommandOptions<'clus
   maxWills: ['Wills', 'max-wills'],
   maxWillBytes: ['Bytes of wills', 'max-will-bytes'],
 };
+const MIB = 2 ** 20;
 const LIMITS = [
   ['maxSessions', 'maxSubscriptions', 'maxSessionSubscriptions'],
   ['maxQueuedMessages', 'maxQueuedBytes', 'maxSessionQueuedMessages', 'maxSessionQueuedBytes'],
@@ -115,7 +116,13 @@ function SettingsForm({ stored }: { stored: Settings }) {
         )}
         <div class="field-row">
           <TextField {...text('maxEventAge')} hint="From 1h to 90d." />
-          <NumberField {...whole('maxEventBytes')} />
+          <NumberField
+            {...field('maxEventBytes')}
+            value={(values.maxEventBytes ?? 0) / MIB}
+            step="any"
+            hint="From 64 to 16,384."
+            onChange={(mib) => field('maxEventBytes').onChange(Math.round(mib * MIB))}
+          />
         </div>
         <p class="muted small">
           Every node needs about twice this much room. Lower bounds delete the oldest events.
