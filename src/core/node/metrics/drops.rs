@@ -42,7 +42,8 @@ const LOST_FRAMES: [DropReason; 9] = [
 ];
 
 /// The same for `data_dropped`. It leaves out what a user has caused and was told of.
-const LOST_DATA: [DropReason; 8] = [
+const LOST_DATA: [DropReason; 9] = [
+    DropReason::EventNotDelivered,
     DropReason::SessionQueueFull,
     DropReason::SessionExpired,
     DropReason::EventNotFound,
@@ -79,6 +80,7 @@ pub(crate) enum DropReason {
     MessageNotForwarded,
     SlowReader,
     EventNotFound,
+    EventNotDelivered,
     HistoryFrameLimit,
     HistoryOverload,
     AuditRecord,
@@ -172,6 +174,11 @@ impl DropReason {
                 "retained_full",
                 "MQTT messages that the cluster had no room to retain",
                 "clear retained messages, or raise their limit with `tern cluster set`",
+            ),
+            Self::EventNotDelivered => (
+                "event_not_delivered",
+                "events that left the event log before an integration had read them",
+                "keep more, as with `tern cluster set --max-event-bytes 8GiB --max-event-age 30d`",
             ),
             Self::AuditRecord => (
                 "audit_record",
@@ -320,6 +327,9 @@ pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
             Dropped::QueueFull { client_id } => (DropReason::SessionQueueFull, 1, client_id),
             Dropped::SessionExpired { client_id, messages } => {
                 (DropReason::SessionExpired, *messages, client_id)
+            }
+            Dropped::Unread { integration, events } => {
+                (DropReason::EventNotDelivered, *events, integration)
             }
             Dropped::MulticastItem { group } => (DropReason::MulticastMissed, 1, group),
             Dropped::MulticastFCnt => {

@@ -88,6 +88,13 @@ pub enum Dropped {
         /// Length of its queue.
         messages: u64,
     },
+    /// The event log dropped events before an integration had read them.
+    Unread {
+        /// Name of the integration.
+        integration: String,
+        /// Their number. It includes the events of other applications.
+        events: u64,
+    },
     /// There was no room to retain a message.
     NotRetained {
         /// Topic of the message.
@@ -315,7 +322,7 @@ impl State {
             C::DeleteChannelPlan(name) => self.delete_channel_plan(name),
             C::PutIntegration(put) => self.put_integration(put),
             C::DeleteIntegration(id) => self.delete_integration(*id),
-            C::StepDelivery(id, step) => self.step_delivery(*id, step),
+            C::StepDelivery(id, step) => self.step_delivery(*id, step, applied),
             C::Multicast(command) => {
                 if let MulticastCommand::Enqueue(id, _) = **command {
                     let application = self.multicast_group(id).map(|one| one.application_id);

@@ -7,7 +7,7 @@ use clock::WallTime;
 use mac::Sealed;
 use minicbor::{Decode, Encode};
 
-use crate::apply::{ApplyResult, check_put};
+use crate::apply::{Applied, ApplyResult, Dropped, check_put};
 use crate::redecode::{CodecSubject, Redecode};
 use crate::set_aside::{Changes, SetAside};
 use crate::{Feature, Id, NodeId, Put, Refusal, Reply, State};
@@ -212,10 +212,15 @@ impl State {
         }
     }
 
-    pub(crate) fn step_delivery(&mut self, id: Id, step: &DeliveryStep) -> ApplyResult {
+    pub(crate) fn step_delivery(
+        &mut self,
+        id: Id,
+        step: &DeliveryStep,
+        applied: &mut Applied,
+    ) -> ApplyResult {
         let mut one = self.integration(id).ok_or_else(|| not_found(id))?.clone();
         let progress = &mut one.progress;
-        let (fence, next) = (progress.fence, progress.next);
+        let Progress { fence, next, lost, .. } = *progress;
         let follows = |new: &Progress| new.fence == fence && new.next >= next;
         match step {
             DeliveryStep::Claim(node, fence) if *fence == progress.fence + 1 => {
@@ -256,6 +261,10 @@ impl State {
         }
         if let Some(list) = &mut one.set_aside {
             list.drop_before(self.first_event());
+        }
+        if one.progress.lost > lost {
+            let (integration, events) = (one.name.clone(), one.progress.lost - lost);
+            applied.dropped.push(Dropped::Unread { integration, events });
         }
         self.integrations.insert(id, Arc::new(one));
         Ok(Reply::Done)

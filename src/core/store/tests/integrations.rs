@@ -52,6 +52,20 @@ fn next(state: &State) -> u64 {
 }
 
 #[test]
+fn events_that_an_integration_has_missed_are_reported_once() {
+    let mut log = log();
+    let next = next(&log.state);
+    let mut dropped_at = |lost| {
+        let progress = Progress { next, lost, ..Progress::default() };
+        log.done(Command::StepDelivery(HOOK, DeliveryStep::Record(Box::new(progress)))).dropped
+    };
+    let unread = |events| [crate::Dropped::Unread { integration: "hook".into(), events }];
+    assert_eq!(dropped_at(5), unread(5));
+    assert_eq!(dropped_at(5), []);
+    assert_eq!(dropped_at(7), unread(2));
+}
+
+#[test]
 fn only_the_latest_owner_moves_the_position_and_only_forward() {
     let mut log = log();
     let start = next(&log.state);
