@@ -139,4 +139,6 @@ pub struct AppliedEvents {
     /// The replicated state machine's replies to all proposals in the applied entries. The list
     /// covers proposals from all nodes, not only from this one.
     pub replies: Vec<(RequestId, Reply)>,
+    /// The number of entries that were added to the queues of persistent sessions.
+    pub queued: u64,
 }

@@ -58,6 +58,8 @@ pub struct Applied {
     /// contains every will and every QoS 2 message of a persistent session, retained or not. Every
     /// node delivers the messages in this list to its own MQTT clients.
     pub retained: Vec<(RequestId, Arc<MqttMessage>)>,
+    /// The number of entries that this log entry added to the queues of persistent sessions.
+    pub queued: u64,
     /// The data that this log entry dropped.
     pub dropped: Vec<Dropped>,
     /// The devices and gateways that this log entry deleted. Their history must be deleted, too.

@@ -85,6 +85,8 @@ pub(crate) struct EventLoop<W: World> {
 
 /// After so long, a batch of entries pauses for the inputs that answers depend on.
 const APPLY_SLICE: clock::Duration = clock::Duration::from_millis(20);
+/// Queueing a message for a persistent session takes about as long as applying so many bytes.
+const LOG_BYTES_PER_QUEUE_ENTRY: u64 = 32;
 
 /// A batch of log entries that is applied in part.
 pub(crate) struct Applying<R: AsyncRuntime> {
@@ -198,6 +200,7 @@ impl<W: World> EventLoop<W> {
                 let (sequence, record) = (event.sequence, encoded.into());
                 outcome.batch.push(Op::PutEvent { sequence, record });
             }
+            outcome.extra_bytes += applied.queued * LOG_BYTES_PER_QUEUE_ENTRY;
             if let Some(sequence) = applied.drop_below {
                 outcome.batch.push(Op::DropEventsBelow { sequence });
             }

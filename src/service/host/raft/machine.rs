@@ -23,6 +23,9 @@ pub struct Outcome {
     /// do not need their own fsync, because the node can recreate them by replaying the Raft log. A
     /// Raft log entry is not purged until its changes to the event log are durable.
     pub batch: Batch,
+    /// Work that the size of the entries does not show, as the bytes of a log that takes as long to
+    /// apply. It brings the next snapshot nearer, because a start would have to repeat it.
+    pub extra_bytes: u64,
 }
 
 /// The reason why a state machine cannot continue. When this error occurs, Raft stops on this node

@@ -54,7 +54,8 @@ pub(crate) struct Shared<R: AsyncRuntime> {
     /// The time at which this node began to postpone its next snapshot. A node postpones new
     /// snapshots while it is sending a snapshot to a follower.
     deferred: Mutex<Option<R::Instant>>,
-    /// Number of bytes that were appended to the log since the last snapshot.
+    /// Number of bytes that were appended to the log since the last snapshot, plus
+    /// [`super::machine::Outcome::extra_bytes`].
     pub(crate) growth: Arc<AtomicU64>,
     /// Whether the log has grown too little for another snapshot of a large state. It is false
     /// after a start, because the growth before it is unknown.
@@ -235,6 +236,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
             applied.members = members;
         }
         drop(applied);
+        self.shared.growth.fetch_add(outcome.extra_bytes, Ordering::Relaxed);
         if !outcome.batch.is_empty() {
             // Submit the changes to the event log, but do not wait for the write to complete. A
             // failure will not go unnoticed: the error also makes the next append to the Raft log

@@ -90,6 +90,9 @@ impl Machine for Tape {
                     return Err(MachineError { text: "upgrade this node".to_string() });
                 }
                 Content::Command(command) => {
+                    if command == "much work" {
+                        outcome.extra_bytes += 100_000;
+                    }
                     tape.push(command.clone());
                     let sequence = tape.len() as u64;
                     outcome.batch.push(Op::PutEvent { sequence, record: command });
@@ -327,6 +330,17 @@ fn the_log_is_bounded_in_bytes_too() {
         for _ in 0..200 {
             consensus.propose(Bytes::from(vec![7; 1_000])).await.unwrap();
         }
+        until(&consensus, |health| health.snapshot.is_some()).await;
+    });
+}
+
+#[test]
+fn a_short_log_that_is_slow_to_apply_gets_a_snapshot() {
+    run(async {
+        let torn = TornDisk::default();
+        let few = Settings { snapshot_bytes: 100_000, ..settings() };
+        let (consensus, _, _) = start(&torn, few).await;
+        consensus.propose(Bytes::from_static(b"much work")).await.unwrap();
         until(&consensus, |health| health.snapshot.is_some()).await;
     });
 }

@@ -211,6 +211,7 @@ impl State {
         let Some(before) = self.client_session(client_id).map(|one| one.queue.len()) else {
             return;
         };
+        applied.queued += 1;
         self.index.queue_bytes.add(client_id, self.weight_of(place.pointer));
         let first_event = self.events.first;
         let queue_max = self.queue_ceiling(self.queue_max(), before);
