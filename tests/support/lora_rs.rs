@@ -340,13 +340,29 @@ pub(crate) fn heard(
     window: Range<clock::Instant>,
 ) -> Option<Vec<u8>> {
     loop {
-        let frame = site.radiated(window.end.since(site.fleet.now()))?;
+        let frame = next_receivable(site, region, tuning, window.end)?;
+        if window.contains(&frame.starts_at) {
+            return Some(frame.phy_payload.to_vec());
+        }
+    }
+}
+
+/// Waits until `deadline` for a frame that a radio with this tuning can receive. If this thread
+/// wakes late, the frame may have begun after the deadline.
+pub(crate) fn next_receivable(
+    site: &Site,
+    region: &Region,
+    tuning: Option<RfConfig>,
+    deadline: clock::Instant,
+) -> Option<OnAir> {
+    loop {
+        let frame = site.radiated(deadline.since(site.fleet.now()))?;
         let tuned = tuning.is_some_and(|rf| {
             corrected_hz(region, rf.frequency) == frame.frequency_hz
                 && modulation(&rf) == frame.modulation
         });
-        if tuned && frame.inverted_polarity && window.contains(&frame.starts_at) {
-            return Some(frame.phy_payload.to_vec());
+        if tuned && frame.inverted_polarity {
+            return Some(frame);
         }
     }
 }

@@ -16,7 +16,7 @@ use lorawan_device::nb_device::radio::SpreadingFactor;
 use lorawan_device::region::DR;
 
 use crate::lora_rs::{
-    ATTEMPTS, EARLY_MS, OPEN_MS, StackRng, configuration, credentials, heard, transmit,
+    ATTEMPTS, EARLY_MS, OPEN_MS, StackRng, configuration, credentials, next_receivable, transmit,
 };
 use crate::site::Site;
 
@@ -31,8 +31,8 @@ struct Radio<'a> {
 
 impl Radio<'_> {
     fn receive(&self, buffer: &mut [u8], within: Duration) -> Option<(usize, RxQuality)> {
-        let window = clock::Instant::ZERO..self.site.fleet.now() + within;
-        let frame = heard(self.site, self.region, self.tuning, window)?;
+        let deadline = self.site.fleet.now() + within;
+        let frame = next_receivable(self.site, self.region, self.tuning, deadline)?.phy_payload;
         buffer[..frame.len()].copy_from_slice(&frame);
         Some((frame.len(), RxQuality::new(-60, 9)))
     }
