@@ -7,6 +7,8 @@ use runtime::config::{RawSettings, erlang_terms};
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
     let Ok(text) = user_text::text(bytes) else { return };
+    prints_back::<mac::DevAddrPrefix>(&text);
+    prints_back::<store::ForeignSource>(&text);
     let _ = RawSettings::defaults().add_erl_flags(&text);
     if let Err(error) = erlang_terms::parse(&text) {
         assert!((1..=text.matches('\n').count() + 1).contains(&error.line), "{error}");
@@ -19,6 +21,13 @@ pub fn run(bytes: &[u8]) {
             | SyntaxError::Line { line, .. }
             | SyntaxError::Json { line },
         ) => assert!((1..=text.matches(['\n', '\r']).count() + 1).contains(&line), "line {line}"),
+    }
+}
+
+/// The value of a setting of the cluster must be refused, or be printed as the same value.
+fn prints_back<T: core::str::FromStr + core::fmt::Display + PartialEq>(text: &str) {
+    if let Ok(value) = text.parse::<T>() {
+        assert!(value.to_string().parse::<T>().is_ok_and(|again| again == value), "{value}");
     }
 }
 

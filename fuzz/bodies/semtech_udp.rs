@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use clock::{Duration, Instant};
+use gateway::GatewayKind;
 use gateway::semtech::{
     DATAGRAM_LEN_MAX, Downstream, GatewaySettings, Output, PHY_PAYLOAD_LEN_MAX, PushData, RXPK_MAX,
     Server, UNREGISTERED_MAX, Upstream, Version, parse_downstream, parse_upstream,
@@ -108,13 +109,19 @@ struct Session {
     next_id: u32,
 }
 
+const fn kind_of(gateway: GatewayEui) -> GatewayKind {
+    match gateway.to_be_bytes()[7] % 4 {
+        0 => GatewayKind::Unregistered,
+        2 => GatewayKind::Foreign,
+        _ => GatewayKind::Registered,
+    }
+}
+
 impl Session {
     fn hear(&mut self, datagram: &[u8]) {
         assert!(datagram.len() <= DATAGRAM_LEN_MAX);
         let from = SocketAddr::from(([192, 0, 2, 1], 1_700));
-        // This test treats gateways with an odd EUI as registered.
-        let registered = |gateway: GatewayEui| gateway.to_be_bytes()[7] % 2 == 1;
-        self.server.handle_datagram(self.now, from, datagram, registered);
+        self.server.handle_datagram(self.now, from, datagram, kind_of);
         self.drain();
     }
 
@@ -160,8 +167,11 @@ impl Session {
                 | Output::TxAckTimeout { downlink_id, .. } => {
                     assert!(self.in_flight.remove(&downlink_id), "one outcome each");
                 }
-                Output::Uplink(Uplink { gateway, .. }) | Output::Stat { gateway, .. } => {
-                    assert!(gateway.to_be_bytes()[7] % 2 == 1, "only of registered gateways");
+                Output::Uplink(Uplink { gateway, .. }) => {
+                    assert_ne!(kind_of(gateway), GatewayKind::Unregistered);
+                }
+                Output::Stat { gateway, .. } => {
+                    assert_eq!(kind_of(gateway), GatewayKind::Registered);
                 }
                 Output::Send { .. }
                 | Output::Pulled { .. }

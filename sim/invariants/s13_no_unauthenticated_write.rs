@@ -3,10 +3,11 @@
 //!
 //! The checker compares the radio frames in the Raft log with the frames that the simulated devices
 //! actually sent. Every frame in the Raft log must come from a simulated device, and every gateway
-//! listed as receiving the frame must be registered. If a log entry reports a downlink as sent, a
-//! node must have sent this downlink to a gateway. The checker does not verify who sent a TX_ACK,
-//! because the gateway protocol authenticates a TX_ACK only by its token. After forged or corrupted
-//! datagrams, the simulator may be unable to tell whom a downlink is for, and excuses its report.
+//! listed as receiving the frame must be registered. A cluster that hears foreign gateways may also
+//! list any simulated gateway. If a log entry reports a downlink as sent, a node must have sent
+//! this downlink to a gateway. The checker does not verify who sent a TX_ACK, because the gateway
+//! protocol authenticates a TX_ACK only by its token. After forged or corrupted datagrams, the
+//! simulator may be unable to tell whom a downlink is for, and excuses its report.
 //!
 //! Source: LoRaWAN 1.0.3 §4.4, §6.2.4.
 
@@ -33,6 +34,7 @@ pub struct NoUnauthenticatedWrite {
     join_requests: BTreeSet<(JoinEui, DevEui, DevNonce, JoinReqType)>,
     handed: BTreeSet<(DevEui, u32)>,
     gateways: BTreeSet<GatewayEui>,
+    hears_foreign: bool,
     /// The downlinks that the log has reported as sent. A node that catches up logs them again.
     reported: BTreeSet<((DevEui, u32), SessionEpoch)>,
     tampering: Tampering,
@@ -41,10 +43,14 @@ pub struct NoUnauthenticatedWrite {
 
 impl NoUnauthenticatedWrite {
     fn proposed(&mut self, at: Duration, command: &Command) -> Option<String> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "six commands concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "seven commands concern it")]
         match command {
             Command::PutGateway(put) => {
                 self.gateways.insert(put.value.gateway_id);
+                None
+            }
+            Command::SetClusterSettings(settings) => {
+                self.hears_foreign |= settings.foreign_sources.is_some();
                 None
             }
             Command::AcceptUplink(uplink) => {
@@ -116,7 +122,7 @@ impl Invariant for NoUnauthenticatedWrite {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.tampering.observe(seen);
-        #[expect(clippy::wildcard_enum_match_arm, reason = "four facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "five facts concern it")]
         match &seen.fact {
             Fact::UplinkSent { reading, confirmed } => {
                 let (device, f_cnt) = (reading.device, reading.f_cnt);
@@ -127,6 +133,9 @@ impl Invariant for NoUnauthenticatedWrite {
             Fact::JoinRequestSent { join_eui, dev_eui, dev_nonce, rejoin } => {
                 let kind = rejoin.map_or(JoinReqType::Join, |one| one.kind);
                 self.join_requests.insert((*join_eui, *dev_eui, *dev_nonce, kind));
+            }
+            Fact::GatewayReceived { gateway, .. } if self.hears_foreign => {
+                self.gateways.insert(*gateway);
             }
             Fact::DownlinkSent { device, f_cnt, .. } => {
                 self.handed.insert((*device, *f_cnt));

@@ -158,7 +158,9 @@ fn strangers_are_remembered_without_end() {
             let gateway = GatewayEui::from_be_bytes(number.to_be_bytes());
             let pull = encode_pull_data(Header { version: Version::V2, token: 0, gateway });
             let from = "10.0.0.9:1700".parse().unwrap();
-            server.handle_datagram(clock::Instant::ZERO, from, &pull, |_| false);
+            server.handle_datagram(clock::Instant::ZERO, from, &pull, |_| {
+                gateway::GatewayKind::Unregistered
+            });
         }
         server.unregistered().count()
     };

@@ -51,6 +51,8 @@ pub struct Nodes {
     pub alerts: bool,
     /// Whether the cluster awaits the backlogs of gateways. Otherwise its `late_max` is 0.
     pub takes_backlogs: bool,
+    /// The block from which joining devices get their DevAddr, like `48000800/29`.
+    pub dev_addr_prefix: Option<String>,
 }
 
 impl Default for Nodes {
@@ -72,6 +74,7 @@ impl Default for Nodes {
             discovery: false,
             alerts: false,
             takes_backlogs: true,
+            dev_addr_prefix: None,
         }
     }
 }
@@ -225,6 +228,9 @@ pub struct Gateways {
     /// The protocols of `gw1`, `gw2` and so on, each with a token unless it is `udp`. Further
     /// gateways and twins speak `udp`.
     pub protocols: Vec<GatewayProtocol>,
+    /// Whether the gateways that speak `udp` are not registered. The cluster then hears them
+    /// because of their source network.
+    pub foreign: bool,
 }
 
 /// How a gateway reaches the nodes.
@@ -259,6 +265,7 @@ impl Default for Gateways {
             failover: None,
             duty_cycle: false,
             protocols: Vec::new(),
+            foreign: false,
         }
     }
 }

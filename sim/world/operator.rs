@@ -37,6 +37,8 @@ pub(crate) const TENANT: &str = "home";
 pub(super) const APPLICATION: &str = "meters";
 /// Name of a second application, which has no devices.
 const STRANGERS: &str = "strangers";
+/// The network in which all simulated gateways have their addresses.
+const GATEWAY_NETWORK: &str = "10.0.1.0/24";
 /// Number of devices that the simulated operator registers concurrently.
 const REGISTERS_AT_ONCE: usize = 128;
 /// Timeout for the simulated operator's API calls.
@@ -264,9 +266,13 @@ impl Operator {
             let addresses = vec!["tenant@example.org".to_owned()];
             self.make(&ops::SetAlertRecipients(tenant_id.clone(), addresses).into()).await?;
         }
-        if !scenario.nodes.takes_backlogs {
-            let settings =
-                wire::ClusterSettings { late_max: Some("0".into()), ..Default::default() };
+        let settings = wire::ClusterSettings {
+            late_max: (!scenario.nodes.takes_backlogs).then(|| "0".into()),
+            dev_addr_prefixes: scenario.nodes.dev_addr_prefix.clone().map(|prefix| vec![prefix]),
+            foreign_gateways: scenario.gateways.foreign.then(|| vec![GATEWAY_NETWORK.into()]),
+            ..Default::default()
+        };
+        if settings != wire::ClusterSettings::default() {
             self.make(&ops::SetClusterSettings(Box::new(settings)).into()).await?;
         }
         for creation in super::integrations::creations(scenario, APPLICATION) {
@@ -301,6 +307,10 @@ impl Operator {
     ) -> Result<(), String> {
         let mut known = BTreeSet::new();
         for (place, (name, eui)) in (0..).zip(gateways).filter(|(_, (_, eui))| known.insert(*eui)) {
+            let is_udp = scenario.gateways.protocol(place) == scenario::GatewayProtocol::Udp;
+            if is_udp && scenario.gateways.foreign {
+                continue;
+            }
             let gateway = Gateway {
                 gateway_id: eui.to_string(),
                 name: name.clone(),
@@ -309,7 +319,7 @@ impl Operator {
                 ..Gateway::default()
             };
             self.make(&ops::CreateGateway(gateway).into()).await?;
-            if scenario.gateways.protocol(place) != scenario::GatewayProtocol::Udp {
+            if !is_udp {
                 let request = wire::CredentialRequest { replace: true, ..Default::default() };
                 let made = self
                     .make(&ops::CreateGatewayCredentials(eui.to_string(), request).into())

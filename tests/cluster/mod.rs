@@ -17,6 +17,7 @@ mod event_log;
 mod fleet;
 mod folders;
 mod frames;
+mod helium;
 mod history;
 mod integrations;
 mod join;

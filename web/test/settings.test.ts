@@ -16,6 +16,8 @@ test('cluster settings are refused, saved, and leave other changes alone', async
   await wait.fill('10m');
   await field(page, 'Retained bytes').fill('50000000');
   await field(page, 'Keep at most, in MiB').fill('2048');
+  await field(page, 'DevAddr prefixes').fill('48000800-48000807, 78000008/29');
+  await field(page, 'Hear unregistered gateways from').fill('192.0.2.0/24');
   const line = await commandIn(page.getByRole('main'));
   assert.ok(await page.getByText(line).isHidden());
   await page.getByText('On the command line').click();
@@ -27,6 +29,8 @@ test('cluster settings are refused, saved, and leave other changes alone', async
   const saved = await read();
   assert.deepEqual([saved.autoclean, saved.maxRetainedBytes, saved.maxWills], ['10m', 5e7, 5_000]);
   assert.equal(saved.maxEventBytes, 2 ** 31);
+  assert.deepEqual(saved.devAddrPrefixes, ['48000800/29', '78000008/29']);
+  assert.deepEqual(saved.foreignGateways, ['192.0.2.0/24']);
   await paste(node, line);
   assert.deepEqual(await read(), saved);
 });

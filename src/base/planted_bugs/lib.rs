@@ -148,6 +148,8 @@ bugs! {
     JoinNonceRepeats: "join-nonce-repeats", ["S5"], "join_storm";
     /// A join-request ends the pending session, although it may be older than that session.
     PendingSessionEnds: "pending-session-ends", ["S7", "V5"], "late_join_request";
+    /// A node tries only the first of the sessions that share the DevAddr of an uplink.
+    DevAddrTakenAsUnique: "dev-addr-taken-as-unique", ["S7", "V5"], "foreign_gateways";
     /// A node without a quorum takes the next JoinNonce, as the other side does.
     JoinLanesShared: "join-lanes-shared", ["S5"], "local_join_both_sides";
     /// The log reserves the frame counters that a node has used after a local join.

@@ -22,6 +22,7 @@ mod cbor_flag;
 mod channels;
 mod clock_reading;
 mod coverage;
+mod dev_addr_prefix;
 mod dialogue;
 mod event_id;
 #[cfg(test)]
@@ -45,6 +46,7 @@ mod version;
 
 pub use clock_reading::{CLOCK_SET_AFTER, ClockReading};
 pub use coverage::{HeardBy, heard_by};
+pub use dev_addr_prefix::{DevAddrPrefix, ParsePrefixError};
 pub use dialogue::{CidSet, Dialogue};
 pub use event_id::{EventKind, EventSource, event_id};
 pub use keys::KeysLengthError;
@@ -57,7 +59,7 @@ pub use local_queue::{LocalAttempt, LocalItem, LocalQueue, LocalState, QueueKey}
 pub use machine::{
     AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, Awaited, BUFFER_BYTES_DEFAULT,
     BufferPosition, BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT,
-    DevAddrPrefix, Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
+    Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
     GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView,
     LocalQueues, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone, MulticastRequest,
     MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView, TurnGateway,

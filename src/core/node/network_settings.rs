@@ -1,8 +1,10 @@
 //! The settings of the network, and the channels and certificate that follow for a gateway.
 
-use gateway::RadioPlan;
+use std::net::SocketAddr;
+
 use gateway::certificate_authority::Authority;
-use lorawan::{NetId, Region};
+use gateway::{GatewayKind, RadioPlan};
+use lorawan::{GatewayEui, NetId, Region};
 use mac::{ChannelPlan, ChannelSet};
 use secrets::Vault;
 use store::State;
@@ -26,6 +28,8 @@ pub struct NetworkSettings {
     /// The MQTT broker's port, which the API includes in its response when it creates an MQTT
     /// account.
     pub mqtt_port: u16,
+    /// The UDP port of each listener for packet forwarders.
+    pub udp_ports: Vec<u16>,
     /// How Basics Stations reach this node.
     pub stations: gateway::station::StationSettings,
 }
@@ -34,6 +38,23 @@ impl NetworkSettings {
     /// Returns the cluster's default region, or else this node's; empty if neither has one.
     pub fn default_region(&self, state: &State) -> String {
         state.cluster_settings().region.unwrap_or_else(|| self.region.clone())
+    }
+
+    /// Returns how to treat a gateway whose datagram has come `from` there to this `listener`.
+    pub(crate) fn gateway_kind(
+        &self,
+        state: &State,
+        (listener, from): (u8, SocketAddr),
+        gateway: GatewayEui,
+    ) -> GatewayKind {
+        let port = self.udp_ports.get(usize::from(listener)).copied();
+        if state.gateway(gateway).is_some() {
+            GatewayKind::Registered
+        } else if state.is_foreign_source(port, from.ip()) {
+            GatewayKind::Foreign
+        } else {
+            GatewayKind::Unregistered
+        }
     }
 }
 

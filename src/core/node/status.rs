@@ -88,7 +88,9 @@ mod tests {
             let from = ([192, 0, 2, 1], 1_700).into();
             for _ in 0..times {
                 let now = clock::Instant::ZERO;
-                gateways.handle_datagram(now, listener, from, datagram, |_| true);
+                gateways.handle_datagram(now, listener, from, datagram, |_| {
+                    gateway::GatewayKind::Registered
+                });
             }
         };
         take(0, 2, &push);

@@ -6,8 +6,8 @@ use integration::payload_codec;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, Key};
 use mac::transition::{GapHorizon, QueueItem};
 use mac::{
-    DeviceSession, Devices, GatewayView, JoinLane, JoinView, LocalJoinView, NodeId, Owner, Sealed,
-    SessionEpoch, SessionKeys, SessionView,
+    DevAddrPrefix, DeviceSession, Devices, GatewayView, JoinLane, JoinView, LocalJoinView, NodeId,
+    Owner, Sealed, SessionEpoch, SessionKeys, SessionView,
 };
 use secrets::{Vault, aad_root, aad_session};
 use store::model::Device;
@@ -225,16 +225,32 @@ impl Devices for StateView<'_> {
             || self.local.with_address(dev_addr).next().is_some()
     }
 
+    fn dev_addr_prefixes(&self, dev_eui: DevEui) -> &[DevAddrPrefix] {
+        self.state.dev_addr_prefixes(dev_eui)
+    }
+
+    fn prefix_of(&self, dev_addr: DevAddr) -> Option<DevAddrPrefix> {
+        self.state.prefix_of(dev_addr)
+    }
+
     fn queue(&self, dev_eui: DevEui) -> Vec<QueueItem<'_>> {
         self.state.device(dev_eui).map_or_else(Vec::new, Device::queue_view)
     }
 
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView> {
-        let is_exempt = self.state.gateway(gateway)?.enforce_duty_cycle == Some(false);
+        let is_exempt = match self.state.gateway(gateway) {
+            Some(registered) => registered.enforce_duty_cycle == Some(false),
+            None if self.is_foreign(gateway) => false,
+            None => return None,
+        };
         let keeps_duty_cycle = !is_exempt && self.state.supports(store::Feature::ChannelPlans);
         let has_path = self.pull_age(gateway).is_some_and(|age| age <= PATH_AGE_MAX);
         let link = self.link(gateway).and_then(|(link, _, transit)| link.view(transit));
         Some(GatewayView { has_path, keeps_duty_cycle, link })
+    }
+
+    fn is_foreign(&self, gateway: GatewayEui) -> bool {
+        !self.state.foreign_sources().is_empty() && self.state.gateway(gateway).is_none()
     }
 
     fn blocked_until(&self, gateway: GatewayEui, frequency_hz: u32) -> Option<clock::Instant> {

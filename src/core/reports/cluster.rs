@@ -153,6 +153,13 @@ pub struct ClusterSettings {
     /// The default region, like `EU868`. If it is empty, each node uses its setting `region`. Omit
     /// this field to keep the current value.
     pub region: Option<String>,
+    /// The blocks from which joining devices get their DevAddr, like `48000800/29`. With an empty
+    /// list, each node uses its setting `net_id`. Omit this field to keep the current value.
+    pub dev_addr_prefixes: Option<Vec<String>>,
+    /// From where packet forwarders are heard without being registered: networks like
+    /// `192.0.2.0/24`, UDP ports of the nodes like `:1701`, or `any`. Omit this field to keep the
+    /// current value.
+    pub foreign_gateways: Option<Vec<String>>,
     /// The most bytes of events that the event log keeps, from 64 MiB to 16 GiB. Omit this field to
     /// keep the current value.
     pub max_event_bytes: Option<u64>,

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use lorawan::{DevAddr, DevEui, GatewayEui};
-use mac::RequestId;
-use mac::SessionEpoch;
+use mac::{DevAddrPrefix, RequestId, SessionEpoch};
 use user_text::Natural;
 
 use crate::broker::client_session::ClientSession;
@@ -51,6 +50,7 @@ pub(crate) struct Index {
     pub(crate) gateways_of: OrdSet<(Id, GatewayEui)>,
     pub(crate) multicast_groups_of: OrdSet<(DevEui, Id)>,
     pub(crate) tenant_names: OrdSet<(String, Id)>,
+    pub(crate) tenant_prefixes: OrdSet<(DevAddrPrefix, Id)>,
     pub(crate) application_names: OrdSet<(Id, String, Id)>,
     pub(crate) profile_names: OrdSet<(Option<Id>, String, Id)>,
     pub(crate) user_emails: OrdMap<String, Id>,
@@ -190,6 +190,14 @@ impl Index {
 
     pub(crate) fn tenant_added(&mut self, tenant: &Tenant) {
         self.tenant_names.insert((tenant.name.clone(), tenant.id));
+        self.tenant_prefixes.extend(tenant.prefixes().iter().map(|prefix| (*prefix, tenant.id)));
+    }
+
+    pub(crate) fn tenant_removed(&mut self, tenant: &Tenant) {
+        self.tenant_names.remove(&(tenant.name.clone(), tenant.id));
+        for prefix in tenant.prefixes() {
+            self.tenant_prefixes.remove(&(*prefix, tenant.id));
+        }
     }
 
     pub(crate) fn application_added(&mut self, application: &Application) {
@@ -243,6 +251,7 @@ impl Index {
             gateways_of: OrdSet::new(),
             multicast_groups_of: state.multicast_members.keys().map(|key| (key.1, key.0)).collect(),
             tenant_names: OrdSet::new(),
+            tenant_prefixes: OrdSet::new(),
             application_names: OrdSet::new(),
             profile_names: OrdSet::new(),
             user_emails: OrdMap::new(),

@@ -212,6 +212,10 @@ features! {
         AuditLog: "the audit log",
         /// [`crate::Retention`].
         EventRetention: "setting the size and the age of the event log",
+        /// [`crate::State::dev_addr_prefixes`].
+        DevAddrPrefixes: "DevAddr prefixes of the cluster and of tenants",
+        /// [`crate::ForeignSource`].
+        ForeignGateways: "hearing gateways that are not registered",
     }
 }
 

@@ -61,6 +61,7 @@ pub use broker::retained::{RetainedDiff, RetainedScan, ScanStep};
 pub use broker::shares::{ShareGroup, ShareStrategy};
 pub use clock_step::{ClockStep, Lifetime};
 pub use cluster::backup_schedule::BackupSchedule;
+pub use cluster::foreign_sources::{ForeignSource, ParseSourceError};
 pub use cluster::history_layout::LayoutUpdate;
 pub use cluster::inventory::Inventory;
 pub use cluster::member::{ClusterSettings, Member, MemberStatus, NodeIdentity};

@@ -79,6 +79,7 @@ pub(super) const QUERY: &[(&str, QueryType, &str)] = &[
          409.",
     ),
     ("userId", QueryType::Text, "Only tenants of this user."),
+    ("devAddrPrefix", QueryType::Text, "Like `48000800/29`. Without it, every prefix overlaps."),
     (
         "orderBy",
         QueryType::Text,

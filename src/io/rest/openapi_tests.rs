@@ -172,7 +172,7 @@ fn schemas_say_what_is_sent() {
     let schema = |name: &str| &described.0["components"]["schemas"][name];
     let field = |of: &str, name: &str| schema(of)["properties"][name].clone();
     assert_eq!(schema("TenantInput")["required"], json!(["name"]));
-    assert_eq!(schema("Tenant")["required"].as_array().unwrap().len(), 10, "all that it has");
+    assert_eq!(schema("Tenant")["required"].as_array().unwrap().len(), 11, "all that it has");
     assert_eq!(schema("UserCreated")["required"], json!(["id"]), "a password only if it is new");
     assert_eq!(
         field("GatewayDetails", "state")["allOf"][0]["$ref"],

@@ -65,6 +65,7 @@ pub(crate) fn node_config(
         channels,
         net_id,
         mqtt_port: mqtt.port(),
+        udp_ports: gateways.iter().map(std::net::SocketAddr::port).collect(),
         stations: stations.settings,
     };
     let listen = Listen {

@@ -16,7 +16,7 @@ use crate::connections::Connections;
 use crate::semtech::schedule::JitSchedule;
 use crate::semtech::{self, DatagramStats, SeenGateway, Server, Version};
 use crate::values::{
-    Acknowledging, GatewaySettings, KnownGateway, Output, PATH_AGE_MAX, SendError,
+    Acknowledging, GatewayKind, GatewaySettings, KnownGateway, Output, PATH_AGE_MAX, SendError,
 };
 
 /// One of the listeners on which a node receives gateway traffic. Each gateway protocol has its own
@@ -61,18 +61,17 @@ impl Gateways {
 
     /// Handles a datagram that a listener has received.
     ///
-    /// * `is_registered`: a callback that returns whether a gateway is registered. The callback is
-    ///   invoked at most once.
+    /// * `kind_of`: says how to treat the gateway that the datagram names.
     pub fn handle_datagram(
         &mut self,
         now: Instant,
         listener: u8,
         from: SocketAddr,
         datagram: &[u8],
-        is_registered: impl FnOnce(GatewayEui) -> bool,
+        kind_of: impl FnOnce(GatewayEui) -> GatewayKind,
     ) {
         if let Some(Listener::Semtech(server)) = self.listeners.get_mut(usize::from(listener)) {
-            server.handle_datagram(now, from, datagram, is_registered);
+            server.handle_datagram(now, from, datagram, kind_of);
         }
     }
 
@@ -198,6 +197,13 @@ impl Gateways {
         seen.map(|(gateway, seen)| (gateway, known_of(seen))).chain(connected)
     }
 
+    /// Returns the foreign gateways that have sent a datagram within [`PATH_AGE_MAX`].
+    pub fn foreign(&self, now: Instant) -> impl Iterator<Item = (GatewayEui, KnownGateway)> {
+        let seen = self.listeners.iter().flat_map(|Listener::Semtech(server)| server.foreign());
+        let recent = seen.filter(move |(_, seen)| now.since(seen.last_seen) <= PATH_AGE_MAX);
+        recent.map(|(gateway, seen)| (gateway, known_of(seen)))
+    }
+
     /// The unregistered gateways that have recently sent anything to a listener.
     pub fn unregistered(&self) -> impl Iterator<Item = (GatewayEui, KnownGateway)> {
         let listeners = self.listeners.iter();
@@ -299,7 +305,8 @@ mod tests {
         let datagram =
             encode_pull_data(Header { version: Version::V2, token: 1, gateway: GATEWAY });
         let now = Instant::from_secs(second);
-        gateways.handle_datagram(now, listener, address(port), &datagram, |_| true);
+        gateways
+            .handle_datagram(now, listener, address(port), &datagram, |_| GatewayKind::Registered);
     }
 
     fn send(gateways: &mut Gateways, second: u64) -> Result<(u8, SocketAddr), SendError> {
@@ -345,7 +352,9 @@ mod tests {
         // PUSH_DATA arrives on a different listener.
         let push = semtech::PushData::default();
         let push = push.encode(Header { version: Version::V2, token: 2, gateway: GATEWAY });
-        gateways.handle_datagram(Instant::from_secs(6), 2, address(12), &push, |_| true);
+        gateways.handle_datagram(Instant::from_secs(6), 2, address(12), &push, |_| {
+            GatewayKind::Registered
+        });
         assert_eq!(send(&mut gateways, 7), Ok((1, address(11))));
         let path_age = Some(Duration::from_secs(61));
         assert_eq!(send(&mut gateways, 65), Err(SendError::NoPath { path_age }));

@@ -13,13 +13,24 @@ use crate::{Failure, Link, semtech};
 /// address valid.
 pub const PATH_AGE_MAX: Duration = Duration::from_secs(60);
 
+/// How a listener treats the gateway that a datagram names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GatewayKind {
+    /// Its frames and its status reports are taken.
+    Registered,
+    /// It is not registered, but its frames are taken because of where they come from.
+    Foreign,
+    /// Its frames are refused, and it is listed for the operator.
+    Unregistered,
+}
+
 /// Selects which gateway datagrams the listeners acknowledge.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Acknowledging {
     /// The node acknowledges both PUSH_DATA and PULL_DATA.
     #[default]
     All,
-    /// All but the PUSH_DATA of gateways that are not registered.
+    /// All but the PUSH_DATA of [`GatewayKind::Unregistered`].
     Registered,
     /// The node acknowledges PUSH_DATA, but not PULL_DATA. When PULL_DATA goes unacknowledged, a
     /// packet forwarder or load balancer switches to another node.

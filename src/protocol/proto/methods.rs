@@ -10,7 +10,7 @@ pub const STREAMS: [&str; 3] = [
 ];
 
 /// Parts of the names of methods that are not served, with the reason. The first that fits counts.
-const REASONS: [(&[&str], &str); 9] = [
+const REASONS: [(&[&str], &str); 8] = [
     (&["Relay"], "this server has no relays and no gateway mesh"),
     (&["Certificate"], "this server issues no certificates"),
     (
@@ -18,7 +18,6 @@ const REASONS: [(&[&str], &str); 9] = [
         "this server does not have this kind of integration: see /api/v1/integrations",
     ),
     (&["OpenId", "OAuth2"], "this server has its own single sign-on: see /api/v1/sign-on"),
-    (&["DevAddrPrefix"], "the tenants of this server have no DevAddr prefixes"),
     (&["Region"], "this server has channel plans instead: see /api/v1/channel-plans"),
     (&["DeleteVendor", "DeleteDevice"], "makers and models go with their last device profile"),
     (&["GetByProfileId"], "this server does not keep the profile ids of makers"),

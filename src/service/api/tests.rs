@@ -24,6 +24,7 @@ mod import;
 mod integrations;
 mod lorawan_1_1;
 mod multicast;
+mod network_lists;
 mod quotas;
 mod rights;
 mod roles;

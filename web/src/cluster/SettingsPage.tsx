@@ -21,11 +21,14 @@ import { ClusterTabs } from './ClusterTabs.tsx';
 type Settings = Schema<'ClusterSettings'>;
 type Setting = Exclude<keyof Settings, 'eventLog'>;
 type TextSetting = 'autoclean' | 'lateMax' | 'maxEventAge' | 'region' | 'sharedStrategy';
+type ListSetting = 'devAddrPrefixes' | 'foreignGateways';
 
 const FIELDS: Record<Setting, [label: string, option: keyof CommandOptions<'cluster set'>]> = {
   autoclean: ['Wait for an unreachable node', 'autoclean'],
   minMembers: ['Smallest number of nodes', 'min-members'],
   region: ['Default region', 'region'],
+  devAddrPrefixes: ['DevAddr prefixes', 'dev-addr-prefixes'],
+  foreignGateways: ['Hear unregistered gateways from', 'foreign-gateways'],
   lateMax: ['Accept late uplinks for', 'late-max'],
   maxEventAge: ['Keep events for', 'max-event-age'],
   maxEventBytes: ['Keep at most, in MiB', 'max-event-bytes'],
@@ -58,15 +61,24 @@ const STRATEGIES: Options = [
 function SettingsForm({ stored }: { stored: Settings }) {
   const [draft, setDraft] = useState<Partial<Settings>>({});
   const values = { ...stored, ...draft };
-  const changed = (Object.keys(draft) as Setting[]).filter((name) => draft[name] !== stored[name]);
+  const changed = (Object.keys(draft) as Setting[]).filter(
+    (name) => String(draft[name]) !== String(stored[name]),
+  );
   const field = (name: Setting) => ({
     name,
     label: FIELDS[name][0],
     isRequired: true,
-    onChange: (value: string | number) => setDraft((last) => ({ ...last, [name]: value })),
+    onChange: (value: string | number | string[]) =>
+      setDraft((last) => ({ ...last, [name]: value })),
   });
   const text = (name: TextSetting) => ({ ...field(name), value: values[name] ?? '' });
-  const whole = (name: Exclude<Setting, TextSetting>) => {
+  const list = (name: ListSetting) => ({
+    ...field(name),
+    isRequired: false,
+    value: values[name]?.join(',') ?? '',
+    onChange: (typed: string) => field(name).onChange(typed.split(',')),
+  });
+  const whole = (name: Exclude<Setting, TextSetting | ListSetting>) => {
     const value = values[name] ?? 0;
     return { ...field(name), value, min: 0, hint: name.endsWith('Bytes') && size(value) };
   };
@@ -76,13 +88,13 @@ function SettingsForm({ stored }: { stored: Settings }) {
     setDraft((last) => (last === draft ? {} : last));
     toast('The settings are saved, and apply to all nodes.');
   };
-  const options: CommandOptions<'cluster set'> = Object.fromEntries(
-    changed.map((name) => [FIELDS[name][1], draft[name]]),
-  );
+  const typed = changed.map((name) => [FIELDS[name][1], String(draft[name])]);
+  const options: CommandOptions<'cluster set'> = Object.fromEntries(typed);
+  const emptied = typed.filter(([, value]) => value === '').map(([name]) => ` --${name} ''`);
   return (
     <Form
       submit="Save settings"
-      command={tern('cluster set', [], options) + (options.region === '' ? " --region ''" : '')}
+      command={tern('cluster set', [], options) + emptied.join('')}
       isDisabled={changed.length === 0}
       onSubmit={save}
     >
@@ -104,6 +116,16 @@ function SettingsForm({ stored }: { stored: Settings }) {
             hint="For gateways that were offline. Like 1d, up to 7d."
           />
         </div>
+      </Card>
+      <Card title="Helium and other networks">
+        <TextField
+          {...list('devAddrPrefixes')}
+          hint="Like 48000800/29, with commas between. A device gets such an address at its next join."
+        />
+        <TextField
+          {...list('foreignGateways')}
+          hint="Networks like 192.0.2.0/24, UDP ports of the nodes like :1701, or any."
+        />
       </Card>
       <Card title="Event log">
         {stored.eventLog && (

@@ -30,6 +30,7 @@ const BLANK: Fields = {
   maxDeviceCount: 0,
   maxGatewayCount: 0,
   tags: {},
+  devAddrPrefixes: [],
   quotas: null,
 };
 const NO_QUOTAS = { callsPerMinute: 0, downlinksPerHour: 0, codecMsPerMinute: 0, integrations: 0 };
@@ -39,11 +40,13 @@ const LABELS = {
   privateGatewaysDown: 'Its gateways send only to its own devices',
   maxDeviceCount: 'Most devices',
   maxGatewayCount: 'Most gateways',
+  devAddrPrefixes: 'DevAddr prefixes',
 };
 const SPELLINGS = { description: option('description'), tags: tagOptions };
 
 function TenantFields({ bind }: Pick<ReturnType<typeof useValues<Fields>>, 'bind'>) {
   const limit = { min: 0, hint: '0 is no limit' };
+  const prefixes = bind('devAddrPrefixes');
   const quotas = bind('quotas');
   const quota = (name: keyof typeof NO_QUOTAS) => ({
     label: QUOTA_LABELS[name],
@@ -70,6 +73,13 @@ function TenantFields({ bind }: Pick<ReturnType<typeof useValues<Fields>>, 'bind
         </div>
         <CheckField label={LABELS.privateGatewaysUp} {...bind('privateGatewaysUp')} />
         <CheckField label={LABELS.privateGatewaysDown} {...bind('privateGatewaysDown')} />
+        <TextField
+          {...prefixes}
+          label={LABELS.devAddrPrefixes}
+          value={prefixes.value?.join(',') ?? ''}
+          hint="Like 48000800/29, with commas between. If empty, those of the cluster apply."
+          onChange={(typed) => prefixes.onChange(typed ? typed.split(',') : [])}
+        />
         <TagsField label="Tags" {...bind('tags')} />
       </Fold>
     </>
@@ -125,7 +135,11 @@ export function EditTenant(props: { details: Schema<'TenantDetails'>; onClose: (
     operands: [edit.base.name],
     from: edit.base,
     to: edit.values,
-    spellings: { ...SPELLINGS, name: option('rename') },
+    spellings: {
+      ...SPELLINGS,
+      name: option('rename'),
+      devAddrPrefixes: (list) => option('dev-addr-prefixes')(list?.join(',') ?? ''),
+    },
     fallback: curl(root, 'PUT', '/api/tenants/{id}', { path, body: { tenant: edit.values } }),
   });
   const saved = () => {

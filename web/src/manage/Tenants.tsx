@@ -202,6 +202,7 @@ export function TenantPage({ id }: { id: string }) {
               <Facts
                 facts={[
                   ['ID', <Hex key="id" value={tenant.id} />],
+                  ['DevAddr prefixes', tenant.devAddrPrefixes?.join(', ')],
                   ['Tags', Object.keys(tenant.tags).length > 0 && <Tags tags={tenant.tags} />],
                   ['Added', <Ago key="added" time={createdAt} />],
                   ['Changed', updatedAt !== createdAt && <Ago time={updatedAt} />],

@@ -59,11 +59,14 @@ pub enum UplinkError {
         gateway: GatewayEui,
     },
     /// No session uses the frame's DevAddr.
-    #[error("no device has the address {dev_addr}")]
+    #[error(
+        "no device has the address {dev_addr}{}",
+        if *ours { "" } else { ", which has the prefix of another network" }
+    )]
     UnknownDevAddr {
         /// Device address in the rejected frame.
         dev_addr: DevAddr,
-        /// Whether the device address lies in this network's own range.
+        /// Whether the device address lies in the range of the NetID, or in a prefix that was set.
         ours: bool,
     },
     /// The MIC of the frame is wrong for every session with this device address.
@@ -377,7 +380,9 @@ impl UplinkError {
             Self::JoinBufferFull { .. } => "bring the majority back".into(),
             Self::JoinNonceExhausted { .. } => "give the device a new AppKey".into(),
             Self::JoinOutOfBand { report, .. } => report.remedy(),
-            Self::MicBudget { .. } => "give each ABP device an address of its own".into(),
+            Self::MicBudget { .. } => {
+                "give each ABP device an address of its own, and the others a wider prefix".into()
+            }
             Self::Overloaded { .. } => "this node is too slow for its gateways".into(),
         })
     }

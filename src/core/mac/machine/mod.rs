@@ -21,6 +21,7 @@ mod drain;
 mod effect;
 mod error;
 mod flow;
+mod foreign_gateways;
 mod late;
 mod local;
 mod lookup_table;
@@ -40,7 +41,6 @@ use lorawan::{DevEui, GatewayEui, NetId};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-pub use activation::dev_addr::DevAddrPrefix;
 pub use answer::f_cnt_allocator::PersistedFCnt;
 pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferPosition, BufferStats, FrameId};
 pub use buffer::waiting_uplink::{Awaited, WaitingUplink};
@@ -117,11 +117,9 @@ pub struct MacConfig {
     /// this long before the receive window opens. The lead time covers delays in the network, the
     /// packet forwarder and the radio.
     pub gateway_delay: Duration,
-    /// The NetID that join-accepts contain.
+    /// The NetID that join-accepts contain. Devices get addresses from its range, unless
+    /// [`Devices::dev_addr_prefixes`] names others.
     pub net_id: NetId,
-    /// Address ranges from which the node randomly picks a DevAddr for each joining device. If no
-    /// address ranges are configured, the node uses the range of the NetID.
-    pub dev_addr_prefixes: Vec<DevAddrPrefix>,
     /// Limit on the total size, in bytes, of all uplinks that are buffered until the cluster can
     /// commit them. The limit applies both in memory and on disk.
     pub buffer_bytes: usize,
@@ -142,7 +140,6 @@ impl MacConfig {
             downlink_wait: DOWNLINK_WAIT_DEFAULT,
             gateway_delay: GATEWAY_DELAY_DEFAULT,
             net_id,
-            dev_addr_prefixes: Vec::new(),
             buffer_bytes: BUFFER_BYTES_DEFAULT,
             needs_replica: true,
             duty_cycle: true,
@@ -184,6 +181,8 @@ pub struct Mac {
     class_b_c: ClassBCScheduler,
     gps: GpsReferences,
     round_trips: RoundTrips,
+    /// How many gateways were left when the silent foreign ones were last forgotten.
+    gateways_kept: usize,
     unbooked: UnbookedRequests,
     multicast_acks: MulticastAcks,
     log_time: LogTime,
@@ -197,10 +196,7 @@ impl Mac {
     /// * `seed`: random bytes, which must be different every time the node boots. The state machine
     ///   uses the seed to generate request IDs, device addresses and encryption nonces.
     #[must_use]
-    pub fn new(mut config: MacConfig, seed: [u8; 32]) -> Self {
-        if config.dev_addr_prefixes.is_empty() {
-            config.dev_addr_prefixes = vec![DevAddrPrefix::of(config.net_id)];
-        }
+    pub fn new(config: MacConfig, seed: [u8; 32]) -> Self {
         let (mut rng, salt) = (ChaCha12Rng::from_seed(seed), Salt::of(&seed));
         let next_downlink_id = rng.next_u32();
         Self {
@@ -229,6 +225,7 @@ impl Mac {
             class_b_c: ClassBCScheduler::default(),
             gps: GpsReferences::default(),
             round_trips: RoundTrips::default(),
+            gateways_kept: 0,
             unbooked: UnbookedRequests::default(),
             multicast_acks: MulticastAcks::default(),
             log_time: LogTime::default(),

@@ -7,7 +7,9 @@ use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Key};
 
 use super::receive::forward::Owner;
 use crate::transition::{GapHorizon, QueueItem};
-use crate::{DeviceSession, JoinLane, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
+use crate::{
+    DevAddrPrefix, DeviceSession, JoinLane, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys,
+};
 
 /// A device session, together with the device settings that affect how frames are handled.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +62,7 @@ pub struct LocalJoinView {
     pub is_full: bool,
 }
 
-/// A registered gateway.
+/// A gateway whose frames are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GatewayView {
     /// True if the gateway is reachable for downlinks. A gateway is reachable if some node has
@@ -224,11 +226,30 @@ pub trait Devices {
     /// Returns whether any session has this device address.
     fn is_dev_addr_taken(&self, dev_addr: DevAddr) -> bool;
 
+    /// Returns the prefixes that were set for a device's tenant, or else for the cluster.
+    fn dev_addr_prefixes(&self, dev_eui: DevEui) -> &[DevAddrPrefix] {
+        let _ = dev_eui;
+        &[]
+    }
+
+    /// Returns the longest prefix of the cluster or of a tenant that contains this address.
+    fn prefix_of(&self, dev_addr: DevAddr) -> Option<DevAddrPrefix> {
+        let _ = dev_addr;
+        None
+    }
+
     /// The items in a device's downlink queue, oldest first.
     fn queue(&self, dev_eui: DevEui) -> Vec<QueueItem<'_>>;
 
-    /// Finds the registered gateway with this EUI.
+    /// Finds the gateway with this EUI, if it is registered or foreign.
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView>;
+
+    /// Returns whether a gateway is not registered, in a cluster that hears such gateways. The node
+    /// that receives its frames has checked their source.
+    fn is_foreign(&self, gateway: GatewayEui) -> bool {
+        let _ = gateway;
+        false
+    }
 
     /// Returns until when a gateway refuses to send on a frequency.
     fn blocked_until(&self, gateway: GatewayEui, frequency_hz: u32) -> Option<Instant> {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant, Now};
-use mac::{AcceptJoin, NodeId, RequestId};
+use mac::{AcceptJoin, JoinReply, NodeId, RequestId};
 use secrets::aad_root;
 use store::model::LocalJoin;
 use store::{Change, Command, Reply};
@@ -145,7 +145,11 @@ impl LocalJoins {
                     self.proposed.remove(request);
                     forget(cx, records, id_of(local));
                     let (mac, devices) = cx.mac_with_view(now);
-                    mac.handle_local_session(now, &devices, local.join.dev_addr);
+                    mac.handle_joined(now, &devices, id_of(local));
+                }
+                (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { session_epoch })) => {
+                    let (mac, devices) = cx.mac_with_view(now);
+                    mac.handle_joined(now, &devices, (join.dev_eui, *session_epoch));
                 }
                 (Command::AcceptLocalJoin(_), _) => self.handle_failure(now.instant, *request),
                 _ => {}
@@ -163,7 +167,7 @@ pub(crate) fn share(cx: &mut Context, to: NodeId, id: JoinId) {
 
 /// Keeps a join that another member has sent.
 pub(crate) fn handle_shared(cx: &mut Context, records: &LocalRecords, now: Now, local: LocalJoin) {
-    let ((dev_eui, epoch), dev_addr) = (id_of(&local), local.join.dev_addr);
+    let (dev_eui, epoch) = id_of(&local);
     let is_committed = cx.state.device(dev_eui).is_some_and(|one| one.has_local_join(epoch));
     if is_committed || cx.local_sessions.get((dev_eui, epoch)).is_some() {
         return;
@@ -171,7 +175,7 @@ pub(crate) fn handle_shared(cx: &mut Context, records: &LocalRecords, now: Now, 
     records.buffer_join(cx, &local);
     cx.local_sessions.insert(&cx.state, local);
     let (mac, devices) = cx.mac_with_view(now);
-    mac.handle_local_session(now, &devices, dev_addr);
+    mac.handle_joined(now, &devices, (dev_eui, epoch));
 }
 
 fn forget(cx: &mut Context, records: &LocalRecords, id: JoinId) {

@@ -15,10 +15,11 @@ pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
         let Change::Device(dev_eui) = change else { return None };
         cx.state.device(*dev_eui)
     });
-    let sessions = changed.flat_map(store::model::Device::current_and_pending);
+    let sessions = changed
+        .flat_map(|device| device.current_and_pending().map(|one| (device.dev_eui, one.epoch)));
     let error_us = if cx.is_leader() { 0 } else { CLOCK_ERROR_US };
     let devices =
         state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
     let since = WallTime::from_unix_micros(entry.wall.unix_micros().saturating_sub(error_us));
-    cx.mac.handle_new_sessions(now, &devices, sessions.map(|session| session.dev_addr), since);
+    cx.mac.handle_new_sessions(now, &devices, sessions, since);
 }

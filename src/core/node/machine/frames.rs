@@ -179,7 +179,8 @@ impl Node {
             }
             Output::PathConfirmed { gateway, before } => self.note_path(now, gateway, before),
             Output::StrayTxAck { gateway, datagram } => {
-                if self.cx.state.gateway(gateway).is_some() {
+                let state = &self.cx.state;
+                if state.gateway(gateway).is_some() || !state.foreign_sources().is_empty() {
                     self.cx.peers.broadcast(&PeerMessage::StrayTxAck { gateway, datagram });
                 }
             }

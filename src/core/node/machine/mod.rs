@@ -341,9 +341,9 @@ impl Node {
         {
             return;
         }
-        let state = &self.cx.state;
-        let registered = |gateway| state.gateway(gateway).is_some();
-        self.cx.gateways.handle_datagram(now.instant, listener, from, bytes, registered);
+        let (state, network) = (&self.cx.state, &self.settings);
+        let kind_of = |gateway| network.gateway_kind(state, (listener, from), gateway);
+        self.cx.gateways.handle_datagram(now.instant, listener, from, bytes, kind_of);
     }
 
     fn record_persisted(&mut self, now: Now, token: Token) {

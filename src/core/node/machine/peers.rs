@@ -81,7 +81,8 @@ impl Node {
                         );
                     }
                 }
-                if self.cx.peers.paths.handle_update(now.instant, from, &update) {
+                let is_registered = |gateway| self.cx.state.gateway(gateway).is_some();
+                if self.cx.peers.paths.handle_update(now.instant, from, &update, is_registered) {
                     self.cx.peers.send(from, PeerMessage::PathsWanted);
                 }
             }
@@ -285,6 +286,7 @@ impl Node {
                 .gateways
                 .unregistered()
                 .chain(self.cx.gateways.registered())
+                .chain(self.cx.gateways.foreign(now))
                 .map(entry)
                 .collect(),
         };

@@ -1,9 +1,11 @@
 //! What a node can tell about itself and its gateways at any moment.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use clock::{Duration, Now};
 use cluster::autoclean;
+use gateway::GatewayKind;
 use lorawan::GatewayEui;
 use reports::metrics::{catalog, number};
 use reports::{
@@ -44,6 +46,12 @@ impl Node {
     /// Returns the limited sub-bands that a gateway has used within the last hour.
     pub fn airtime_used(&self, now: Now, id: GatewayEui) -> Vec<mac::AirtimeUse> {
         self.cx.mac.airtime_used(now.instant, id)
+    }
+
+    /// Returns how the node treats a gateway whose datagram has come from `source`: a listener and
+    /// the sender's address.
+    pub fn gateway_kind(&self, source: (u8, SocketAddr), gateway: GatewayEui) -> GatewayKind {
+        self.settings.gateway_kind(&self.cx.state, source, gateway)
     }
 
     /// Returns the unregistered gateways that send to this node. Their number is bounded.

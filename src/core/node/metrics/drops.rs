@@ -29,7 +29,7 @@ const LOSS_REPORTED_FOR: Duration = Duration::from_secs(600);
 const LIVE_WITHIN: Duration = Duration::from_secs(20);
 
 /// The reasons that raise the alert `frames_dropped`, the worst first.
-const LOST_FRAMES: [DropReason; 9] = [
+const LOST_FRAMES: [DropReason; 10] = [
     DropReason::UplinkBufferFull,
     DropReason::JoinBufferFull,
     DropReason::UplinkOverload,
@@ -38,6 +38,7 @@ const LOST_FRAMES: [DropReason; 9] = [
     DropReason::UplinkFCnt,
     DropReason::UplinkNotServing,
     DropReason::UplinkStartupFull,
+    DropReason::UplinkUnchecked,
     DropReason::UplinkUnverifiedFull,
 ];
 
@@ -64,6 +65,7 @@ pub(crate) enum DropReason {
     UplinkFCnt,
     UplinkNotServing,
     UplinkStartupFull,
+    UplinkUnchecked,
     UplinkUnverifiedFull,
     JoinBufferFull,
     DownlinkDiscarded,
@@ -124,6 +126,11 @@ impl DropReason {
                 "uplink_startup_full",
                 "frames for which the node had no room while it started",
                 "let a balancer with health checks send the gateways to nodes that serve",
+            ),
+            Self::UplinkUnchecked => (
+                "uplink_unchecked",
+                "uplinks of a shared DevAddr that were not checked after too many with a wrong MIC",
+                "`tern watch` names the gateway; give the devices more addresses",
             ),
             Self::UplinkUnverifiedFull => (
                 "uplink_unverified_full",
@@ -371,6 +378,9 @@ pub(crate) fn count_unverified_uplinks(cx: &mut Context, now: Now) {
 pub(crate) fn count_refused_uplink(cx: &mut Context, now: Now, rx: &Uplink, error: &UplinkError) {
     if matches!(error, UplinkError::Overloaded { .. }) {
         cx.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
+    }
+    if matches!(error, UplinkError::MicBudget { .. }) {
+        cx.metrics.drops.add(now, DropReason::UplinkUnchecked, 1, &rx.gateway.to_string());
     }
     if let UplinkError::FCntGap { dev_eui, .. } = error {
         cx.metrics.drops.add(now, DropReason::UplinkFCnt, 1, &dev_eui.to_string());

@@ -44,6 +44,7 @@ pub(crate) fn export(cx: &Context, now: Now) -> Vec<Metric> {
                 ([name.to_owned()], number(cx.gateways.connections.count(protocol)))
             }),
         ),
+        catalog::FOREIGN_GATEWAYS.single(number(cx.gateways.foreign(now.instant).count())),
         catalog::DUTY_CYCLE_USED.single(cx.mac.highest_airtime_share(now.instant)),
         catalog::MQTT_CLIENTS.single(number(cx.broker.client_count())),
         catalog::MQTT_SESSIONS.single(number(state.client_session_count())),

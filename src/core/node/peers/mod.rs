@@ -375,7 +375,7 @@ mod tests {
             let pull_ms = Some(age * 1_000);
             let entries = vec![PathEntry { gateway, seen_ms: age * 1_000, pull_ms, link: None }];
             let update = message::PathUpdate { sequence: 1, is_complete: true, entries };
-            peers.paths.handle_update(Instant::from_secs(second), other, &update);
+            peers.paths.handle_update(Instant::from_secs(second), other, &update, |_| true);
             awaited(&peers)
         };
         assert!(pulled(990, 0), "its last PULL_DATA to the other node is older");

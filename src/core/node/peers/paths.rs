@@ -13,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant};
+use gateway::semtech::{FOREIGN_MAX, REGISTERED_MAX};
 use lorawan::GatewayEui;
 use mac::NodeId;
 use planted_bugs::Bug;
@@ -27,7 +28,10 @@ const REFRESH_EVERY: Duration = Duration::from_secs(2);
 /// Maximum number of gateways in one message to another node.
 const ENTRIES_MAX: usize = 1_000;
 /// Maximum number of gateways stored per peer.
-const GATEWAYS_MAX: usize = 65_536;
+const GATEWAYS_MAX: usize = REGISTERED_MAX + FOREIGN_MAX;
+/// In a list of more gateways than this, the silent ones that are not registered are forgotten.
+const PRUNED_ABOVE: usize = 1_024;
+const PRUNE_EVERY: Duration = Duration::from_secs(30);
 
 /// Another node's latest report about one gateway. `received_at` is the time when the peer's
 /// message arrived. `seen_age` is the age of the gateway's last message, and `pull_age` is the age
@@ -86,6 +90,34 @@ struct PeerPaths {
     /// its complete gateway list.
     behind: bool,
     gateways: BTreeMap<GatewayEui, RemotePath>,
+    /// How many of them are not registered. It is counted anew when the list is pruned.
+    unregistered: usize,
+    pruned_at: Instant,
+}
+
+impl PeerPaths {
+    fn prune(&mut self, now: Instant, is_registered: impl Fn(GatewayEui) -> bool) {
+        if self.gateways.len() <= PRUNED_ABOVE || now.since(self.pruned_at) < PRUNE_EVERY {
+            return;
+        }
+        (self.pruned_at, self.unregistered) = (now, 0);
+        self.gateways.retain(|gateway, path| {
+            if is_registered(*gateway) {
+                return true;
+            }
+            let is_recent = path.ages(now).seen <= gateway::PATH_AGE_MAX;
+            self.unregistered += usize::from(is_recent);
+            is_recent
+        });
+    }
+
+    /// Returns whether there is room for a new gateway. Others never take that of registered ones.
+    fn admit(&mut self, is_registered: bool) -> bool {
+        let has_room = self.gateways.len() < GATEWAYS_MAX
+            && (is_registered || self.unregistered < FOREIGN_MAX);
+        self.unregistered += usize::from(has_room && !is_registered);
+        has_room
+    }
 }
 
 /// Tracks which gateways each peer can reach. Also collects changes to this node's own gateway
@@ -149,11 +181,11 @@ impl Paths {
         now: Instant,
         from: NodeId,
         update: &PathUpdate,
+        is_registered: impl Fn(GatewayEui) -> bool,
     ) -> bool {
         let peer = self.by_peer.entry(from).or_default();
         if update.is_complete {
-            peer.gateways.clear();
-            peer.behind = false;
+            *peer = PeerPaths::default();
         } else if update.sequence != peer.sequence + 1 {
             let first = !peer.behind;
             peer.behind = true;
@@ -162,8 +194,10 @@ impl Paths {
             return false;
         }
         peer.sequence = update.sequence;
+        peer.prune(now, &is_registered);
         for entry in &update.entries {
-            if peer.gateways.len() >= GATEWAYS_MAX && !peer.gateways.contains_key(&entry.gateway) {
+            let is_known = peer.gateways.contains_key(&entry.gateway);
+            if !is_known && !peer.admit(is_registered(entry.gateway)) {
                 continue;
             }
             let path = RemotePath {
@@ -266,8 +300,8 @@ mod tests {
     fn the_freshest_path_counts_whatever_order_it_was_reported_in() {
         let mut paths = Paths::default();
         let at = Instant::from_secs(100);
-        assert!(!paths.handle_update(at, N2, &update(1, true, &[entry(1, 4_000)])));
-        assert!(!paths.handle_update(at, N3, &update(1, true, &[entry(1, 9_000)])));
+        assert!(!paths.handle_update(at, N2, &update(1, true, &[entry(1, 4_000)]), |_| true));
+        assert!(!paths.handle_update(at, N3, &update(1, true, &[entry(1, 9_000)]), |_| true));
         let later = Instant::from_secs(101);
         let found = paths.freshest(later, gateway(1), |_| true);
         assert_eq!(found, Some((N2, Duration::from_secs(5))));
@@ -279,14 +313,30 @@ mod tests {
     fn a_gap_is_noticed_once_and_mended_by_the_whole() {
         let mut paths = Paths::default();
         let at = Instant::from_secs(100);
-        assert!(!paths.handle_update(at, N2, &update(1, true, &[entry(1, 0)])));
-        assert!(paths.handle_update(at, N2, &update(3, false, &[entry(2, 0)])));
-        assert!(!paths.handle_update(at, N2, &update(4, false, &[entry(2, 0)])), "asked already");
+        assert!(!paths.handle_update(at, N2, &update(1, true, &[entry(1, 0)]), |_| true));
+        assert!(paths.handle_update(at, N2, &update(3, false, &[entry(2, 0)]), |_| true));
+        assert!(
+            !paths.handle_update(at, N2, &update(4, false, &[entry(2, 0)]), |_| true),
+            "asked already"
+        );
         assert!(paths.freshest(at, gateway(2), |_| true).is_none());
-        assert!(!paths.handle_update(at, N2, &update(5, true, &[entry(2, 0)])));
-        assert!(!paths.handle_update(at, N2, &update(6, false, &[entry(3, 0)])));
+        assert!(!paths.handle_update(at, N2, &update(5, true, &[entry(2, 0)]), |_| true));
+        assert!(!paths.handle_update(at, N2, &update(6, false, &[entry(3, 0)]), |_| true));
         assert!(paths.freshest(at, gateway(1), |_| true).is_none(), "not in the whole");
         assert!(paths.freshest(at, gateway(3), |_| true).is_some());
+    }
+
+    #[test]
+    fn unregistered_gateways_leave_room_for_registered_ones_and_go_when_silent() {
+        let (mut paths, at) = (Paths::default(), Instant::from_secs);
+        let is_registered = |one| one == gateway(0);
+        let many: Vec<_> = (1..=GATEWAYS_MAX as u64).map(|number| entry(number, 0)).collect();
+        paths.handle_update(at(100), N2, &update(1, true, &many), is_registered);
+        paths.handle_update(at(100), N2, &update(2, false, &[entry(0, 0)]), is_registered);
+        assert_eq!(paths.by_peer[&N2].gateways.len(), FOREIGN_MAX + 1);
+        paths.handle_update(at(200), N2, &update(3, false, &[entry(u64::MAX, 0)]), is_registered);
+        let left: Vec<_> = paths.by_peer[&N2].gateways.keys().copied().collect();
+        assert_eq!(left, [gateway(0), gateway(u64::MAX)]);
     }
 
     #[test]

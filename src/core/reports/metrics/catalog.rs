@@ -98,6 +98,8 @@ metrics! {
         "Members of the cluster, by status.";
     GATEWAY_CONNECTIONS: Gauge<1> = "tern_gateway_connections" ["protocol"]
         "Gateways that are connected to this node: station or mqtt.";
+    FOREIGN_GATEWAYS: Gauge<0> = "tern_foreign_gateways" []
+        "Gateways that this node has heard in the last minute without their being registered.";
     GATEWAYS: Gauge<1> = "tern_gateways" ["state"]
         "Registered gateways: online, offline, or never seen.";
     DUTY_CYCLE_USED: Gauge<0> = "tern_duty_cycle_used_ratio" []

@@ -37,7 +37,7 @@ fields! {
         name: "name", description: "description", can_have_gateways: "canHaveGateways",
         max_gateway_count: "maxGatewayCount", max_device_count: "maxDeviceCount",
         private_gateways_up: "privateGatewaysUp", private_gateways_down: "privateGatewaysDown",
-        tags: "tags", quotas: "quotas";
+        tags: "tags", quotas: "quotas", dev_addr_prefixes: "devAddrPrefixes";
         id, created_at, updated_at
     }
     TenantUser {
@@ -123,7 +123,8 @@ fields! {
     ClusterSettings {
         autoclean_ms: "autoclean", min_members: "minMembers", share_strategy: "shareStrategy",
         mqtt_limits: "mqttLimits", late_max_s: "lateMax", region: "region",
-        retention: "eventLog";
+        retention: "eventLog", dev_addr_prefixes: "devAddrPrefixes",
+        foreign_sources: "foreignGateways";
     }
     LoginSettings { public_url: "publicUrl", second_factor: "secondFactor", provider: "provider"; }
     Provider {

@@ -149,4 +149,10 @@ pub struct ClusterSettings {
     /// See [`crate::State::retention`]. Needs [`crate::Feature::EventRetention`].
     #[n(6)]
     pub retention: Option<crate::Retention>,
+    /// See [`crate::State::cluster_prefixes`]. Needs [`crate::Feature::DevAddrPrefixes`].
+    #[n(7)]
+    pub dev_addr_prefixes: Option<Vec<mac::DevAddrPrefix>>,
+    /// See [`crate::State::foreign_sources`]. Needs [`crate::Feature::ForeignGateways`].
+    #[n(8)]
+    pub foreign_sources: Option<Vec<crate::ForeignSource>>,
 }

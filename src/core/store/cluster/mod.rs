@@ -3,6 +3,8 @@
 pub mod alert_recipients;
 pub mod alerts;
 pub(super) mod backup_schedule;
+mod dev_addr_prefixes;
+pub(super) mod foreign_sources;
 pub(super) mod history_layout;
 pub(super) mod inventory;
 mod join_lanes;

@@ -46,6 +46,10 @@ pub struct Tenant {
     /// What it may use. Needs [`crate::Feature::AccessControl`].
     #[n(11)]
     pub quotas: Option<crate::access::Quotas>,
+    /// The addresses of its devices, in place of the cluster's. Needs
+    /// [`crate::Feature::DevAddrPrefixes`].
+    #[n(12)]
+    pub dev_addr_prefixes: Option<Vec<mac::DevAddrPrefix>>,
 }
 
 /// The rights that a user has in one tenant. A user who has none of the admin flags has read-only

@@ -49,7 +49,7 @@ pub use refusal::Refusal;
 pub use rxpk::{Rxpk, RxpkError};
 pub use seen::{Path, SeenGateway};
 pub(crate) use server::RETRY_LEAD_MIN;
-pub use server::{DatagramStats, Output, REGISTERED_MAX, Server, UNREGISTERED_MAX};
+pub use server::{DatagramStats, FOREIGN_MAX, Output, REGISTERED_MAX, Server, UNREGISTERED_MAX};
 pub use stat::Stat;
 pub use tx_ack::TxReply;
 pub use txpk::{TxTiming, Txpk, TxpkError};

@@ -5,7 +5,8 @@
 //! [`Server::handle_timeout`] when [`Server::poll_timeout`] is due. After each of these calls,
 //! drain [`Server::poll_output`]. The listener acknowledges datagrams even from unregistered
 //! gateways, because an acknowledgement only confirms that the datagram arrived. The listener
-//! discards the uplink frames of unregistered gateways. Source: PROTOCOL.TXT §3-§6.
+//! discards the uplink frames of unregistered gateways, unless they are foreign ones.
+//! Source: PROTOCOL.TXT §3-§6.
 //!
 //! Every downlink that [`Server::send`] accepted has exactly one outcome: [`Output::TxAck`], or
 //! [`Output::TxAckTimeout`] after [`ACK_TIMEOUT`](crate::semtech::ACK_TIMEOUT). A TX_ACK that
@@ -30,10 +31,13 @@ use super::seen::{Path, SeenGateway, SeenList};
 use super::stat::Stat;
 use super::tx_ack::TxReply;
 use super::txpk::{TxTiming, Txpk};
-use crate::values::{Acknowledging, GatewaySettings, PATH_AGE_MAX, SendError};
+use crate::values::{Acknowledging, GatewayKind, GatewaySettings, PATH_AGE_MAX, SendError};
 
 /// Maximum number of registered gateways that one listener remembers.
 pub const REGISTERED_MAX: usize = 65_536;
+/// Maximum number of foreign gateways that one listener remembers. One that is forgotten is still
+/// heard, but gets no downlink until its next PULL_DATA.
+pub const FOREIGN_MAX: usize = 65_536;
 /// Maximum number of unregistered gateways that one listener remembers, so that an operator can see
 /// them.
 pub const UNREGISTERED_MAX: usize = 256;
@@ -55,7 +59,7 @@ pub enum Output {
         /// The datagram to send.
         bytes: Vec<u8>,
     },
-    /// A registered gateway has received a frame.
+    /// A registered or foreign gateway has received a frame.
     Uplink(Uplink),
     /// A registered gateway has sent statistics.
     Stat {
@@ -151,6 +155,7 @@ pub struct DatagramStats {
 pub struct Server {
     acknowledging: Acknowledging,
     registered: SeenList,
+    foreign: SeenList,
     unregistered: SeenList,
     flights: InFlightTable,
     stats: DatagramStats,
@@ -167,6 +172,7 @@ impl Server {
         Self {
             acknowledging: Acknowledging::All,
             registered: SeenList::new(REGISTERED_MAX),
+            foreign: SeenList::new(FOREIGN_MAX),
             unregistered: SeenList::new(UNREGISTERED_MAX),
             flights: InFlightTable::new(seed),
             stats: DatagramStats::default(),
@@ -185,14 +191,13 @@ impl Server {
     /// Handles one received datagram.
     ///
     /// * `from`: the source address of the datagram, to which the acknowledgement is sent.
-    /// * `is_registered`: a callback that returns whether a gateway is registered. The callback is
-    ///   invoked at most once.
+    /// * `kind_of`: says how to treat the gateway that the datagram names.
     pub fn handle_datagram(
         &mut self,
         now: Instant,
         from: SocketAddr,
         datagram: &[u8],
-        is_registered: impl FnOnce(GatewayEui) -> bool,
+        kind_of: impl FnOnce(GatewayEui) -> GatewayKind,
     ) {
         let (header, kind, body) = match split_upstream(datagram) {
             Ok(parts) => parts,
@@ -202,11 +207,11 @@ impl Server {
                 return self.refuse(from, None, error.into());
             }
         };
-        let registered = is_registered(header.gateway);
-        self.note(now, from, header.gateway, registered);
+        let sender = kind_of(header.gateway);
+        self.note(now, from, header.gateway, sender);
         match kind {
-            UpstreamKind::PushData => self.handle_push(now, from, header, body, registered),
-            UpstreamKind::PullData => self.handle_pull(now, from, header),
+            UpstreamKind::PushData => self.handle_push(now, from, header, body, sender),
+            UpstreamKind::PullData => self.handle_pull(now, from, header, sender),
             UpstreamKind::TxAck => self.handle_tx_ack(now, from, header, (body, datagram)),
         }
     }
@@ -292,13 +297,19 @@ impl Server {
     /// Returns the information that this listener keeps about a gateway, whether or not the gateway
     /// is registered.
     pub fn seen(&self, gateway: GatewayEui) -> Option<&SeenGateway> {
-        self.registered.entry(gateway).or_else(|| self.unregistered.entry(gateway))
+        let lists = [&self.registered, &self.foreign, &self.unregistered];
+        lists.into_iter().find_map(|list| list.entry(gateway))
     }
 
     /// Returns the registered gateways that have sent a datagram since this node booted, sorted by
     /// EUI. At most [`REGISTERED_MAX`] gateways are remembered.
     pub fn registered(&self) -> impl Iterator<Item = (GatewayEui, &SeenGateway)> {
         self.registered.iter()
+    }
+
+    /// Returns the foreign gateways that have sent a datagram most recently, sorted by EUI.
+    pub fn foreign(&self) -> impl Iterator<Item = (GatewayEui, &SeenGateway)> {
+        self.foreign.iter()
     }
 
     /// Returns the unregistered gateways that have recently sent a datagram, sorted by EUI. At most
@@ -324,26 +335,25 @@ impl Server {
     }
 
     /// Updates the entry of a gateway that has sent a datagram.
-    fn note(&mut self, now: Instant, from: SocketAddr, gateway: GatewayEui, registered: bool) {
-        let (list, other) = if registered {
-            (&mut self.registered, &mut self.unregistered)
-        } else {
-            (&mut self.unregistered, &mut self.registered)
+    fn note(&mut self, now: Instant, from: SocketAddr, gateway: GatewayEui, kind: GatewayKind) {
+        let Self { registered, foreign, unregistered, .. } = self;
+        let (list, others) = match kind {
+            GatewayKind::Registered => (registered, [foreign, unregistered]),
+            GatewayKind::Foreign => (foreign, [registered, unregistered]),
+            GatewayKind::Unregistered => (unregistered, [registered, foreign]),
         };
-        // The gateway might have been registered or deleted since its last datagram. Make sure that
-        // the gateway is in the correct list: `registered` or `unregistered`.
-        let moved = other.remove(gateway).map(|entry| list.insert(gateway, entry)).is_some();
+        // The gateway might have been registered or deleted since its last datagram.
+        let earlier = others.into_iter().find_map(|other| other.remove(gateway));
+        let moved = earlier.map(|entry| list.insert(gateway, entry)).is_some();
         let is_new = list.touch(now, gateway, from);
-        if (is_new || moved) && !registered {
+        if (is_new || moved) && kind == GatewayKind::Unregistered {
             self.outputs.push_back(Output::UnregisteredGateway { gateway, from });
         }
     }
 
     fn seen_mut(&mut self, gateway: GatewayEui) -> Option<&mut SeenGateway> {
-        match self.registered.entry_mut(gateway) {
-            Some(entry) => Some(entry),
-            None => self.unregistered.entry_mut(gateway),
-        }
+        let lists = [&mut self.registered, &mut self.foreign, &mut self.unregistered];
+        lists.into_iter().find_map(|list| list.entry_mut(gateway))
     }
 
     fn acknowledge(&mut self, to: SocketAddr, kind: AckKind, header: Header) {
@@ -364,12 +374,12 @@ impl Server {
         from: SocketAddr,
         header: Header,
         body: &[u8],
-        registered: bool,
+        sender: GatewayKind,
     ) {
-        let gateway = header.gateway;
+        let (gateway, is_heard) = (header.gateway, sender != GatewayKind::Unregistered);
         // The listener acknowledges a datagram before it decodes the body. An acknowledgement means
         // that a datagram has arrived, not that it is valid.
-        if registered || self.acknowledging != Acknowledging::Registered {
+        if is_heard || self.acknowledging != Acknowledging::Registered {
             self.acknowledge(from, AckKind::Push, header);
         }
         let push = PushData::parse(body);
@@ -396,14 +406,14 @@ impl Server {
         if let Some(error) = push.stat_refused {
             self.refuse(from, Some(gateway), Refusal::Stat(error));
         }
-        if !registered {
+        if !is_heard {
             if !push.rxpks.is_empty() {
                 let frames = push.rxpks.len();
                 self.refuse(from, Some(gateway), Refusal::Unregistered { frames });
             }
             return;
         }
-        if let Some(stat) = push.stat {
+        if let Some(stat) = push.stat.filter(|_| sender == GatewayKind::Registered) {
             self.outputs.push_back(Output::Stat { gateway, stat });
         }
         let context =
@@ -412,7 +422,7 @@ impl Server {
         self.outputs.extend(push.rxpks.into_iter().map(uplink).map(Output::Uplink));
     }
 
-    fn handle_pull(&mut self, now: Instant, from: SocketAddr, header: Header) {
+    fn handle_pull(&mut self, now: Instant, from: SocketAddr, header: Header, sender: GatewayKind) {
         let gateway = header.gateway;
         self.stats.pull_data += 1;
         self.acknowledge(from, AckKind::Pull, header);
@@ -432,6 +442,8 @@ impl Server {
         self.outputs.push_back(Output::Pulled { gateway, before: last_pull });
         match moved {
             AddressChange::New => self.outputs.push_back(Output::PathChanged { gateway, path }),
+            // A hotspot of Helium that moves to another router is polled by both for a while.
+            AddressChange::DuplicateEui { .. } if sender == GatewayKind::Foreign => {}
             AddressChange::DuplicateEui { other } => {
                 self.outputs.push_back(Output::DuplicateEui { gateway, addresses: [from, other] });
             }

@@ -37,7 +37,8 @@ fn boxed<E: Endpoint>(cx: RequestContext, operation: E) -> BoxFuture<'static, Ca
 
 // The manual shows the routes in this order.
 operations! {
-    accounts::tenants: CreateTenant, ListTenants, GetTenant, UpdateTenant, DeleteTenant;
+    accounts::tenants: CreateTenant, ListTenants, GetTenant, UpdateTenant, DeleteTenant,
+        ListTenantsByPrefix;
     accounts::tenant_users: AddTenantUser, ListTenantUsers, GetTenantUser, UpdateTenantUser,
         DeleteTenantUser;
     accounts::quotas: GetUsage;

@@ -30,6 +30,9 @@ pub struct Tenant {
     pub private_gateways_down: bool,
     /// User-defined key-value tags for the tenant.
     pub tags: Tags,
+    /// The blocks from which its devices get their DevAddr, like `48000800/29`. With an empty list,
+    /// those of the cluster apply. If a request omits this field, the blocks stay as they are.
+    pub dev_addr_prefixes: Option<Vec<String>>,
     /// What it may use. If a request omits this field, the quotas stay as they are. ChirpStack's
     /// API does not have it.
     pub quotas: Option<super::Quotas>,

@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
+use gateway::GatewayKind;
 use gateway::semtech::Preview;
 use lorawan::GatewayEui;
 
@@ -52,6 +53,15 @@ impl Datagram {
     }
 }
 
+/// Whose turn a datagram waits for. Anybody can make up EUIs, so the gateways that are not
+/// registered have no turn of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Sender {
+    Registered(GatewayEui),
+    Foreign,
+    Unregistered,
+}
+
 #[derive(Debug, Default)]
 struct GatewayQueue {
     /// The urgent datagrams and the others, each with its number of frames.
@@ -64,15 +74,15 @@ struct GatewayQueue {
 #[derive(Debug, Default)]
 pub(crate) struct DatagramQueue {
     arrived: VecDeque<Datagram>,
-    /// The backlog. All gateways that are not registered share the queue `None`.
-    gateways: BTreeMap<Option<GatewayEui>, GatewayQueue>,
-    round: VecDeque<Option<GatewayEui>>,
+    /// The backlog.
+    gateways: BTreeMap<Sender, GatewayQueue>,
+    round: VecDeque<Sender>,
     bytes: usize,
     /// When the present period began, and the size of the queue then.
     period: (Instant, usize),
     is_growing: bool,
     /// The gateways that are in overload, with the time at which a datagram was last deferred.
-    overloaded_at: BTreeMap<Option<GatewayEui>, Instant>,
+    overloaded_at: BTreeMap<Sender, Instant>,
     deferred: Deferred,
     /// Whether a datagram was deferred since [`Self::take_has_deferred`].
     has_deferred: bool,
@@ -111,7 +121,11 @@ impl DatagramQueue {
     }
 
     /// Sorts what has arrived into the backlog, if there is one. Call it after each run of pushes.
-    pub(crate) fn sort(&mut self, now: Instant, is_registered: impl Fn(GatewayEui) -> bool) {
+    pub(crate) fn sort(
+        &mut self,
+        now: Instant,
+        kind_of: impl Fn(&Datagram, GatewayEui) -> GatewayKind,
+    ) {
         if now.since(self.period.0) >= PERIOD {
             let is_recent = now.since(self.period.0) < 2 * PERIOD;
             self.is_growing = is_recent && self.bytes > self.period.1;
@@ -125,7 +139,12 @@ impl DatagramQueue {
         }
         while let Some(datagram) = self.arrived.pop_front() {
             let Preview { gateway, frames, is_urgent } = Preview::of(&datagram.bytes);
-            let key = gateway.filter(|gateway| is_registered(*gateway));
+            let key =
+                gateway.map_or(Sender::Unregistered, |gateway| match kind_of(&datagram, gateway) {
+                    GatewayKind::Registered => Sender::Registered(gateway),
+                    GatewayKind::Foreign => Sender::Foreign,
+                    GatewayKind::Unregistered => Sender::Unregistered,
+                });
             let queue = self.gateways.entry(key).or_insert_with(|| {
                 self.round.push_back(key);
                 GatewayQueue::default()
@@ -178,11 +197,11 @@ impl DatagramQueue {
         None
     }
 
-    fn is_overloaded(&self, now: Instant, key: Option<GatewayEui>) -> bool {
+    fn is_overloaded(&self, now: Instant, key: Sender) -> bool {
         self.overloaded_at.get(&key).is_some_and(|at| now.since(*at) < OVERLOAD_ENDS_AFTER)
     }
 
-    fn defer_late(&mut self, now: Instant, key: Option<GatewayEui>) {
+    fn defer_late(&mut self, now: Instant, key: Sender) {
         let limits = match (self.is_overloaded(now, key), self.is_growing) {
             (true, _) => [WAIT_MAX, WAIT_TARGET],
             (false, true) => [WAIT_MAX; 2],
@@ -199,11 +218,11 @@ impl DatagramQueue {
         }
     }
 
-    fn defer(&mut self, now: Instant, key: Option<GatewayEui>, datagram: Datagram, frames: usize) {
+    fn defer(&mut self, now: Instant, key: Sender, datagram: Datagram, frames: usize) {
         self.bytes -= datagram.cost();
         self.overloaded_at.insert(key, now);
-        // Only the frames of a registered gateway are of use later.
-        if key.is_none() || frames == 0 {
+        // The frames of an unregistered gateway would only be refused later.
+        if key == Sender::Unregistered || frames == 0 {
             return self.count_drop(frames);
         }
         self.has_deferred = true;
@@ -245,7 +264,10 @@ mod tests {
             for (gateway, first) in arrivals(millis) {
                 queue.push(datagram(gateway, first, now));
             }
-            queue.sort(now, |gateway| gateway.to_be_bytes()[0] < 100);
+            queue.sort(now, |_, gateway| match gateway.to_be_bytes()[0] {
+                ..100 => GatewayKind::Registered,
+                _ => GatewayKind::Unregistered,
+            });
             assert!(queue.bytes < BYTES_MAX + 100 * 2 * QUANTUM);
             for served in core::iter::from_fn(|| next(&mut queue, now)).take(10) {
                 let key = (served.bytes[4], Preview::of(&served.bytes).is_urgent);
@@ -290,7 +312,7 @@ mod tests {
             if millis % 100 == 0 {
                 queue.push(datagram(2, UNCONFIRMED, now));
             }
-            queue.sort(now, |_| true);
+            queue.sort(now, |_, _| GatewayKind::Registered);
             let served = core::iter::from_fn(|| queue.pop(now));
             let served = served.take(if millis % 400 < 80 { 0 } else { 10 });
             quiet += served.filter(|it| it.bytes[4] == 2).count();

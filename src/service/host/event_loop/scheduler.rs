@@ -291,8 +291,10 @@ impl<W: World> EventLoop<W> {
 
     fn take_datagrams(&mut self) {
         let Some(due) = self.datagrams.due_at() else { return };
-        let (begun, state) = (self.world.now().instant, self.node.state());
-        self.datagrams.sort(begun, |gateway| state.gateway(gateway).is_some());
+        let begun = self.world.now().instant;
+        self.datagrams.sort(begun, |datagram, gateway| {
+            self.node.gateway_kind((datagram.listener, datagram.from), gateway)
+        });
         if begun < due.max(self.pacer.next_at()) {
             return;
         }

@@ -45,6 +45,10 @@ pub(crate) enum TenantCommand {
         /// Whether its gateways send downlinks only to its own devices.
         #[arg(long, value_name = "BOOL")]
         private_gateways_down: Option<bool>,
+        /// The blocks from which its devices get their DevAddr, like 48000800/29. With "", those
+        /// of the cluster apply again.
+        #[arg(long, value_delimiter = ',', value_name = "PREFIXES")]
+        dev_addr_prefixes: Option<Vec<String>>,
         #[command(flatten)]
         quotas: QuotaArgs,
         #[command(flatten)]
@@ -156,6 +160,7 @@ pub(crate) fn run(command: TenantCommand, client: &Client, out: &Printer) -> Res
             description,
             private_gateways_up,
             private_gateways_down,
+            dev_addr_prefixes,
             quotas,
             tags,
         } => {
@@ -165,6 +170,7 @@ pub(crate) fn run(command: TenantCommand, client: &Client, out: &Printer) -> Res
                 set(&mut tenant.description, description);
                 set(&mut tenant.private_gateways_up, private_gateways_up);
                 set(&mut tenant.private_gateways_down, private_gateways_down);
+                set(&mut tenant.dev_addr_prefixes, dev_addr_prefixes.map(Some));
                 quotas.change(&mut tenant);
                 tenant.tags.extend(tags.to_map());
                 Ok(ops::UpdateTenant(tenant, updated_at))

@@ -34,6 +34,7 @@ pub(crate) const CLUSTER_SET: &str = "\
   tern cluster set --autoclean 10m     for all members at once, until the next change
   tern cluster set --max-retained-messages 5000000 --max-retained-bytes 4GiB
   tern cluster set --max-event-bytes 8GiB --max-event-age 30d
+  tern cluster set --dev-addr-prefixes 48000800/29 --foreign-gateways 192.0.2.0/24
 These take precedence over cluster.autoclean and cluster.min_members in each node's configuration.
 A limit of the broker below what is stored deletes nothing: it only stops growth.
 Lower bounds of the event log delete its oldest events.";

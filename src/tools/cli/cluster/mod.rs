@@ -150,6 +150,14 @@ pub(crate) enum ClusterCommand {
         /// The default region, like EU868. With "", each node uses its own setting again.
         #[arg(long)]
         region: Option<String>,
+        /// The blocks from which joining devices get their DevAddr, like 48000800/29. With "",
+        /// the NetID gives the block again.
+        #[arg(long, value_delimiter = ',', value_name = "PREFIXES")]
+        dev_addr_prefixes: Option<Vec<String>>,
+        /// From where packet forwarders are heard without being registered: networks like
+        /// 192.0.2.0/24, UDP ports like :1701, or any. With "", none are.
+        #[arg(long, value_delimiter = ',', value_name = "SOURCES")]
+        foreign_gateways: Option<Vec<String>>,
         /// The most bytes of events that the event log keeps, from 64MiB to 16GiB.
         #[arg(long, value_name = "SIZE", value_parser = crate::mqtt::limits::size)]
         max_event_bytes: Option<u64>,
@@ -214,6 +222,8 @@ pub(crate) fn cluster(
             shared_strategy,
             late_max,
             region,
+            dev_addr_prefixes,
+            foreign_gateways,
             max_event_bytes,
             max_event_age,
             limits,
@@ -224,6 +234,8 @@ pub(crate) fn cluster(
                 shared_strategy,
                 late_max: late_max.map(with_unit),
                 region,
+                dev_addr_prefixes,
+                foreign_gateways,
                 max_event_bytes,
                 max_event_age,
                 ..limits.to_settings()

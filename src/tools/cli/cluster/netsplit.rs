@@ -62,9 +62,15 @@ pub(crate) fn set(change: ClusterSettings, client: &Client, out: &Printer) -> Re
     ];
     let event_log = event_log_lines(&now);
     let region = now.region.clone().filter(|region| !region.is_empty());
+    let list = |name: &str, entries: &Option<Vec<String>>| {
+        let entries = entries.as_ref().filter(|entries| !entries.is_empty())?;
+        Some(format!("{name}: {}", clean(&entries.join(","))))
+    };
+    let prefixes = list("dev_addr_prefixes", &now.dev_addr_prefixes);
+    let sources = list("foreign_gateways", &now.foreign_gateways);
     lines.extend(limits::lines(now.body));
     lines.extend(region.map(|region| format!("region: {}", clean(&region))));
-    lines.extend(event_log.into_iter().flatten());
+    lines.extend(event_log.into_iter().flatten().chain(prefixes).chain(sources));
     out.done(&lines.join("\n"), &now.json)
 }
 

@@ -116,7 +116,9 @@ impl Chain {
     fn carry(&mut self, effect: ForwarderEffect) {
         match effect {
             ForwarderEffect::Send { socket, bytes } => {
-                self.server.handle_datagram(self.now, address(socket), &bytes, |_| true);
+                self.server.handle_datagram(self.now, address(socket), &bytes, |_| {
+                    gateway::GatewayKind::Registered
+                });
             }
             ForwarderEffect::Transmit(frame) | ForwarderEffect::Beacon(frame) => {
                 let received = self.device.handle_frame(&frame, SIGNAL);

@@ -7,8 +7,9 @@
 use bytes::Bytes;
 use clock::Now;
 use lorawan::{
-    DevAddr, JOIN_ACCEPT_DELAY1, JoinAccept, JoinContext, JoinNonce, JoinReqType, Key, NetId,
-    RX2_AFTER_RX1, derive_js_enc_key, derive_js_int_key, derive_session_1_0, derive_session_1_1,
+    DevAddr, DevEui, JOIN_ACCEPT_DELAY1, JoinAccept, JoinContext, JoinNonce, JoinReqType, Key,
+    NetId, RX2_AFTER_RX1, derive_js_enc_key, derive_js_int_key, derive_session_1_0,
+    derive_session_1_1,
 };
 use planted_bugs::Bug;
 use rand_chacha::rand_core::Rng as _;
@@ -25,8 +26,8 @@ use crate::machine::send::candidates::candidates;
 use crate::machine::send::outgoing::Outgoing;
 use crate::machine::views::{Devices, JoinView};
 use crate::{
-    AcceptJoin, EXTRA_CHANNELS_MAX, JoinLane, JoinReply, MacProfile, MacVersion, RECEPTIONS_MAX,
-    Rejoin, RequestId, RxWindows, SessionKeys,
+    AcceptJoin, DevAddrPrefix, EXTRA_CHANNELS_MAX, JoinLane, JoinReply, MacProfile, MacVersion,
+    RECEPTIONS_MAX, Rejoin, RequestId, RxWindows, SessionKeys,
 };
 
 /// The highest possible JoinNonce. JoinNonce is a 24-bit field.
@@ -97,7 +98,7 @@ impl Mac {
             return Err(UplinkError::JoinNonceExhausted { dev_eui, next });
         }
         let region = region_of(dev_eui, profile)?;
-        let dev_addr = self.draw_dev_addr(devices, lane);
+        let dev_addr = self.draw_dev_addr(devices, dev_eui, lane);
         let net_id = self.config.net_id;
         let app_key = app_key.filter(|_| profile.mac_version.is_1_1() && devices.supports_1_1());
         let keys = SessionKeys::from(match &app_key {
@@ -136,17 +137,22 @@ impl Mac {
         Ok((join, join_accept.into()))
     }
 
-    /// Picks a random device address from this network's address ranges. If every random pick is
+    /// Picks a random device address from the device's address ranges. If every random pick is
     /// already in use, the function returns the last pick anyway, because LoRaWAN allows devices to
     /// share a DevAddr.
-    fn draw_dev_addr(&mut self, devices: &impl Devices, lane: Option<JoinLane>) -> DevAddr {
-        let prefixes = &self.config.dev_addr_prefixes;
+    fn draw_dev_addr(
+        &mut self,
+        devices: &impl Devices,
+        dev_eui: DevEui,
+        lane: Option<JoinLane>,
+    ) -> DevAddr {
+        let prefixes = devices.dev_addr_prefixes(dev_eui);
         let mut drawn = DevAddr::default();
         for _ in 0..DRAWS_MAX {
-            let which = self.rng.next_u32() as usize % prefixes.len().max(1);
+            let prefix = DevAddrPrefix::choose(prefixes, self.rng.next_u32());
             let random = self.rng.next_u32();
             let random = lane.map_or(random, |lane| random - random % JoinLane::COUNT + lane.0);
-            drawn = prefixes.get(which).map_or(drawn, |prefix| prefix.fill(random));
+            drawn = prefix.unwrap_or(DevAddrPrefix::of(self.config.net_id)).fill(random);
             if !devices.is_dev_addr_taken(drawn) {
                 break;
             }
@@ -210,6 +216,7 @@ impl Mac {
         flow.trace.decide(now, &joined);
         self.report_frame(now, flow.key.dev_eui(), best, joined);
         self.effects.push_back(flow.accepted_after(now.instant));
+        self.warn_of_missing_prefix(now, devices, flow);
         self.send_response(now, flow, outgoing);
     }
 
@@ -309,7 +316,7 @@ fn join_accept_of(
 /// the defaults whatever the join-accept says. So it says the defaults, and MAC commands follow.
 fn offered_windows(
     devices: &impl Devices,
-    dev_eui: lorawan::DevEui,
+    dev_eui: DevEui,
     rejoin: Option<Rejoin>,
     (profile, region): (&MacProfile, &lorawan::Region),
 ) -> RxWindows {

@@ -1,6 +1,5 @@
 //! Over-the-air activation: join-requests, rejoin-requests and device addresses.
 
-pub(super) mod dev_addr;
 mod join;
 mod late_paths;
 mod local_join;

@@ -59,6 +59,11 @@ impl OtherLanes {
         self.arrivals.values().copied().collect()
     }
 
+    /// Returns the uplinks of an address, the oldest first.
+    pub(super) fn of(&self, dev_addr: DevAddr) -> impl Iterator<Item = &WaitingUplink> {
+        self.frames.range(keys_of(dev_addr)).map(|(_, uplink)| uplink)
+    }
+
     /// Removes the uplinks of an address for which `is_meant` holds. They stay on disk.
     pub(super) fn take(
         &mut self,

@@ -1,6 +1,6 @@
 //! Decides which refused uplinks wait in [`super::unverified`], and when they get another check.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use clock::{Now, WallTime};
 use lorawan::{DevAddr, DevEui, Direction, Frame, Uplink};
@@ -8,11 +8,11 @@ use lorawan::{DevAddr, DevEui, Direction, Frame, Uplink};
 use super::other_lanes::dev_addr_of;
 use super::unverified::RETRY_DELAYS;
 use super::waiting_uplink::{Awaited, Storage, WaitingUplink};
-use crate::JoinLane;
 use crate::machine::Mac;
 use crate::machine::error::UplinkError;
-use crate::machine::receive::verify::{FCntPolicy, authenticate};
-use crate::machine::views::Devices;
+use crate::machine::receive::verify::{FCntPolicy, authenticate, may_be_of};
+use crate::machine::views::{Devices, SessionView};
+use crate::{JoinLane, SessionEpoch};
 
 impl Mac {
     /// Returns how many uplinks of unknown sessions were evicted since the last call.
@@ -44,7 +44,8 @@ impl Mac {
         if !may_be_new {
             return;
         }
-        if dev_addr_of(rx).is_some_and(|one| devices.is_lane_of_peer(JoinLane::of(one))) {
+        let lanes = dev_addr_of(rx).map(|one| JoinLane::of(one, devices.prefix_of(one)));
+        if lanes.into_iter().flatten().any(|lane| devices.is_lane_of_peer(lane)) {
             self.wait(devices, WaitingUplink::new(Awaited::LocalJoin, now.wall, rx));
         }
         self.await_conf_f_cnt(devices, now.wall, rx, error);
@@ -81,37 +82,60 @@ impl Mac {
         Storage { effects: &mut self.effects, is_partitioned: false }.delete(uplink);
     }
 
-    /// Call this when the node has applied sessions with these addresses, which exist `since`.
+    /// Call this when the node has applied these sessions, which exist `since`.
     pub fn handle_new_sessions(
         &mut self,
         now: Now,
         devices: &impl Devices,
-        addresses: impl Iterator<Item = DevAddr>,
+        sessions: impl Iterator<Item = (DevEui, SessionEpoch)>,
         since: WallTime,
     ) {
         self.unverified.expire_recent(now.instant);
         if self.unverified.recent.is_empty() {
             return;
         }
-        let addresses: BTreeSet<_> = addresses.collect();
-        if addresses.is_empty() {
+        let mut by_address = BTreeMap::<DevAddr, Vec<SessionView<'_>>>::new();
+        for view in sessions.filter_map(|(dev_eui, epoch)| devices.session(dev_eui, epoch)) {
+            by_address.entry(view.session.dev_addr).or_default().push(view);
+        }
+        if by_address.is_empty() {
             return;
         }
+        let is_meant = |rx: &Uplink| {
+            let sessions = dev_addr_of(rx).and_then(|one| by_address.get(&one));
+            sessions.is_some_and(|sessions| may_be_of(devices, sessions, rx))
+        };
         let mut recent = core::mem::take(&mut self.unverified.recent);
         recent.retain(|(at, rx)| {
-            let is_meant =
-                at.wall >= since && dev_addr_of(rx).is_some_and(|one| addresses.contains(&one));
-            !(is_meant && self.verify_late(now, devices, rx, at.wall))
+            !(at.wall >= since && is_meant(rx) && self.verify_late(now, devices, rx, at.wall))
         });
         self.unverified.recent = recent;
     }
 
-    /// Call this when the node has learned of another member's local join with this address.
-    pub fn handle_local_session(&mut self, now: Now, devices: &impl Devices, dev_addr: DevAddr) {
-        for uplink in self.unverified.other_lanes.take(dev_addr, |_| true) {
-            self.verify_late(now, devices, &uplink.rx, uplink.received_at);
-            self.end_wait(uplink);
+    /// Call this when the node has learned of a join, local or committed.
+    pub fn handle_joined(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        (dev_eui, epoch): (DevEui, SessionEpoch),
+    ) {
+        if let Some(view) = devices.session(dev_eui, epoch) {
+            self.retry_other_lanes(now, devices, view.session.dev_addr, &[view]);
         }
+    }
+
+    /// Reads the uplinks of these sessions. The others of the address go on waiting, because they
+    /// can be those of a device whose join comes later.
+    fn retry_other_lanes(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        dev_addr: DevAddr,
+        sessions: &[SessionView<'_>],
+    ) {
+        let waiting = self.unverified.other_lanes.of(dev_addr);
+        let meant = waiting.filter(|uplink| may_be_of(devices, sessions, &uplink.rx));
+        self.verify_all(now, devices, &meant.cloned().collect::<Vec<_>>());
     }
 
     /// Reads the frames whose ConfFCnt the log has learned from a device's local queue.
@@ -124,9 +148,9 @@ impl Mac {
     /// Call this after a snapshot or a boot. Either may skip the entries that uplinks wait for.
     pub fn retry_waiting(&mut self, now: Now, devices: &impl Devices) {
         for dev_addr in self.unverified.other_lanes.addresses() {
-            if devices.sessions(dev_addr).iter().any(|view| view.session.epoch.is_local()) {
-                self.handle_local_session(now, devices, dev_addr);
-            }
+            let mut sessions = devices.sessions(dev_addr);
+            sessions.retain(|view| view.session.epoch.is_local());
+            self.retry_other_lanes(now, devices, dev_addr, &sessions);
         }
         self.verify_all(now, devices, &Vec::from(self.unverified.unknown_acks.clone()));
     }
@@ -166,8 +190,8 @@ impl Mac {
         if frame.direction != Direction::Up {
             return false;
         }
-        let own = &self.config.dev_addr_prefixes;
-        let verified = match authenticate(devices, own, &frame, rx, FCntPolicy::Any) {
+        let verified = match authenticate(devices, self.config.net_id, &frame, rx, FCntPolicy::Any)
+        {
             Ok(verified) => verified,
             Err(error) => {
                 // The log takes a local join before the downlinks of its session.

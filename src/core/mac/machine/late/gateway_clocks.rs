@@ -75,7 +75,7 @@ pub(super) struct ProbablyLate {
     pub(super) has_live_pace: bool,
 }
 
-/// The clocks of the registered gateways.
+/// The clocks of the gateways.
 #[derive(Debug, Default)]
 pub(crate) struct GatewayClocks(BTreeMap<GatewayEui, GatewayClock>);
 
@@ -96,6 +96,10 @@ impl GatewayClocks {
                 self.0.insert(one.gateway, GatewayClock::Wrong);
             }
         }
+    }
+
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(GatewayEui) -> bool) {
+        self.0.retain(|gateway, _| is_kept(*gateway));
     }
 
     /// Returns when the gateway heard a frame, if its receive windows are over for certain.

@@ -77,8 +77,8 @@ impl Mac {
                 one.resets && !frame.confirmed && self.is_from_slow_gateway(now, devices, rx, one)
             }),
             (Err(UplinkError::FCntTooLow { .. }), _) => {
-                let own = &self.config.dev_addr_prefixes;
-                let one = authenticate(devices, own, frame, rx, FCntPolicy::Any).ok();
+                let one =
+                    authenticate(devices, self.config.net_id, frame, rx, FCntPolicy::Any).ok();
                 one.filter(|one| is_awaited(devices, one) || is_just_behind(now, devices, one))
             }
             (Err(UplinkError::UnknownDevAddr { .. } | UplinkError::Mic { .. }), _) => {

@@ -74,6 +74,7 @@ impl Mac {
         if devices.gateway(rx.gateway).is_none() {
             return Err(UplinkError::UnknownGateway { gateway: rx.gateway });
         }
+        self.forget_silent_gateways(devices);
         let copy = self.rx_info(now, &rx, via);
         self.note_gps_time(copy.received_at, &copy.reception);
         if rx.tmst.is_some() {
@@ -211,9 +212,8 @@ impl Mac {
         rx: &Uplink,
     ) -> Result<VerifiedUplink, UplinkError> {
         let dev_addr = frame.dev_addr;
-        self.mic_budget.check(now.instant, rx.gateway, dev_addr)?;
-        let own = &self.config.dev_addr_prefixes;
-        let verified = authenticate(devices, own, frame, rx, FCntPolicy::New);
+        self.mic_budget.check(now.instant, devices, rx.gateway, dev_addr)?;
+        let verified = authenticate(devices, self.config.net_id, frame, rx, FCntPolicy::New);
         // A gateway's backlog must not use up its budget.
         let is_awaited = |error: &UplinkError| {
             matches!(*error, UplinkError::FCntTooLow { dev_eui, f_cnt, .. }
@@ -221,7 +221,7 @@ impl Mac {
                     .is_some_and(|view| gap_of(view.session.gaps.as_deref(), f_cnt).is_some()))
         };
         if verified.as_ref().is_err_and(|error| !is_awaited(error)) {
-            self.mic_budget.spend(rx.gateway, dev_addr, devices.sessions(dev_addr).len());
+            self.mic_budget.spend(devices, rx.gateway, dev_addr);
         }
         // With the time of its reception, the cluster knows better whether it is a copy.
         if verified.as_ref().is_ok_and(|uplink| uplink.may_reset)

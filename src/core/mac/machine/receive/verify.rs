@@ -6,16 +6,17 @@
 
 use bytes::Bytes;
 use lorawan::{
-    DataFrame, DevEui, Direction, GatewayEui, MicContext, Region, SessionCiphers, Signed, Uplink,
-    fcnt_candidates,
+    DataFrame, DevEui, Direction, Frame, GatewayEui, MicContext, NetId, Region, SessionCiphers,
+    Signed, Uplink, fcnt_candidates,
 };
 use planted_bugs::Bug;
 
-use crate::machine::activation::dev_addr::DevAddrPrefix;
+use super::mic_1_1::low_half;
+use super::mic_budget::is_crowded;
 use crate::machine::error::{UplinkError, WrongPlan};
 use crate::machine::views::{Devices, GatewayAccess, JoinView, SessionView};
 use crate::transition::{FCntVerdict, classify};
-use crate::{Digest, SessionEpoch};
+use crate::{DevAddrPrefix, Digest, SessionEpoch};
 
 /// A data frame whose MIC is correct.
 #[derive(Clone, Debug)]
@@ -57,18 +58,35 @@ pub(crate) enum FCntPolicy {
 /// Finds the session that a data frame belongs to, and the full frame counter.
 pub(crate) fn authenticate(
     devices: &impl Devices,
-    own: &[DevAddrPrefix],
+    net_id: NetId,
     frame: &DataFrame<'_>,
     rx: &Uplink,
     counters: FCntPolicy,
 ) -> Result<VerifiedUplink, UplinkError> {
     let dev_addr = frame.dev_addr;
-    let sessions = devices.sessions(dev_addr);
+    let mut sessions = devices.sessions(dev_addr);
     if sessions.is_empty() {
-        let ours = own.iter().any(|prefix| prefix.contains(dev_addr));
+        let ours =
+            DevAddrPrefix::of(net_id).contains(dev_addr) || devices.prefix_of(dev_addr).is_some();
         return Err(UplinkError::UnknownDevAddr { dev_addr, ours });
     }
+    if is_crowded(sessions.len()) {
+        // The sender is most likely the device whose last counter is just below the frame's.
+        let last = |view: &SessionView<'_>| low_half(view.session.uplink.last.unwrap_or(0));
+        sessions.sort_by_cached_key(|view| frame.fcnt.wrapping_sub(last(view)));
+    }
+    if planted_bugs::planted(Bug::DevAddrTakenAsUnique) {
+        sessions.truncate(1);
+    }
     authenticate_among(devices, &sessions, (frame, rx), counters)
+}
+
+/// Returns false if the MIC of a reception rules out all of these sessions. At a crowded address,
+/// that costs much less than [`authenticate`].
+pub(crate) fn may_be_of(devices: &impl Devices, sessions: &[SessionView<'_>], rx: &Uplink) -> bool {
+    let Ok(Frame::Data(frame)) = Frame::parse(&rx.phy_payload) else { return false };
+    let verified = authenticate_among(devices, sessions, (&frame, rx), FCntPolicy::Any);
+    !matches!(verified, Err(UplinkError::Mic { .. }))
 }
 
 /// Like [`authenticate`], with these sessions.

@@ -39,6 +39,10 @@ impl RoundTrips {
         }
     }
 
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(GatewayEui) -> bool) {
+        self.0.retain(|gateway, _| is_kept(*gateway));
+    }
+
     /// Returns zero for a gateway that has not answered yet.
     pub(crate) fn of(&self, gateway: GatewayEui) -> Duration {
         self.0.get(&gateway).map_or(Duration::ZERO, |entry| entry.round_trip)

@@ -169,6 +169,12 @@ impl ClassBCScheduler {
         self.held_until.get(&busy).is_some_and(|end| now < *end)
     }
 
+    pub(crate) fn retain_gateways(&mut self, is_kept: impl Fn(GatewayEui) -> bool) {
+        self.counters.retain(|gateway, _| is_kept(*gateway));
+        self.next_turn.retain(|gateway, _| is_kept(*gateway));
+        self.first_in_line.retain(|gateway, _| is_kept(*gateway));
+    }
+
     pub(super) fn forget_counter(&mut self, gateway: GatewayEui) {
         self.counters.remove(&gateway);
     }

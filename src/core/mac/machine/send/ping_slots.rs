@@ -115,6 +115,16 @@ impl GpsReferences {
         Some(GpsTime::from_micros(then.as_micros().saturating_add(elapsed_us)))
     }
 
+    /// Returns the number of gateways from which this node has had a frame.
+    pub(crate) fn heard_count(&self) -> usize {
+        self.heard.len()
+    }
+
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(GatewayEui) -> bool) {
+        self.heard.retain(|gateway| is_kept(*gateway));
+        self.latest.retain(|gateway, _| self.heard.contains(gateway));
+    }
+
     pub(crate) fn knows(&self, gateway: GatewayEui) -> bool {
         self.latest.contains_key(&gateway)
     }

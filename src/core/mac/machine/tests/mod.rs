@@ -10,6 +10,7 @@ mod decoding;
 mod dedup;
 mod downlinks;
 mod duty_cycle;
+mod foreign_gateways;
 mod forward;
 mod joins;
 mod mic_1_1;

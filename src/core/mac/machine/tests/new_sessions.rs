@@ -3,7 +3,7 @@
 use clock::WallTime;
 
 use super::world::{GATEWAY, World, plain_up};
-use crate::fixtures::lora;
+use crate::fixtures::{DEV_EUI, lora};
 
 /// A node that has had a quorum for long refuses an uplink at 20 s, and then gets the session.
 fn lagging() -> World {
@@ -20,9 +20,9 @@ fn an_uplink_is_accepted_late_if_its_session_existed_when_it_came() {
     for (age_ms, accepted) in [(60, 1), (40, 0)] {
         let mut world = lagging();
         world.run_to(20_050);
-        let (now, addresses) = (world.now(), [world.session().dev_addr].into_iter());
+        let (now, sessions) = (world.now(), [(DEV_EUI, world.session().epoch)].into_iter());
         let since = WallTime::from_unix_micros(now.wall.unix_micros() - age_ms * 1_000);
-        world.mac.handle_new_sessions(now, &world.state, addresses, since);
+        world.mac.handle_new_sessions(now, &world.state, sessions, since);
         world.drain();
         world.run_to(40_000);
         assert_eq!(world.seen.accepted.len(), accepted);
@@ -73,9 +73,9 @@ fn an_uplink_of_the_other_side_outlasts_a_restart_and_is_accepted_once() {
         world.run_to(60_000);
         world.seen.waiting = before.seen.waiting.clone();
         before.seen.waiting.into_iter().for_each(|uplink| world.mac.restore_waiting(uplink));
-        let (now, dev_addr) = (world.now(), world.session().dev_addr);
+        let (now, epoch) = (world.now(), world.session().epoch);
         world.mac.handle_quorum(now, true);
-        world.mac.handle_local_session(now, &world.state, dev_addr);
+        world.mac.handle_joined(now, &world.state, (DEV_EUI, epoch));
         world.run_to(80_000);
         assert_eq!((world.seen.accepted.len(), world.seen.waiting.len()), (1, 0));
     }

@@ -88,11 +88,28 @@ pub(super) struct State {
     pub(super) misses_member: bool,
     pub(super) peers_have_lanes: bool,
     pub(super) is_on_this_side: bool,
+    /// The only lane that a peer holds, unless `peers_have_lanes` is set.
+    pub(super) lane_of_peer: Option<crate::JoinLane>,
+    pub(super) prefixes: Vec<crate::DevAddrPrefix>,
+    /// Whether the gateways that are not in `gateways` are heard. They have no path.
+    pub(super) hears_foreign: bool,
 }
 
 impl Devices for State {
-    fn is_lane_of_peer(&self, _: crate::JoinLane) -> bool {
-        self.peers_have_lanes
+    fn is_lane_of_peer(&self, lane: crate::JoinLane) -> bool {
+        self.peers_have_lanes || self.lane_of_peer == Some(lane)
+    }
+
+    fn dev_addr_prefixes(&self, _: DevEui) -> &[crate::DevAddrPrefix] {
+        &self.prefixes
+    }
+
+    fn prefix_of(&self, dev_addr: DevAddr) -> Option<crate::DevAddrPrefix> {
+        self.prefixes.iter().copied().find(|prefix| prefix.contains(dev_addr))
+    }
+
+    fn is_foreign(&self, gateway: GatewayEui) -> bool {
+        self.hears_foreign && !self.gateways.contains_key(&gateway)
     }
 
     fn has_local_downlinks(&self, _: DevEui) -> bool {
@@ -163,7 +180,8 @@ impl Devices for State {
     }
 
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView> {
-        self.gateways.get(&gateway).map(|has_path| GatewayView {
+        let has_path = self.gateways.get(&gateway).or(self.hears_foreign.then_some(&false));
+        has_path.map(|has_path| GatewayView {
             has_path: *has_path,
             keeps_duty_cycle: self.keeps_duty_cycle,
             link: self.link,
@@ -313,6 +331,9 @@ impl World {
                 misses_member: false,
                 peers_have_lanes: false,
                 is_on_this_side: false,
+                lane_of_peer: None,
+                prefixes: Vec::new(),
+                hears_foreign: false,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),

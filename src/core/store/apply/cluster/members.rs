@@ -158,6 +158,12 @@ impl State {
         if settings.region.is_some() {
             self.require(Feature::DefaultRegion)?;
         }
+        if settings.dev_addr_prefixes.is_some() {
+            self.require(Feature::DevAddrPrefixes)?;
+        }
+        if settings.foreign_sources.is_some() {
+            self.require(Feature::ForeignGateways)?;
+        }
         if let Some(retention) = settings.retention {
             self.set_retention(retention)?;
         }

@@ -8,6 +8,9 @@ use crate::{Feature, Id, Put, Refusal, Reply, State};
 
 impl State {
     pub(crate) fn put_tenant(&mut self, put: &Put<Tenant>, names: Names) -> ApplyResult {
+        if put.value.dev_addr_prefixes.is_some() {
+            self.require(Feature::DevAddrPrefixes)?;
+        }
         let id = put.value.id;
         let old = self.tenants.get(&id).cloned();
         check_put(put.must_exist, old.is_some(), || format!("tenant {id}"))?;
@@ -20,7 +23,7 @@ impl State {
         tenant.updated_at = self.next_updated_at(old.as_ref().map(|old| old.updated_at));
         tenant.created_at = old.as_ref().map_or(now, |old| old.created_at);
         if let Some(old) = old {
-            self.index.tenant_names.remove(&(old.name.clone(), id));
+            self.index.tenant_removed(&old);
         }
         self.index.tenant_added(&tenant);
         self.tenants.insert(id, Arc::new(tenant));
@@ -54,7 +57,7 @@ impl State {
         self.remove_alert_recipients(id);
         self.remove_invitations(|one| one.tenant_id == id);
         self.downlink_counts.remove(&id);
-        self.index.tenant_names.remove(&(tenant.name.clone(), id));
+        self.index.tenant_removed(&tenant);
         self.tenants.remove(&id);
         Ok(Reply::Done)
     }

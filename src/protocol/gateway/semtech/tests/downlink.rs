@@ -28,7 +28,8 @@ impl Site {
 
     fn datagram(&mut self, bytes: &[u8]) -> Vec<Output> {
         let from = SocketAddr::from(([192, 0, 2, 1], 1_700));
-        self.gateways.handle_datagram(Instant::ZERO, 0, from, bytes, |_| true);
+        self.gateways
+            .handle_datagram(Instant::ZERO, 0, from, bytes, |_| crate::GatewayKind::Registered);
         core::iter::from_fn(|| self.gateways.poll_output()).collect()
     }
 

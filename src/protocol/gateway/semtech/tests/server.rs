@@ -10,11 +10,11 @@ use lorawan::{
 };
 
 use crate::semtech::{
-    DatagramError, DatagramStats, Downstream, GatewaySettings, Header, Output, PushData, Refusal,
-    Rxpk, SendError, Server, Stat, TxReply, TxTiming, Txpk, UNREGISTERED_MAX, Version,
-    encode_pull_data, parse_downstream,
+    DatagramError, DatagramStats, Downstream, FOREIGN_MAX, GatewaySettings, Header, Output,
+    PushData, Refusal, Rxpk, SendError, Server, Stat, TxReply, TxTiming, Txpk, UNREGISTERED_MAX,
+    Version, encode_pull_data, parse_downstream,
 };
-use crate::values::Acknowledging;
+use crate::values::{Acknowledging, GatewayKind};
 
 const UP: &str = "192.0.2.7:40001";
 const DOWN: &str = "192.0.2.7:40002";
@@ -105,8 +105,8 @@ impl World {
     }
 
     fn datagram(&mut self, millis: u64, from: &str, bytes: &[u8]) -> Vec<Output> {
-        let registered = |gateway| gateway >= eui(1) && gateway <= eui(9);
-        self.server.handle_datagram(at(millis), address(from), bytes, registered);
+        let kind_of = |gateway| kind((eui(1)..=eui(9)).contains(&gateway));
+        self.server.handle_datagram(at(millis), address(from), bytes, kind_of);
         self.drain()
     }
 
@@ -213,15 +213,15 @@ fn an_unregistered_gateway_is_acknowledged_and_listed_but_not_heard() {
 fn registering_a_gateway_keeps_the_path_it_had_opened() {
     let mut server = Server::new(0);
     let pull = encode_pull_data(header(10, 1));
-    server.handle_datagram(at(0), address(DOWN), &pull, |_| false);
-    server.handle_datagram(at(1), address(UP), &push(10, 1, 0), |_| true);
+    server.handle_datagram(at(0), address(DOWN), &pull, |_| GatewayKind::Unregistered);
+    server.handle_datagram(at(1), address(UP), &push(10, 1, 0), |_| GatewayKind::Registered);
     assert_eq!(server.unregistered().count(), 0);
     assert_eq!(server.registered().count(), 1);
     assert_eq!(server.path(eui(10)).unwrap().address, address(DOWN));
     // After a gateway is deleted from the registry, the gateway's next datagram produces an
     // `UnregisteredGateway` event.
     while server.poll_output().is_some() {}
-    server.handle_datagram(at(2), address(UP), &push(10, 1, 0), |_| false);
+    server.handle_datagram(at(2), address(UP), &push(10, 1, 0), |_| GatewayKind::Unregistered);
     let announced = Output::UnregisteredGateway { gateway: eui(10), from: address(UP) };
     assert_eq!(server.poll_output(), Some(announced));
 }
@@ -536,7 +536,7 @@ fn every_datagram_is_counted_once() {
     };
     let mut taken = 0;
     let mut take = |server: &mut Server, datagram: &[u8]| {
-        server.handle_datagram(at(1), address(UP), datagram, |gateway| gateway == eui(1));
+        server.handle_datagram(at(1), address(UP), datagram, |gateway| kind(gateway == eui(1)));
         taken += 1;
         assert_eq!(sum(server.stats()), taken, "{datagram:02x?}");
     };
@@ -557,4 +557,27 @@ fn every_datagram_is_counted_once() {
     let wanted =
         DatagramStats { push_data: 2, pull_data: 1, tx_ack: 1, tx_ack_unknown: 1, unreadable: 3 };
     assert_eq!(server.stats(), wanted);
+}
+
+const fn kind(is_registered: bool) -> GatewayKind {
+    if is_registered { GatewayKind::Registered } else { GatewayKind::Unregistered }
+}
+
+#[test]
+fn foreign_gateways_are_heard_and_bounded_and_evict_no_other_gateway() {
+    let mut server = Server::new(0);
+    let pull = |gateway| encode_pull_data(Header { version: Version::V2, token: 1, gateway });
+    server.handle_datagram(at(0), address(DOWN), &pull(eui(1)), |_| GatewayKind::Registered);
+    server.handle_datagram(at(0), address(DOWN), &pull(eui(2)), |_| GatewayKind::Unregistered);
+    for number in 0..FOREIGN_MAX as u64 + 100 {
+        let gateway = GatewayEui::from_be_bytes((0xF0 << 56 | number).to_be_bytes());
+        server.handle_datagram(at(1), address(DOWN), &pull(gateway), |_| GatewayKind::Foreign);
+        while server.poll_output().is_some() {}
+    }
+    let counts = [server.registered().count(), server.unregistered().count()];
+    assert_eq!((counts, server.foreign().count()), ([1, 1], FOREIGN_MAX));
+
+    server.handle_datagram(at(2), address(UP), &push(10, 1, 0), |_| GatewayKind::Foreign);
+    let outputs: Vec<_> = core::iter::from_fn(|| server.poll_output()).collect();
+    assert!(matches!(outputs[..], [Output::Send { .. }, Output::Uplink(_)]), "{outputs:?}");
 }

@@ -1,15 +1,18 @@
 //! Operations on tenants.
 
 use clock::WallTime;
+use mac::DevAddrPrefix;
 use store::model::Tenant;
 use store::{Command, Id, Put, Update};
 
 use super::quotas::quotas_to_wire;
+use crate::ApiError;
 use crate::context::{
     RequestContext, check_text, checked_name, contains, created, missing, page_by_name,
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
+use crate::network_lists::texts;
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
 /// Create a tenant.
@@ -48,7 +51,30 @@ async fn list_tenants(
             && of_user.is_none_or(|user| state.tenant_user(one.id, user).is_some())
     });
     let (total_count, items) = page_by_name(&query, all, |one| &one.name);
-    let item = |one: &Tenant| wire::TenantListItem {
+    Ok(List { total_count, result: items.into_iter().map(list_item).collect() })
+}
+
+/// List the tenants that have a DevAddr prefix within the given one, or around it.
+#[endpoint(AdminRead, Read, GET "/api/tenants/by-devaddr-prefix-overlap" {
+    summary: "List the tenants whose DevAddr prefixes overlap a prefix.",
+    query: &["devAddrPrefix"],
+    parse: |params| Ok(Self(params.text("devAddrPrefix"))),
+})]
+async fn list_tenants_by_prefix(
+    cx: RequestContext,
+    prefix: String,
+) -> ApiResult<List<wire::TenantListItem>> {
+    let wanted: DevAddrPrefix = match prefix.as_str() {
+        "" => DevAddrPrefix::new(lorawan::DevAddr::default(), 0),
+        text => text.parse().map_err(|why| ApiError::invalid("devAddrPrefix", format!("{why}")))?,
+    };
+    let overlaps = |one: &&Tenant| one.prefixes().iter().any(|own| own.overlaps(&wanted));
+    let result: Vec<_> = cx.state.tenants().filter(overlaps).map(list_item).collect();
+    Ok(List { total_count: u32::try_from(result.len()).unwrap_or(u32::MAX), result })
+}
+
+fn list_item(one: &Tenant) -> wire::TenantListItem {
+    wire::TenantListItem {
         id: one.id.to_string(),
         created_at: Some(one.created_at),
         updated_at: Some(one.updated_at),
@@ -58,9 +84,7 @@ async fn list_tenants(
         private_gateways_down: one.private_gateways_down,
         max_gateway_count: one.max_gateway_count,
         max_device_count: one.max_device_count,
-    };
-    let result = items.into_iter().map(item).collect();
-    Ok(List { total_count, result })
+    }
 }
 
 /// Show one tenant, by id or name.
@@ -81,6 +105,7 @@ async fn get_tenant(cx: RequestContext, id: String) -> ApiResult<wire::TenantDet
             private_gateways_up: one.private_gateways_up,
             private_gateways_down: one.private_gateways_down,
             tags: one.tags.clone(),
+            dev_addr_prefixes: Some(texts(one.prefixes())),
             quotas: Some(quotas_to_wire(one.quotas.unwrap_or_default())),
         },
         created_at: Some(one.created_at),
@@ -129,6 +154,10 @@ async fn delete_tenant(cx: RequestContext, id: String) -> ApiResult<Empty> {
 
 pub(crate) fn tenant_of_wire(cx: &RequestContext, id: Id, one: wire::Tenant) -> ApiResult<Tenant> {
     check_text(&one.description, &[("tags", &one.tags)])?;
+    let dev_addr_prefixes = match &one.dev_addr_prefixes {
+        Some(texts) => cx.read_prefixes(texts)?,
+        None => cx.state.tenant(id).and_then(|old| old.dev_addr_prefixes.clone()),
+    };
     Ok(Tenant {
         id,
         name: checked_name("name", &one.name)?,
@@ -139,6 +168,7 @@ pub(crate) fn tenant_of_wire(cx: &RequestContext, id: Id, one: wire::Tenant) -> 
         private_gateways_up: one.private_gateways_up,
         private_gateways_down: one.private_gateways_down,
         tags: one.tags,
+        dev_addr_prefixes,
         quotas: cx.quotas_of_wire(id, one.quotas)?,
         ..Tenant::default()
     })

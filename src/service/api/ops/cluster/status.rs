@@ -7,6 +7,7 @@ use crate::ApiError;
 use crate::context::{RequestContext, unfinished_upgrade};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
+use crate::network_lists::texts;
 use crate::wire::{self, ClusterSettings, Empty};
 
 /// Show the cluster as this node sees it. Only global administrators can see this, because it
@@ -40,6 +41,8 @@ async fn get_cluster_settings(cx: RequestContext) -> ApiResult<ClusterSettings> 
         shared_strategy: Some(cx.state.share_strategy().name().to_owned()),
         late_max: Some(user_text::duration_text(late_max)),
         region: Some(cx.state.cluster_settings().region.unwrap_or_default()),
+        dev_addr_prefixes: Some(texts(cx.state.cluster_prefixes())),
+        foreign_gateways: Some(texts(cx.state.foreign_sources())),
         max_event_bytes: Some(retention.bytes),
         max_event_age: Some(user_text::duration_text(clock::Duration::from_secs(retention.age_s))),
         event_log: Some(cx.state.event_log_usage().into()),
@@ -98,6 +101,12 @@ async fn set_cluster_settings(
     }
     if now.region.is_some() {
         cx.need_feature(Feature::DefaultRegion)?;
+    }
+    if let Some(texts) = &settings.dev_addr_prefixes {
+        now.dev_addr_prefixes = cx.read_prefixes(texts)?;
+    }
+    if let Some(texts) = &settings.foreign_gateways {
+        now.foreign_sources = cx.read_foreign_sources(texts)?;
     }
     let retention = read_retention(&settings, cx.state.retention())?;
     if retention != cx.state.retention() {

@@ -2,7 +2,7 @@
 
 use lorawan::{DevAddr, DevEui, Key, ParseIdError};
 use mac::transition::AbpActivation;
-use mac::{DeviceSession, MacProfile, MacVersion, Sealed, SessionKeys};
+use mac::{DevAddrPrefix, DeviceSession, MacProfile, MacVersion, Sealed, SessionKeys};
 use secrets::aad_session;
 use store::model::{Device, DeviceProfile};
 use store::{Command, Feature};
@@ -10,7 +10,6 @@ use store::{Command, Feature};
 use super::keys::parse_key;
 use crate::ApiError;
 use crate::context::{RequestContext, missing};
-use crate::dev_addr::dev_addr_from;
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{schema, wrapped};
 use crate::wire::{self, Empty};
@@ -85,22 +84,24 @@ async fn deactivate_device(cx: RequestContext, id: String) -> ApiResult<Empty> {
     cx.commit([Command::Deactivate(cx.device_to_change(&id)?.dev_eui)]).await
 }
 
-/// Generate a random DevAddr that is not in use.
+/// Generate a random DevAddr. It is one in use only if no free one is found.
 #[endpoint(PerObject, FreshRead, POST "/api/devices/{devEui}/get-random-dev-addr" {
-    summary: "Draw a DevAddr that no device has.",
+    summary: "Draw a DevAddr for a device, if possible one that no device has.",
     body: schema::<Empty>,
     parse: |params| Ok(Self(params.path("devEui"))),
 })]
 async fn get_random_dev_addr(cx: RequestContext, id: String) -> ApiResult<wire::RandomDevAddr> {
-    cx.device_to_change(&id)?;
+    let prefixes = cx.state.dev_addr_prefixes(cx.device_to_change(&id)?.dev_eui);
+    let random = || u32::from_be_bytes(cx.random_bytes());
+    let mut dev_addr = DevAddr::default();
     for _ in 0..ADDRESS_TRIES {
-        let dev_addr = dev_addr_from(cx.settings.net_id, cx.random_bytes());
+        let prefix = DevAddrPrefix::choose(prefixes, random());
+        dev_addr = prefix.unwrap_or(DevAddrPrefix::of(cx.settings.net_id)).fill(random());
         if cx.state.sessions_by_addr(dev_addr).next().is_none() {
-            let dev_addr = dev_addr.to_string();
-            return Ok(wire::RandomDevAddr { dev_addr });
+            break;
         }
     }
-    Err(ApiError::ResourceExhausted("no free address was found: try again".to_owned()))
+    Ok(wire::RandomDevAddr { dev_addr: dev_addr.to_string() })
 }
 
 /// Show a device's next downlink frame counter. An application needs the frame counter if it does

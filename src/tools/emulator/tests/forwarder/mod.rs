@@ -500,7 +500,7 @@ fn it_gets_on_with_our_own_server() {
         while let Some(effect) = forwarder.poll_effect() {
             let ForwarderEffect::Send { socket, bytes } = effect else { continue };
             let from = if socket == Socket::Up { up } else { down };
-            server.handle_datagram(at(now), from, &bytes, |_| true);
+            server.handle_datagram(at(now), from, &bytes, |_| gateway::GatewayKind::Registered);
             while let Some(output) = server.poll_output() {
                 if let Output::Send { to, bytes } = output {
                     let socket = if to == up { Socket::Up } else { Socket::Down };
