@@ -20,8 +20,9 @@ if [ ! -d "$folder" ]; then
   mkdir -p "$new"
   mode=chrootless
   if [ "$(id -u)" -eq 0 ]; then mode=root; fi
+  # It passes the number of a pipe to sh, which takes only one digit. So it inherits no open files.
   mmdebstrap --quiet --mode=$mode --variant=extract --architectures="$1" \
-    --include=libc6,ca-certificates "$suite" "$new" >&2 ||
+    --include=libc6,ca-certificates "$suite" "$new" >&2 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&- ||
     fail "Debian's C library for $1 could not be fetched."
   # The installation of ca-certificates would write this file.
   LC_ALL=C
