@@ -43,10 +43,12 @@ impl ClockReading {
         Some(Self { time: rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time)?, tmst: rx.tmst? })
     }
 
-    /// Returns the reading of a reception, if its gateway has told both time and counter.
+    /// Returns the reading of a reception, if its gateway has told both time and counter. A frame
+    /// from the mesh has no counter of the gateway.
     #[must_use]
     pub fn of_reception(reception: &Reception) -> Option<Self> {
-        Some(Self { time: gateway_time(reception)?, tmst: reception.known_tmst()? })
+        let tmst = reception.known_tmst().filter(|_| reception.is_direct())?;
+        Some(Self { time: gateway_time(reception)?, tmst })
     }
 
     /// Returns the reading of a reception, if it has agreed with the clock of the receiving node.

@@ -27,6 +27,10 @@ pub struct HeardBy {
     /// Whether it had [true GPS time](Reception::true_gps_time).
     #[n(1)]
     pub has_gps_time: bool,
+    /// Whether it has only got the uplink from a relay gateway, so that it can send no multicast.
+    #[n(2)]
+    #[cbor(with = "crate::cbor_flag", has_nil)]
+    pub through_mesh: bool,
 }
 
 impl Reception {
@@ -43,13 +47,14 @@ impl Reception {
 pub fn heard_by(uplink: &AcceptUplink, may_send: impl Fn(GatewayEui) -> bool) -> Vec<HeardBy> {
     let floor_ddb = required_snr_ddb(uplink.modulation) + MARGIN_DDB;
     let mut all: Vec<HeardBy> = Vec::with_capacity(uplink.receptions.len().min(GATEWAYS_MAX));
-    for reception in &uplink.receptions {
+    let through_mesh = !uplink.receptions.iter().any(Reception::is_direct);
+    for reception in uplink.receptions.iter().filter(|one| through_mesh || one.is_direct()) {
         let (gateway, has_gps_time) = (reception.gateway, reception.true_gps_time().is_some());
         let is_best = all.iter().all(|one| has_gps_time && !one.has_gps_time);
         let is_good = all.len() < GATEWAYS_MAX && i32::from(reception.snr_ddb) >= floor_ddb;
         if (is_best || is_good) && all.iter().all(|one| one.gateway != gateway) && may_send(gateway)
         {
-            all.push(HeardBy { gateway, has_gps_time });
+            all.push(HeardBy { gateway, has_gps_time, through_mesh });
         }
     }
     all

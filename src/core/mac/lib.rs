@@ -32,6 +32,7 @@ mod link;
 mod local_join;
 mod local_queue;
 mod machine;
+mod mesh;
 pub mod multicast;
 mod plans;
 mod profile;
@@ -65,6 +66,7 @@ pub use machine::{
     MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView, TurnGateway,
     UplinkContent, UplinkError, WaitingUplink, WrongPlan,
 };
+pub use mesh::MeshState;
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;
 pub use proposal::{

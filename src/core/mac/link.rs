@@ -7,7 +7,7 @@ use clock::WallTime;
 use lorawan::GatewayEui;
 use minicbor::{Decode, Encode};
 
-use crate::{AdrBackOff, DeviceSession, RejoinParams, TxParams};
+use crate::{AdrBackOff, DeviceSession, MeshState, RejoinParams, TxParams};
 
 /// The radio state of a session whose profile has [`crate::RadioSettings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -43,6 +43,9 @@ pub struct LinkState {
     /// `None` until something concerns rejoins.
     #[n(9)]
     pub rejoin: Option<RejoinState>,
+    /// `None` until an uplink comes through the Gateway Mesh alone.
+    #[n(10)]
+    pub mesh: Option<MeshState>,
 }
 
 /// What the server needs to send to a device without an uplink.

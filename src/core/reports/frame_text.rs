@@ -154,6 +154,7 @@ pub const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
         NotSent::Barred => {
             Some("check the channel plan of the gateway, and whether its tenant keeps it private")
         }
+        NotSent::BehindMesh => Some("wait for its next uplink, or put a gateway within its range"),
         NotSent::NoGatewayPath { .. } => {
             Some("the gateway must send PULL_DATA to this server's port")
         }

@@ -18,7 +18,7 @@ fn log_in(tern: &Tern, version: Version, (user, password): (&str, &Value)) -> Mq
     MqttClient::connect(tern.mqtt(), &config)
 }
 
-fn account(tern: &Tern, name: &str, scope: &[&str]) -> MqttClient {
+pub(super) fn account(tern: &Tern, name: &str, scope: &[&str]) -> MqttClient {
     let made = tern.json(&[&["mqtt-user", "add", name, "--publish"], scope].concat());
     log_in(tern, Version::V5, (name, &made["password"]))
 }
@@ -27,7 +27,7 @@ fn uplink(gateway: &str, device: u32) -> String {
     message(gateway, &data(device, 1, true))
 }
 
-fn message(gateway: &str, frame: &[u8]) -> String {
+pub(super) fn message(gateway: &str, frame: &[u8]) -> String {
     let lora = json!({"bandwidth": 125_000, "spreadingFactor": 7, "codeRate": "CR_4_5"});
     json!({"phyPayload": STANDARD.encode(frame),
         "txInfo": {"frequency": CHANNEL_HZ, "modulation": {"lora": lora}},
@@ -38,7 +38,7 @@ fn message(gateway: &str, frame: &[u8]) -> String {
     .to_string()
 }
 
-fn command(client: &mut MqttClient) -> Value {
+pub(super) fn command(client: &mut MqttClient) -> Value {
     serde_json::from_str(&client.take(1)[0]).unwrap()
 }
 

@@ -4,6 +4,7 @@ mod credentials;
 mod failures;
 mod fleets;
 mod forwarders;
+mod mesh;
 
 use std::time::Duration;
 

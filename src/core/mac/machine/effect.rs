@@ -371,6 +371,9 @@ pub enum NotSent {
     /// See [`super::GatewayAccess::UplinksOnly`].
     #[error("its gateways are private to another tenant, or have a plan of another region")]
     Barred,
+    /// The device is in class B or C, and only relay gateways have heard its last uplink.
+    #[error("the device is behind the Gateway Mesh, which passes only answers to uplinks")]
+    BehindMesh,
     /// The downlink is too long for both receive windows.
     #[error("it is too long for both windows")]
     TooLarge,
@@ -426,6 +429,7 @@ impl FrameOutcome {
             Self::NotSent(NotSent::NoWindow) => "no_window",
             Self::NotSent(NotSent::OutOfBand) => "out_of_band",
             Self::NotSent(NotSent::Barred) => "gateway_barred",
+            Self::NotSent(NotSent::BehindMesh) => "behind_mesh",
             Self::NotSent(NotSent::TooLarge) => "too_large",
             Self::NotSent(NotSent::FCntExhausted | NotSent::FCntsTaken) => "no_number",
             Self::NotSent(NotSent::NoFCntRange) => "not_granted",

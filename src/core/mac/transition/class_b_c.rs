@@ -50,7 +50,7 @@ pub fn class_b_c_step(
     let (Some(timeout), Some(state)) = (timeout, session.class_b_c()) else {
         return ClassBCStep::Idle;
     };
-    if queue.is_empty() || state.gateways.is_empty() {
+    if queue.is_empty() || state.gateways.is_empty() && !session.is_behind_mesh() {
         return ClassBCStep::Idle;
     }
     let in_flight = queue.iter().find(|item| item.state != ItemState::Queued);
@@ -90,10 +90,14 @@ fn after(ticks: u64, time: Duration) -> u64 {
 /// Remembers the gateways of an accepted uplink, the best first.
 pub fn note_gateways(session: &mut DeviceSession, profile: &MacProfile, uplink: &AcceptUplink) {
     let is_class_b = session.class() == DeviceClass::B;
-    let usable =
-        uplink.receptions.iter().filter(|one| !is_class_b || one.true_gps_time().is_some());
-    let is_reachable =
-        if is_class_b { usable.clone().next().is_some() } else { is_class_c(session, profile) };
+    session.note_mesh(&uplink.receptions);
+    let direct = uplink.receptions.iter().filter(|one| one.is_direct());
+    let usable = direct.filter(|one| !is_class_b || one.true_gps_time().is_some());
+    // Behind the mesh the device keeps its class without a gateway, so that it is shown as waiting.
+    let is_reachable = match is_class_b {
+        true => usable.clone().next().is_some() || session.is_behind_mesh(),
+        false => is_class_c(session, profile),
+    };
     if !is_reachable {
         session.link.iter_mut().for_each(|link| link.class_b_c = None);
         return;

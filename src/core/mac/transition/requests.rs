@@ -409,7 +409,8 @@ fn rx_param_setup(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
 }
 
 fn rx_timing_setup(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
-    let delay = context.profile.rx1_delay_s.clamp(1, 15);
+    let least = context.session.mesh().map_or(1, |mesh| mesh.rx1_delay_s);
+    let delay = context.profile.rx1_delay_s.max(least).min(15);
     if delay == context.session.rx1_delay_s.max(1) {
         return Vec::new();
     }

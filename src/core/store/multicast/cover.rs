@@ -22,6 +22,9 @@ pub enum Unreached {
     /// Its profile has changed since it was added.
     #[error("it is in another region than the group")]
     OtherRegion,
+    /// Only relay gateways have heard its last uplink.
+    #[error("it is behind the Gateway Mesh, which passes no multicast")]
+    BehindMesh,
 }
 
 /// Which gateways reach which members.
@@ -114,6 +117,9 @@ impl State {
             return Err(Unreached::OtherRegion);
         }
         let heard = device.heard_by.iter().flatten();
+        if heard.clone().any(|one| one.through_mesh) {
+            return Err(Unreached::BehindMesh);
+        }
         let mut heard = heard
             .filter(|one| self.may_multicast(one.gateway, device.application_id, channel))
             .peekable();

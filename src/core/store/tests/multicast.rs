@@ -112,6 +112,14 @@ fn the_cover_follows_the_members_and_names_those_it_misses() {
     assert_eq!(coverage.cover(), [(reception(2).gateway, 1)]);
     assert_eq!(coverage.unreached, [(unheard, Unreached::NotHeard)]);
 
+    let metadata = [("relay_id".into(), "aabbccdd".into()), ("hop_count".into(), "1".into())];
+    let extras = lorawan::RxExtras { metadata: metadata.into(), ..Default::default() }.boxed();
+    let relayed = mac::Reception { extras, ..reception(2) };
+    log.propose(accept(AcceptUplink { receptions: vec![relayed], ..uplink(9) }));
+    let coverage = restore(&log.state).multicast_coverage(&group(1));
+    assert_eq!(coverage.cover(), []);
+    assert!(coverage.unreached.contains(&(DEVICE, Unreached::BehindMesh)));
+
     let channel = MulticastChannel { region: "US915".into(), dr: 8, ..MulticastChannel::default() };
     let refusal = log.refused(put(MulticastGroup { channel, ..group(1) }));
     assert!(refusal.to_string().contains("is in EU868, the group in US915"), "{refusal}");

@@ -27,7 +27,7 @@ use crate::machine::send::outgoing::Outgoing;
 use crate::machine::views::{Devices, JoinView};
 use crate::{
     AcceptJoin, DevAddrPrefix, EXTRA_CHANNELS_MAX, JoinLane, JoinReply, MacProfile, MacVersion,
-    RECEPTIONS_MAX, Rejoin, RequestId, RxWindows, SessionKeys,
+    RECEPTIONS_MAX, Rejoin, RequestId, RxWindows, SessionKeys, mesh,
 };
 
 /// The highest possible JoinNonce. JoinNonce is a 24-bit field.
@@ -106,7 +106,7 @@ impl Mac {
             None if rejoin.is_some() => return Err(UplinkError::NoRootKey { dev_eui }),
             None => derive_session_1_0(&nwk_key, next, net_id, dev_nonce),
         });
-        let windows = offered_windows(devices, dev_eui, rejoin, (profile, region));
+        let windows = offered_windows(devices, flow, rejoin, (profile, region));
         let mut seal_nonce = [0; 24];
         self.rng.fill_bytes(&mut seal_nonce);
         let keys = devices.seal(dev_eui, &keys, seal_nonce);
@@ -316,12 +316,16 @@ fn join_accept_of(
 /// the defaults whatever the join-accept says. So it says the defaults, and MAC commands follow.
 fn offered_windows(
     devices: &impl Devices,
-    dev_eui: DevEui,
+    flow: &Flow,
     rejoin: Option<Rejoin>,
     (profile, region): (&MacProfile, &lorawan::Region),
 ) -> RxWindows {
-    match (rejoin, devices.current_session(dev_eui)) {
-        (None, _) => profile.windows(region),
+    match (rejoin, devices.current_session(flow.key.dev_eui())) {
+        (None, _) => {
+            let windows = profile.windows(region);
+            let least = mesh::rx1_delay_s(flow.copies.iter().map(|copy| &copy.reception));
+            RxWindows { rx1_delay_s: windows.rx1_delay_s.max(least.unwrap_or(1)), ..windows }
+        }
         (Some(Rejoin::Type2(_)), Some(view)) => view.session.windows(),
         (Some(_), _) => profile.boot_windows(region),
     }

@@ -9,12 +9,13 @@
 use std::collections::VecDeque;
 
 use clock::{Duration, Instant, Now, WallTime};
-use lorawan::{DataFrame, DevEui, DevNonce, GatewayEui, RX2_AFTER_RX1, Uplink};
+use lorawan::{DataFrame, DevEui, DevNonce, GatewayEui, RX2_AFTER_RX1, RxExtras, Uplink};
 
 use crate::machine::error::UplinkError;
 use crate::machine::flow::{Flow, FlowKey};
 use crate::machine::lookup_table::{LookupTable, Salt};
 use crate::machine::receive::verify::VerifiedUplink;
+use crate::mesh::MeshPath;
 use crate::{DeviceSession, Digest, Reception};
 
 /// How late a copy can be and still be recognised.
@@ -40,11 +41,28 @@ impl From<&FlowKey> for Key {
     }
 }
 
-/// A gateway that reported a frame, and the `tmst` that it gave.
-type CopyOrigin = (GatewayEui, Option<u32>);
+/// Who has heard a frame: a gateway, or a relay gateway that reports through it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Receiver {
+    gateway: GatewayEui,
+    relay_id: Option<u32>,
+}
+
+impl Receiver {
+    fn new(gateway: GatewayEui, extras: Option<&RxExtras>) -> Self {
+        Self { gateway, relay_id: MeshPath::of(extras).map(|path| path.relay_id) }
+    }
+}
+
+/// The receiver of a frame, and the `tmst` of its report.
+type CopyOrigin = (Receiver, Option<u32>);
 
 fn origin_of(reception: &Reception) -> CopyOrigin {
-    (reception.gateway, reception.known_tmst())
+    (Receiver::new(reception.gateway, reception.extras.as_deref()), reception.known_tmst())
+}
+
+fn origin_of_report(rx: &Uplink) -> CopyOrigin {
+    (Receiver::new(rx.gateway, rx.extras.as_deref()), rx.tmst)
 }
 
 /// An accepted frame, with the reports of all its transmissions.
@@ -123,7 +141,7 @@ impl RecentFrames {
         let newest = session.uplink.last.zip(session.uplink.digest);
         let known =
             newest.and_then(|(f_cnt, digest)| self.frames.get(&Key::Data(dev_eui, f_cnt, digest)));
-        known.is_some_and(|known| known.reports.iter().all(|(one, _)| *one != gateway))
+        known.is_some_and(|known| known.reports.iter().all(|(one, _)| one.gateway != gateway))
     }
 
     /// Returns the refusal for a report, if it is a copy and less than `within` late.
@@ -131,20 +149,21 @@ impl RecentFrames {
         &self,
         now: Instant,
         key: Key,
-        (gateway, tmst): CopyOrigin,
+        (receiver, tmst): CopyOrigin,
         within: Duration,
     ) -> Option<UplinkError> {
         let Known { last_at, reports, .. } = self.frames.get(&key)?;
         // A forwarder without a counter might always report 0.
         let before_report = |&(known, then): &CopyOrigin| {
-            let micros = then?.wrapping_sub(tmst.filter(|tmst| *tmst != 0 && known == gateway)?);
+            let micros = then?.wrapping_sub(tmst.filter(|tmst| *tmst != 0 && known == receiver)?);
             Some(Duration::from_micros(micros.into()))
         };
         let is_no_newer = reports.iter().filter_map(before_report).any(|before| before < LATE_MAX);
-        let is_copy = is_no_newer || reports.iter().all(|(known, _)| *known != gateway);
+        let is_copy = is_no_newer || reports.iter().all(|(known, _)| *known != receiver);
         let late = now.since(*last_at);
         let late_ms = u64::try_from(late.as_millis()).unwrap_or(u64::MAX);
         let (Key::Data(dev_eui, ..) | Key::Join(dev_eui, _)) = key;
+        let gateway = receiver.gateway;
         (is_copy && late < within).then_some(UplinkError::LateCopy { dev_eui, gateway, late_ms })
     }
 
@@ -167,7 +186,7 @@ impl RecentFrames {
             }
             Ok(_) | Err(_) => return verified,
         };
-        self.late_copy(now, key, (rx.gateway, rx.tmst), LATE_MAX).map_or(verified, Err)
+        self.late_copy(now, key, origin_of_report(rx), LATE_MAX).map_or(verified, Err)
     }
 
     /// Replaces the refusal of a join-request, if the request is a late copy and no replay.
@@ -183,7 +202,7 @@ impl RecentFrames {
             return error;
         };
         let key = Key::Join(dev_eui, DevNonce(nonce));
-        self.late_copy(now, key, (rx.gateway, rx.tmst), LATE_MAX).unwrap_or(error)
+        self.late_copy(now, key, origin_of_report(rx), LATE_MAX).unwrap_or(error)
     }
 
     /// Returns the refusal for a repeat of the device's last frame, if it cannot be a

@@ -53,7 +53,7 @@ impl LastUplinks {
             self.0.pop_first();
         }
         let mut gateways = Vec::new();
-        for reception in &uplink.receptions {
+        for reception in uplink.receptions.iter().filter(|one| one.is_direct()) {
             if gateways.len() < GATEWAYS_MAX && !gateways.contains(&reception.gateway) {
                 gateways.push(reception.gateway);
             }

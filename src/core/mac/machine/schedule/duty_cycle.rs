@@ -36,7 +36,7 @@ impl Mac {
     /// Reports that a queue item, or only MAC requests, wait for a later downlink.
     pub(crate) fn defer(&mut self, now: Now, dev_eui: DevEui, why: NotSent, has_item: bool) {
         self.report_frame(now, dev_eui, None, FrameOutcome::Deferred(why));
-        if has_item && matches!(why, NotSent::DutyCycle | NotSent::Refused) {
+        if has_item && matches!(why, NotSent::DutyCycle | NotSent::Refused | NotSent::BehindMesh) {
             let text = format!("a queued downlink waits: {why}");
             self.log(now, dev_eui, LogLevel::Warning, LogCode::DownlinkGateway, text);
         }

@@ -17,6 +17,7 @@ use crate::machine::flow::RxInfo;
 use crate::machine::schedule::tx_schedule::Slot;
 use crate::machine::trace::AttemptTrace;
 use crate::machine::views::{Devices, LinkView};
+use crate::mesh::MeshPath;
 use crate::transition::required_snr_ddb;
 
 /// The RF chain used for downlinks, unless the gateway's registration specifies a different chain.
@@ -49,6 +50,8 @@ pub(crate) struct Candidate {
     /// Opaque data from the gateway that must be echoed back with the downlink; see
     /// [`lorawan::Uplink::context`].
     context: Bytes,
+    /// Whether the gateway passes the downlink on to a relay gateway.
+    through_mesh: bool,
     /// The deadline for asking the gateway to send the downlink in this receive window.
     pub(crate) latest: Instant,
     pub(crate) window: Window,
@@ -93,6 +96,7 @@ impl Candidate {
             uplink,
             antenna: 0,
             context: Bytes::new(),
+            through_mesh: false,
             latest,
             window,
             // A gateway with a connection takes a time only with the context of an uplink.
@@ -136,6 +140,7 @@ impl Candidate {
     pub(super) fn takes_along(&self, other: &Self) -> bool {
         self.link.is_some_and(|link| link.takes_both_windows)
             && (other.gateway, other.timing) == (self.gateway, Timing::Window)
+            && other.context == self.context
             && other.window.delay == self.window.delay + Duration::from_secs(1)
     }
 
@@ -241,12 +246,16 @@ pub(crate) fn latest(copies: &[RxInfo], windows: &[Window], gateway_delay: Durat
     (first + longest).saturating_sub(gateway_delay)
 }
 
-/// The reachable gateways that heard the frame, best first.
+/// The reachable gateways that heard the frame, best first. A border gateway can be listed twice:
+/// for its own radio, and for the mesh.
 pub(crate) fn reachable<'a>(devices: &impl Devices, copies: &'a [RxInfo]) -> Vec<&'a RxInfo> {
     let mut gateways: Vec<&RxInfo> = Vec::new();
     for one in copies {
         let gateway = one.reception.gateway;
-        let known = gateways.iter().any(|other| other.reception.gateway == gateway);
+        let known = gateways.iter().any(|other| {
+            other.reception.gateway == gateway
+                && other.reception.is_direct() == one.reception.is_direct()
+        });
         // A downlink cannot be scheduled on a gateway that does not report its concentrator
         // timestamp (`tmst`).
         let has_path = one.reception.known_tmst().is_some()
@@ -306,10 +315,11 @@ pub(crate) fn candidates(
     if windows.is_empty() {
         return Err(NotSent::NoWindow);
     }
-    // A gateway that acknowledges on the air fails in silence. One that tells of a refusal at once
-    // leaves time to ask it, so that one goes first if it hears the device well.
+    // The mesh, and a gateway that acknowledges on the air, fail in silence. One that tells of a
+    // refusal at once leaves time to ask it, so that one goes first if it hears the device well.
     let is_silent = |copy: &RxInfo| {
-        link_of(devices, copy.reception.gateway).is_some_and(|link| link.acks_on_air)
+        !copy.reception.is_direct()
+            || link_of(devices, copy.reception.gateway).is_some_and(|link| link.acks_on_air)
     };
     if gateways.first().is_some_and(|best| is_silent(best)) {
         gateways.sort_by_key(|copy| {
@@ -323,13 +333,16 @@ pub(crate) fn candidates(
         let link = link_of(devices, copy.reception.gateway);
         let link_delay =
             link.map_or(gateway_delay, |link| gateway_delay.max(link.round_trip + LEAD));
+        let mesh = copy.reception.mesh_path();
+        let delay = link_delay + mesh.map_or(Duration::ZERO, MeshPath::round_trip);
         let carries = |window: &&Window| copy.precedes(window) && window.carries(len);
         candidates.extend(windows.iter().filter(carries).map(|window| Candidate {
             gateway: copy.reception.gateway,
             uplink: copy.counter(),
             antenna: copy.reception.antenna,
             context: copy.context.clone(),
-            latest: (copy.received_at + window.delay).saturating_sub(link_delay),
+            through_mesh: mesh.is_some(),
+            latest: (copy.received_at + window.delay).saturating_sub(delay),
             window: *window,
             timing: Timing::Window,
             keeps_duty_cycle: keeps_duty_cycle(devices, copy.reception.gateway),
@@ -344,7 +357,12 @@ pub(crate) fn candidates(
     if let Some(now) = bare_at {
         let last_moment =
             |one: &Candidate| (one.uplink.at + one.window.delay).saturating_sub(gateway_delay);
-        let is_doubtful = |one: &Candidate| one.latest < now && now <= last_moment(one);
+        // The mesh refuses nothing, so a try in RX1 would leave none for RX2.
+        let is_doubtful = |one: &Candidate| {
+            one.latest < now
+                && now <= last_moment(one)
+                && !(one.through_mesh && one.window.number == 1)
+        };
         candidates.make_contiguous().sort_by_key(is_doubtful);
         for one in candidates.iter_mut().filter(|one| is_doubtful(one)) {
             one.latest = last_moment(one);

@@ -386,7 +386,7 @@ impl Mac {
         stage: Stage,
     ) -> Option<(Instant, Stage)> {
         let due = next.ping_slot.map(|one| one.opens_at.saturating_sub(PING_SLOT_LEAD));
-        if let Some(due) = due.filter(|due| *due > now.instant) {
+        if let Some(due) = due.filter(|due| *due > now.instant && !view.session.is_behind_mesh()) {
             return Some((due, Stage::Waiting));
         }
         let (later, gateways) =
@@ -526,6 +526,9 @@ pub(crate) fn gateways(devices: &impl Devices, view: &SessionView<'_>) -> Vec<Ga
 }
 
 fn no_path(devices: &impl Devices, view: &SessionView<'_>) -> NotSent {
+    if view.session.is_behind_mesh() {
+        return NotSent::BehindMesh;
+    }
     let best = view.session.class_b_c().and_then(|state| state.gateways.first());
     let pull_age = best.and_then(|gateway| devices.pull_age(*gateway));
     NotSent::NoGatewayPath { pull_age_s: pull_age.map(|age| age.as_secs()) }

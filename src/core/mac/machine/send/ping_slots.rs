@@ -96,7 +96,8 @@ pub(crate) struct GpsReferences {
 impl GpsReferences {
     pub(crate) fn note(&mut self, at: Instant, reception: &Reception) {
         self.heard.insert(reception.gateway);
-        let Some((tmst, gps)) = reception.known_tmst().zip(reception.gps_micros) else { return };
+        let tmst = reception.known_tmst().filter(|_| reception.is_direct());
+        let Some((tmst, gps)) = tmst.zip(reception.gps_micros) else { return };
         let gps = GpsTime::from_micros(gps);
         let known = self.latest.get(&reception.gateway);
         let behind = known.and_then(|(_, then)| then.since_epoch().checked_sub(gps.since_epoch()));

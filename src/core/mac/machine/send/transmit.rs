@@ -544,6 +544,7 @@ impl Mac {
             | NotSent::NoWindow
             | NotSent::OutOfBand
             | NotSent::Barred
+            | NotSent::BehindMesh
             | NotSent::TooLarge
             | NotSent::FCntsTaken
             | NotSent::NoFCntRange

@@ -13,6 +13,7 @@ mod duty_cycle;
 mod foreign_gateways;
 mod forward;
 mod joins;
+mod mesh;
 mod mic_1_1;
 mod missing_metadata;
 mod new_sessions;

@@ -378,15 +378,28 @@ impl World {
         millis: u64,
         gateway: GatewayEui,
         snr_ddb: i16,
-        (frequency_hz, modulation): (u32, Modulation),
+        radio: (u32, Modulation),
         frame: &Bytes,
     ) -> Result<(), UplinkError> {
         self.run_to(millis);
-        let now = self.now();
-        let rx = Uplink {
+        let rx = self.report(gateway, snr_ddb, radio, frame);
+        let result = self.mac.handle_uplink(self.now(), &self.state, rx);
+        self.drain();
+        result
+    }
+
+    /// Returns a gateway's report of a frame that it hears now.
+    pub(super) fn report(
+        &self,
+        gateway: GatewayEui,
+        snr_ddb: i16,
+        (frequency_hz, modulation): (u32, Modulation),
+        frame: &Bytes,
+    ) -> Uplink {
+        Uplink {
             phy_payload: frame.clone(),
             gateway,
-            received_at: now.instant,
+            received_at: self.now().instant,
             gateway_time: None,
             gps_time: self.gps_time,
             frequency_hz,
@@ -400,10 +413,7 @@ impl World {
             crc: CrcStatus::Ok,
             context: Bytes::new(),
             extras: None,
-        };
-        let result = self.mac.handle_uplink(now, &self.state, rx);
-        self.drain();
-        result
+        }
     }
 
     /// Simulates the default gateway receiving a frame at SF12 on 868.1 MHz.
