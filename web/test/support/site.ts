@@ -38,6 +38,16 @@ export type Role = 'reader' | 'deviceAdmin' | 'gatewayAdmin' | 'admin';
 
 const hex = (bytes: number) => randomBytes(bytes).toString('hex');
 
+const devEuis = new Set<string>();
+
+/** The tests share a cluster, and among thousands of random DevEUIs two can be the same. */
+function newDevEui(): string {
+  const devEui = `70b3d57e${hex(4)}`;
+  if (devEuis.has(devEui)) return newDevEui();
+  devEuis.add(devEui);
+  return devEui;
+}
+
 /** A gateway that is not registered. */
 export function newGateway(name = `gateway-${hex(3)}`): Gateway {
   return { gatewayId: `0016c001${hex(4)}`, name };
@@ -45,7 +55,7 @@ export function newGateway(name = `gateway-${hex(3)}`): Gateway {
 
 /** A device that is not registered. */
 export function newDevice(name = `device-${hex(3)}`): Device {
-  return { devEui: `70b3d57e${hex(4)}`, joinEui: '70b3d57ed0000000', appKey: hex(16), name };
+  return { devEui: newDevEui(), joinEui: '70b3d57ed0000000', appKey: hex(16), name };
 }
 
 export class Site {
