@@ -111,8 +111,9 @@ testAlone('in a split, notes are written, answers marked, alerts acknowledged', 
   const path = `/api/v1/history/gateways/${gatewayId}/note`;
   await Promise.all([finish(written, 'Save the note'), n1.call('PUT', path, { text: 'No key.' })]);
   await follow(cutOff, 'Graphs');
-  // The note has such a line, too.
-  await cutOff.getByText(/^May be outdated: no answer from n1@.*, n2@.*; may be incompl/).waitFor();
+  // The view can have more than one such warning.
+  const warnings = cutOff.getByText(/^May be outdated: no answer from n1@.*, n2@/);
+  await warnings.first().waitFor();
   await cutOff.close();
 
   await page.goto(`${n1.url}#/alerts`);
