@@ -1,6 +1,6 @@
 // The device list with its selection, and the page of one device.
 import assert from 'node:assert/strict';
-import type { Page } from 'playwright-core';
+import type { Page, Route } from 'playwright-core';
 import type { Schema } from '../src/api/client.ts';
 import { hasCommand } from './shown.ts';
 import { assertAccessible, HOSTILE_NAME, test } from './support/index.ts';
@@ -31,8 +31,13 @@ test('devices are filtered, and more than a batch are moved and deleted', async 
   await page.getByRole('link', { name: kept.name }).waitFor();
 
   await page.getByLabel('State').selectOption('No keys');
+  await page.getByText('1–50 of 300').waitFor();
+  // While the next page is on its way, the rows of the first cannot be chosen in its name.
+  const held = new Promise<Route>((hold) => void page.route(/offset=50/, hold, { times: 1 }));
   await button(page, 'Next page').click();
   await page.getByText('51–100 of 300').waitFor();
+  assert.ok(await page.getByLabel('Select all on this page').isDisabled());
+  await (await held).continue();
   assert.match(page.url(), /state=NO_KEYS&page=2/);
   const selectAll = async () => {
     await page.getByLabel('Select all on this page').check();

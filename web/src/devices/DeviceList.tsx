@@ -165,6 +165,7 @@ export function DeviceList() {
   const selection = {
     keys: chosen.isAll ? new Set(rows.map((row) => row.devEui)) : chosen.keys,
     onChange: (keys: Set<string>) => change({ keys, isAll: false }),
+    isLoading: list.isLoading,
   };
   const Batch = dialog?.action === 'move' ? MoveDialog : DeleteDialog;
   const exportLink = link(['devices', 'export'], { applicationId: filter.applicationId });

@@ -132,7 +132,7 @@ function AddMembers({ of, onClose }: { of: Membership; onClose: () => void }) {
               columns={CANDIDATE_COLUMNS}
               rows={result}
               rowKey={(row) => row.eui}
-              selection={{ keys, onChange: setKeys }}
+              selection={{ keys, onChange: setKeys, isLoading: list.isLoading }}
               empty={<Empty icon={SearchX} title={`No ${kind}s found`} />}
             />
           </div>
@@ -188,7 +188,7 @@ export function Members<Row>({ title, of, canChange, query, ...table }: Props<Ro
       <Button isSmall icon={Plus} onClick={add}>{`Add ${of.kind}s`}</Button>
     </>
   );
-  const selection = canChange ? { keys, onChange: setKeys } : undefined;
+  const selection = canChange ? { keys, onChange: setKeys, isLoading: query.isLoading } : undefined;
   return (
     <Card title={title} isFlush actions={canChange && actions}>
       <Loaded query={query}>

@@ -21,6 +21,13 @@ export interface Column<Row> {
   orderBy?: string;
 }
 
+interface RowSelection {
+  keys: ReadonlySet<string>;
+  onChange: (keys: Set<string>) => void;
+  /** The rows are still those of the page or the filter before, and must not be chosen. */
+  isLoading: boolean;
+}
+
 interface Props<Row> {
   /** What the table lists, for screen readers. */
   label: string;
@@ -30,7 +37,7 @@ interface Props<Row> {
   rowKey: (row: Row) => string;
   /** Shown in place of a table without rows. */
   empty: ComponentChildren;
-  selection?: { keys: ReadonlySet<string>; onChange: (keys: Set<string>) => void } | undefined;
+  selection?: RowSelection | undefined;
 }
 
 function Heading<Row>({ column }: { column: Column<Row> }) {
@@ -61,6 +68,7 @@ export function Table<Row>({ label, rows, rowKey, empty, selection, ...props }: 
     <input
       type="checkbox"
       aria-label={name}
+      disabled={selection?.isLoading}
       checked={keys.every((key) => selection?.keys.has(key))}
       onChange={({ currentTarget }) => {
         const others = [...(selection?.keys ?? [])].filter((key) => !keys.includes(key));
