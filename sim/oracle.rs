@@ -22,6 +22,7 @@ mod raft;
 mod setting;
 mod transmission;
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -160,6 +161,8 @@ pub enum Fact {
     Pushed {
         /// The gateway EUI in the PUSH_DATA.
         gateway: GatewayEui,
+        /// The address from which the PUSH_DATA was sent.
+        from: IpAddr,
         /// The value of the gateway's microsecond counter at the end of the frame, according to the
         /// PUSH_DATA.
         tmst: u32,

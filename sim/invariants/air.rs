@@ -85,7 +85,7 @@ impl RadioTraffic {
                     frames.retain(|(_, how)| (&how.node, how.token) != (node, *token));
                 }
             }
-            Fact::Pushed { gateway, tmst, frequency_hz, modulation } => {
+            Fact::Pushed { gateway, tmst, frequency_hz, modulation, .. } => {
                 while let Some((at, gateway, tmst)) = self.order.front().copied()
                     && at + RETENTION < seen.at
                 {

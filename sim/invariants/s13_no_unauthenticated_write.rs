@@ -3,21 +3,22 @@
 //!
 //! The checker compares the radio frames in the Raft log with the frames that the simulated devices
 //! actually sent. Every frame in the Raft log must come from a simulated device, and every gateway
-//! listed as receiving the frame must be registered. A cluster that hears foreign gateways may also
-//! list any simulated gateway. If a log entry reports a downlink as sent, a node must have sent
-//! this downlink to a gateway. The checker does not verify who sent a TX_ACK, because the gateway
-//! protocol authenticates a TX_ACK only by its token. After forged or corrupted datagrams, the
-//! simulator may be unable to tell whom a downlink is for, and excuses its report.
+//! listed as receiving the frame must be registered, or have pushed a frame from an address that
+//! was then a source of foreign gateways. If a log entry reports a downlink as sent, a node must
+//! have sent this downlink to a gateway. The checker does not verify who sent a TX_ACK, because the
+//! gateway protocol authenticates a TX_ACK only by its token. After forged or corrupted datagrams,
+//! the simulator may be unable to tell whom a downlink is for, and excuses its report.
 //!
 //! Source: LoRaWAN 1.0.3 §4.4, §6.2.4.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use lorawan::{DevEui, DevNonce, GatewayEui, JoinEui, JoinReqType, TxStatus};
 use mac::{AcceptJoin, AcceptUplink, PlanDownlink, Reception, RecordTxAck, Rejoin, SessionEpoch};
-use store::Command;
+use store::{Command, ForeignSource};
 
 use super::{Cases, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{Fact, Observation};
@@ -34,7 +35,8 @@ pub struct NoUnauthenticatedWrite {
     join_requests: BTreeSet<(JoinEui, DevEui, DevNonce, JoinReqType)>,
     handed: BTreeSet<(DevEui, u32)>,
     gateways: BTreeSet<GatewayEui>,
-    hears_foreign: bool,
+    /// The newest sources of foreign gateways, and the index of the log entry that set them.
+    foreign: (u64, Vec<ForeignSource>),
     /// The downlinks that the log has reported as sent. A node that catches up logs them again.
     reported: BTreeSet<((DevEui, u32), SessionEpoch)>,
     tampering: Tampering,
@@ -42,7 +44,7 @@ pub struct NoUnauthenticatedWrite {
 }
 
 impl NoUnauthenticatedWrite {
-    fn proposed(&mut self, at: Duration, command: &Command) -> Option<String> {
+    fn proposed(&mut self, at: Duration, index: u64, command: &Command) -> Option<String> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "seven commands concern it")]
         match command {
             Command::PutGateway(put) => {
@@ -50,7 +52,12 @@ impl NoUnauthenticatedWrite {
                 None
             }
             Command::SetClusterSettings(settings) => {
-                self.hears_foreign |= settings.foreign_sources.is_some();
+                // A node that catches up logs older entries again.
+                if let Some(sources) = &settings.foreign_sources
+                    && index >= self.foreign.0
+                {
+                    self.foreign = (index, sources.clone());
+                }
                 None
             }
             Command::AcceptUplink(uplink) => {
@@ -69,6 +76,14 @@ impl NoUnauthenticatedWrite {
             Command::RecordTxAck(record) => self.report(at, record),
             _ => None,
         }
+    }
+
+    fn is_foreign_source(&self, address: IpAddr) -> bool {
+        self.foreign.1.iter().any(|source| match source {
+            ForeignSource::Network(network) => network.contains(&address),
+            // A simulated node has one listener.
+            ForeignSource::Any | ForeignSource::Listener(_) => true,
+        })
     }
 
     fn uplink(&self, uplink: &AcceptUplink) -> Option<String> {
@@ -134,14 +149,15 @@ impl Invariant for NoUnauthenticatedWrite {
                 let kind = rejoin.map_or(JoinReqType::Join, |one| one.kind);
                 self.join_requests.insert((*join_eui, *dev_eui, *dev_nonce, kind));
             }
-            Fact::GatewayReceived { gateway, .. } if self.hears_foreign => {
+            Fact::Pushed { gateway, from, .. } if self.is_foreign_source(*from) => {
                 self.gateways.insert(*gateway);
             }
             Fact::DownlinkSent { device, f_cnt, .. } => {
                 self.handed.insert((*device, *f_cnt));
             }
             Fact::Logged { node, index, proposals } => {
-                let wrong = proposals.iter().filter_map(|one| self.proposed(seen.at, &one.command));
+                let wrong =
+                    proposals.iter().filter_map(|one| self.proposed(seen.at, *index, &one.command));
                 let describe =
                     |why| violation("S13", seen, format!("entry {index} of {node}: {why}"));
                 return wrong.map(describe).collect();
@@ -154,9 +170,11 @@ impl Invariant for NoUnauthenticatedWrite {
 
 #[cfg(test)]
 mod tests {
+    use store::ClusterSettings;
+
     use super::super::fixtures::{
-        accept_join, accept_uplink, device, downlink, join_request, judge, logged, put_gateway,
-        reading, tx_ack, uplink_sent,
+        SF7, accept_join, accept_uplink, device, downlink, gateway, join_request, judge, logged,
+        put_gateway, reading, tx_ack, uplink_sent,
     };
     use super::*;
 
@@ -187,6 +205,34 @@ mod tests {
         let history =
             [logged(1, [put_gateway(1)]), join_request(7), logged(2, [accept_join(8, 1)])];
         assert_eq!(judge(&mut NoUnauthenticatedWrite::default(), history).len(), 1);
+    }
+
+    #[test]
+    fn a_foreign_gateway_passes_only_from_a_source_that_is_set() {
+        let set = |sources: &[&str]| {
+            let sources = sources.iter().map(|text| text.parse().expect("a source")).collect();
+            let settings = ClusterSettings { foreign_sources: Some(sources), ..Default::default() };
+            Command::SetClusterSettings(settings)
+        };
+        let violations = |last: &[&str], from: [u8; 4]| {
+            let history = [
+                logged(1, [set(&["10.0.1.0/24"])]),
+                logged(2, [set(last)]),
+                uplink_sent(3, "21.5"),
+                Fact::Pushed {
+                    gateway: gateway(2),
+                    from: from.into(),
+                    tmst: 0,
+                    frequency_hz: 868_100_000,
+                    modulation: SF7,
+                },
+                logged(3, [accept_uplink(reading(3, "21.5"), 2)]),
+            ];
+            judge(&mut NoUnauthenticatedWrite::default(), history).len()
+        };
+        assert_eq!(violations(&["10.0.1.0/24"], [10, 0, 1, 2]), 0);
+        assert_eq!(violations(&["10.0.1.0/24"], [10, 0, 9, 1]), 1);
+        assert_eq!(violations(&[], [10, 0, 1, 2]), 1);
     }
 
     #[test]

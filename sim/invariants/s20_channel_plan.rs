@@ -232,7 +232,7 @@ impl Invariant for ChannelPlan {
                 self.restarts.insert(*gateway, seen.at);
                 Vec::new()
             }
-            Fact::Pushed { gateway, tmst, frequency_hz, modulation } => {
+            Fact::Pushed { gateway, tmst, frequency_hz, modulation, .. } => {
                 self.pushed(seen.at, *gateway, *tmst, (*frequency_hz, *modulation));
                 Vec::new()
             }
@@ -290,7 +290,13 @@ mod tests {
     const HEARD: u32 = 7_000_000;
 
     fn pushed(frequency_hz: u32) -> Fact {
-        Fact::Pushed { gateway: gateway(1), tmst: HEARD, frequency_hz, modulation: SF7 }
+        Fact::Pushed {
+            gateway: gateway(1),
+            from: [10, 0, 1, 1].into(),
+            tmst: HEARD,
+            frequency_hz,
+            modulation: SF7,
+        }
     }
 
     fn handed(how: Transmission) -> Fact {
@@ -375,6 +381,7 @@ mod tests {
                 let tmst = HEARD + 1_000_000 + n * 2_000_000;
                 let (gateway, modulation) = (gateway(1), SF7);
                 let uplink = Fact::Pushed {
+                    from: [10, 0, 1, 1].into(),
                     gateway,
                     tmst: tmst - 1_000_000,
                     frequency_hz: 868_100_000,

@@ -71,6 +71,7 @@ fn an_answer_that_a_gateway_took_passes_and_so_does_one_that_nobody_could_give()
 #[test]
 fn where_every_gateway_is_sending_something_else_nothing_is_missed() {
     let pushed = |tmst| Fact::Pushed {
+        from: [10, 0, 1, 1].into(),
         gateway: gateway(1),
         tmst,
         frequency_hz: 868_100_000,

@@ -45,6 +45,7 @@ impl Record {
             }
             let fact = Fact::Pushed {
                 gateway: head.gateway,
+                from: sent.from.ip(),
                 tmst,
                 frequency_hz: rxpk.frequency_hz,
                 modulation: rxpk.modulation,
