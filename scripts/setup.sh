@@ -18,6 +18,7 @@ if [ "$tier" != dist ]; then
   debian oathtool command -v oathtool
   debian openssl command -v openssl
   debian mosquitto-clients command -v mosquitto_sub
+  debian python3-cryptography /usr/bin/python3 -c 'import cryptography'
   debian python3-paho-mqtt /usr/bin/python3 -c 'import paho.mqtt.client'
   [ -n "${CHROMIUM:-}" ] || debian chromium-headless-shell command -v chromium-headless-shell
   # This fails also if the installed version is older than .config/nextest.toml asks for.

@@ -13,6 +13,7 @@ mod device;
 mod frame;
 mod fuota;
 mod history;
+mod join_server;
 mod member;
 mod message;
 mod multicast;
@@ -43,6 +44,7 @@ pub use delivery::{DeliveryFact, EventCopy};
 pub use device::{DeviceFact, Rejoin};
 pub use frame::{Acceptance, FrameStep, UplinkId};
 pub use fuota::FuotaFact;
+pub use join_server::JoinServerFact;
 pub use member::{ListedMember, MemberStep};
 pub use message::Message;
 pub use multicast::{MulticastFact, MulticastFrame};
@@ -332,6 +334,8 @@ pub enum Fact {
     Multicast(MulticastFact),
     /// Something has happened in a firmware update.
     Fuota(FuotaFact),
+    /// Something has happened in a call to the join server.
+    JoinServer(DevEui, JoinServerFact),
     /// A node has sent a mail with these alerts and all-clears.
     Notified(Vec<api::wire::Alert>),
     /// The same to the recipients of the tenant.

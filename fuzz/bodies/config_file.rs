@@ -8,6 +8,7 @@ use runtime::config::{RawSettings, erlang_terms};
 pub fn run(bytes: &[u8]) {
     let Ok(text) = user_text::text(bytes) else { return };
     prints_back::<mac::DevAddrPrefix>(&text);
+    prints_back::<store::join_servers::JoinEuiPrefix>(&text);
     prints_back::<store::ForeignSource>(&text);
     let _ = RawSettings::defaults().add_erl_flags(&text);
     if let Err(error) = erlang_terms::parse(&text) {

@@ -13,6 +13,7 @@ pub mod commands;
 pub mod config_file;
 pub mod device_file;
 pub mod gateway_connections;
+pub mod join_answer;
 pub mod mac_commands;
 pub mod mqtt_packet;
 pub mod payloads;
@@ -27,13 +28,14 @@ pub mod semtech_udp;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 14] = [
+pub const TARGETS: [Target; 15] = [
     ("app_layer", app_layer::run),
     ("beacon", beacon::run),
     ("commands", commands::run),
     ("config_file", config_file::run),
     ("device_file", device_file::run),
     ("gateway_connections", gateway_connections::run),
+    ("join_answer", join_answer::run),
     ("mac_commands", mac_commands::run),
     ("mqtt_packet", mqtt_packet::run),
     ("payloads", payloads::run),

@@ -312,6 +312,7 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
         awaits_codec: false,
         acked_item: None,
         dev_addr: None,
+        join_server: None,
     }))
 }
 
@@ -337,6 +338,7 @@ pub(super) fn accept_join(nonce: u16, heard: u8) -> Command {
         modulation: SF7,
         receptions: heard_by(heard),
         received_at: WallTime::UNIX_EPOCH,
+        outside: None,
     }))
 }
 

@@ -57,6 +57,7 @@ mod s37_readings_arrive;
 mod s38_audit;
 mod s39_codes;
 mod s3_downlink_order;
+mod s40_join_server;
 mod s4_dev_nonce;
 mod s5_join_nonce;
 mod s6_accept_once;
@@ -113,6 +114,7 @@ pub use s36_firmware::Firmware;
 pub use s37_readings_arrive::ReadingsArrive;
 pub use s38_audit::AuditRecords;
 pub use s39_codes::Codes;
+pub use s40_join_server::JoinServerCalls;
 pub(crate) use tampering::Tampering;
 pub use v3_replicas::Replicas;
 pub use v4_buffered_uplinks::BufferedUplinksCommit;
@@ -215,6 +217,7 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(ReadingsArrive::default()),
         Box::new(AuditRecords::default()),
         Box::new(Codes::default()),
+        Box::new(JoinServerCalls::default()),
         Box::new(NotStranded::default()),
         Box::new(DialogueEnds::default()),
         Box::new(BookedAirtime::default()),

@@ -69,6 +69,7 @@ impl Permitted {
             }
             Effect::Join(join_eui, device, dev_nonce, join_nonce) => {
                 permits.joins.contains(&(*join_eui, *device, *dev_nonce, *join_nonce))
+                    || permits.outside_joins.contains(&(*join_eui, *device, *dev_nonce))
             }
             Effect::Acknowledgement(reading) => readings.contains(reading),
             Effect::Delivery(event) => permits.uplinks.get(&event.id) == Some(&event.reading),
@@ -185,6 +186,7 @@ mod tests {
             ended_twice: Vec::new(),
             f_cnts: BTreeSet::from([(device(1), ADDRESS, FCntKind::Network, 4)]),
             rejoins: BTreeSet::new(),
+            outside_joins: BTreeSet::new(),
             joins: BTreeSet::from([(JoinEui::default(), device(1), DevNonce(7), JoinNonce(1))]),
             uplinks: BTreeMap::from([("a".to_owned(), reading(1, "21.5"))]),
         }

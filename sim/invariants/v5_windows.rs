@@ -6,6 +6,7 @@
 //! or a device excuses only their own frames, and one of a client or of the history excuses none.
 //!
 //! * An answer may be lost if the server has sent it through a gateway whose path was disturbed.
+//! * A join-request may go unanswered if the join server fails in the call about it.
 //! * A late copy of an uplink can get the answer that its retransmission should have had.
 //! * A gateway's TOO_LATE or TOO_EARLY is a violation in itself, also with a slow disk. Where the
 //!   scenario loses packets, it is none if the frame is answered after all.
@@ -28,7 +29,7 @@
 //!
 //! Source: LoRaWAN 1.0.3 §3.3.
 
-mod disturbances;
+pub(super) mod disturbances;
 mod join_requests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -46,7 +47,9 @@ use super::air::RadioTraffic;
 use super::deleted::DeletedDevices;
 use super::s34_ping_slots::{BEACON_PERIOD_US, BEACON_RESERVED_US};
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
-use crate::oracle::{Fact, Observation, PullRespId, Reading, Transmission, UplinkId};
+use crate::oracle::{
+    Fact, JoinServerFact, Observation, PullRespId, Reading, Transmission, UplinkId,
+};
 
 /// The maximum length in bytes of a response to an uplink or join-request. The checker uses this
 /// worst-case length to decide whether a response would fit into a gateway's transmit schedule.
@@ -108,6 +111,8 @@ struct Frame {
     dead: Vec<GatewayEui>,
     /// True if the device's session may have been wiped with the disks.
     is_unknown: bool,
+    /// True if a call to the join server about it has failed.
+    is_failed_outside: bool,
     answers: Vec<Answer>,
 }
 
@@ -183,6 +188,7 @@ impl Windows {
         }
         self.frames.push_back(Frame {
             is_unknown: self.unknown.contains(&key.device()),
+            is_failed_outside: false,
             at,
             until: at + key.delays()[1],
             key,
@@ -262,6 +268,7 @@ impl Windows {
             (frame.live.is_empty(), Exemption::NoPath),
             (self.deleted.contains(device), Exemption::Deleted),
             (frame.is_unknown, Exemption::WipedCluster),
+            (frame.is_failed_outside, Exemption::JoinServer),
         ])
         .or_else(|| self.disturbances.of_frame(device, frame.at, frame.until))
         .or_else(|| of_path(frame.live[0].0).filter(|_| undisturbed().next().is_none()));
@@ -360,6 +367,11 @@ impl Invariant for Windows {
             Fact::DiskLost { wiped: true, .. } => {
                 let with_uplinks = self.highest.keys().map(|(device, _)| *device);
                 self.unknown = with_uplinks.chain(self.joins.devices()).collect();
+            }
+            Fact::JoinServer(device, JoinServerFact::Failed(nonce)) => {
+                let key = Key::Join(*device, *nonce);
+                let own = self.frames.iter_mut().filter(|frame| frame.key == key);
+                own.for_each(|frame| frame.is_failed_outside = true);
             }
             Fact::ForwardsAgain(uplink) => drop(self.forwarded_again.insert(uplink.clone())),
             Fact::Calm => self.at_rest_since = Some(at),

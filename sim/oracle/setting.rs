@@ -79,6 +79,8 @@ pub struct Permits {
     pub f_cnts: BTreeSet<(DevEui, DevAddr, FCntKind, u32)>,
     /// The join-requests that were accepted, according to the Raft log.
     pub joins: BTreeSet<(JoinEui, DevEui, DevNonce, JoinNonce)>,
+    /// Those that a join server has answered. The log does not know their JoinNonces.
+    pub outside_joins: BTreeSet<(JoinEui, DevEui, DevNonce)>,
     /// The JoinNonces of the accepted rejoin-requests.
     pub rejoins: BTreeSet<(DevEui, JoinNonce)>,
     /// The uplinks that the replicated log records as accepted. The map is keyed by the

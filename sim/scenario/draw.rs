@@ -33,6 +33,8 @@ pub struct Draw {
     pub skip_fcnt_check: Share,
     /// Adds an administrator. A single node then keeps its disk, which has the account.
     pub admin: Share,
+    /// Gives the root keys of two devices in three to a join server.
+    pub join_server: Share,
     /// Adds a node that has `schema` in RAM.
     pub in_ram: Share,
     /// The nodes stand at two sites, with local downlinks and an integration of the smaller site.
@@ -89,6 +91,11 @@ impl Scenario {
             self.fault.retain(|fault| self.nodes.count > 1 || fault.kind != FaultKind::WipeDisk);
         }
         self.admins.access &= !std::mem::take(&mut self.admins.except_seeds).contains(&seed);
+        let is_pinned = std::mem::take(&mut self.join_server.except_seeds).contains(&seed);
+        if has("join_server", draw.join_server) && !is_pinned {
+            let count = u64::from(self.devices.count);
+            self.join_server.devices = Some(NumberRange(1..=(2 * count).div_ceil(3)));
+        }
         if has("in_ram", draw.in_ram) {
             (self.nodes.count, self.nodes.in_ram) = (self.nodes.count + 1, self.nodes.in_ram + 1);
         }

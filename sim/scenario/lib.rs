@@ -40,6 +40,7 @@ mod fault;
 mod fault_key;
 mod history;
 mod integrations;
+mod join_server;
 pub mod page;
 mod partition;
 mod tables;
@@ -58,6 +59,7 @@ pub use fault::{Fault, FaultKind, Promise, Reach, Shape};
 pub use fault_key::Key;
 pub use history::History;
 pub use integrations::Integrations;
+pub use join_server::JoinServer;
 pub use tables::{
     Admins, Bounds, Callers, Clients, DeviceVersion, Devices, Disk, Expect, GatewayProtocol,
     Gateways, Link, Network, Nodes, Workload,
@@ -137,6 +139,9 @@ pub struct Scenario {
     /// The integrations of the devices' application, and their targets (invariant S32).
     #[serde(default, skip_serializing_if = "is_default")]
     pub integrations: Integrations,
+    /// An outside join server, which has the root keys of some devices (invariant S40).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub join_server: JoinServer,
     /// Specifies which messages the devices and applications send, and how often.
     #[serde(default, skip_serializing_if = "is_default")]
     pub workload: Workload,

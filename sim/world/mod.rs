@@ -26,6 +26,7 @@ mod faults;
 mod fleet;
 mod fuota;
 mod integrations;
+mod join_server;
 mod lorawan_1_1;
 mod machine;
 mod mqtt_client;
@@ -74,6 +75,7 @@ use fleet::backhaul::Backhaul;
 use fleet::device::SimDevice;
 use fleet::gateway::SimGateway;
 use fleet::state::world_now;
+use join_server::JoinServer;
 use machine::addresses::Addresses;
 use machine::{Machine, PORT_GATEWAYS, PORT_MQTT};
 use mqtt_client::{AppClient, ClientHandle, ClientRole, NodePicker};
@@ -151,6 +153,7 @@ struct World {
     net: Arc<Net>,
     machines: Vec<Machine>,
     operator: Operator,
+    join_server: JoinServer,
     fleet: Fleet,
     adversary: Adversary,
     stranger: Stranger,
@@ -219,7 +222,8 @@ impl World {
         net.set_quality(quality(&scenario.network));
         let count = u8::try_from(scenario.nodes.count).unwrap_or(u8::MAX);
         let places = Addresses::new(count);
-        let machine = |place| Machine::new(&scenario, seed, (place, &places), record);
+        let join_server = JoinServer::new(&scenario, seed, record);
+        let machine = |place| Machine::new(&scenario, seed, (place, &places), &join_server, record);
         let machines: Vec<Machine> = (0..count).map(machine).collect();
         let sim_devices: Vec<SimDevice> = (0..scenario.devices.count)
             .map(|place| SimDevice::new(&scenario, seed, place, record))
@@ -240,6 +244,7 @@ impl World {
             net,
             machines,
             operator,
+            join_server,
             fleet,
             adversary,
             stranger: Stranger::new(),
@@ -277,12 +282,19 @@ impl World {
         Ok(())
     }
 
+    async fn provision(&self) -> Result<(), String> {
+        if let Some(creation) = self.join_server.creation() {
+            self.operator.make(&creation).await?;
+        }
+        self.operator.provision(&self.gateways, &self.devices, &self.scenario).await
+    }
+
     /// Registers all devices, gateways and accounts again, after the cluster has been replaced by a
     /// new, empty one.
     async fn provision_again(&self) -> Result<(), String> {
         self.serve_within(SETUP_MAX, |_| true).await?;
         self.record.introduce_cluster(self.operator.cluster().await?);
-        self.operator.provision(&self.gateways, &self.devices, &self.scenario).await?;
+        self.provision().await?;
         for (name, client) in &self.clients {
             client.set_account(self.operator.account(name, client.part()).await?);
         }
@@ -309,7 +321,7 @@ impl World {
         self.machines.iter().for_each(Machine::start);
         self.serve_within(SETUP_MAX, |_| true).await?;
         self.record.introduce_cluster(self.operator.cluster().await?);
-        self.operator.provision(&self.gateways, &self.devices, &self.scenario).await?;
+        self.provision().await?;
         self.fleet.start();
         for (place, gateway) in (0..).zip(self.gateways.clone()) {
             self.switch_on(place, gateway).await?;

@@ -351,17 +351,26 @@ impl Operator {
         };
         self.make(&ops::CreateDevice(device).into()).await?;
         let made = match personal {
-            Some(personal) => ops::ActivateDevice(self.activation(dev_eui, personal)).into(),
+            Some(personal) => Some(ops::ActivateDevice(self.activation(dev_eui, personal)).into()),
+            None if root.is_outside => None,
             // For a device with LoRaWAN 1.0.x, the API field `nwk_key` contains the AppKey.
-            None => ops::CreateDeviceKeys(DeviceKeys {
-                dev_eui: dev_eui_text,
-                nwk_key: in_hex(root.nwk_key.as_ref().unwrap_or(&root.app_key)),
-                app_key: root.nwk_key.as_ref().map(|_| in_hex(&root.app_key)).unwrap_or_default(),
-                gen_app_key: root.gen_app_key.as_ref().map(in_hex).unwrap_or_default(),
-            })
-            .into(),
+            None => Some(
+                ops::CreateDeviceKeys(DeviceKeys {
+                    dev_eui: dev_eui_text,
+                    nwk_key: in_hex(root.nwk_key.as_ref().unwrap_or(&root.app_key)),
+                    app_key: root
+                        .nwk_key
+                        .as_ref()
+                        .map(|_| in_hex(&root.app_key))
+                        .unwrap_or_default(),
+                    gen_app_key: root.gen_app_key.as_ref().map(in_hex).unwrap_or_default(),
+                })
+                .into(),
+            ),
         };
-        self.make(&made).await?;
+        if let Some(made) = made {
+            self.make(&made).await?;
+        }
         self.record.introduce_device(dev_eui, root.clone());
         Ok(())
     }

@@ -247,6 +247,7 @@ impl Loopback {
                 | Effect::PauseReading { .. }
                 | Effect::ReadEvents { .. }
                 | Effect::RunScript { .. }
+                | Effect::AskJoinServer { .. }
                 | Effect::CheckPassword { .. } => {}
             }
         }

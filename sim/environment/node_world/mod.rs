@@ -12,12 +12,15 @@ mod store;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use backend_interfaces::HttpAnswer;
 use clock::{Instant, Now};
 use host::alerts::{self, Notification};
 use host::env::world::{HistoryStep, StateFile, World};
+use integration::target::Target;
 use madsim::task::NodeId;
 use zeroize::Zeroizing;
 
@@ -65,6 +68,15 @@ pub trait Applications: Connector + std::fmt::Debug {
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>);
 }
 
+/// The way from one node to the simulated join server.
+pub trait JoinServerLink: Send + Sync + std::fmt::Debug {
+    /// Called with the body of [`World::ask_join_server`].
+    fn post(
+        &self,
+        body: Vec<u8>,
+    ) -> Pin<Box<dyn Future<Output = Result<HttpAnswer, String>> + Send + '_>>;
+}
+
 /// How long a problem must last before a simulated node raises an alert.
 const ALERT_DELAY: Duration = Duration::from_secs(9);
 
@@ -84,6 +96,7 @@ pub struct NodeWorld {
     history_disk: Option<Disk>,
     has_alerts: bool,
     applications: Option<Arc<dyn Applications>>,
+    join_server: Option<Arc<dyn JoinServerLink>>,
 }
 
 impl NodeWorld {
@@ -101,6 +114,7 @@ impl NodeWorld {
             history_disk: None,
             has_alerts: false,
             applications: None,
+            join_server: None,
         }
     }
 
@@ -126,6 +140,12 @@ impl NodeWorld {
     #[must_use]
     pub fn with_applications(self, applications: Option<Arc<dyn Applications>>) -> Self {
         Self { applications, ..self }
+    }
+
+    /// Lets the node reach the join server.
+    #[must_use]
+    pub fn with_join_server(self, link: Arc<dyn JoinServerLink>) -> Self {
+        Self { join_server: Some(link), ..self }
     }
 
     /// Adds an [`ApplyObserver`], which observes the log entries that the node applies.
@@ -251,6 +271,10 @@ impl World for NodeWorld {
 
     fn integration_connector(&self) -> Option<Arc<dyn Connector>> {
         Some(self.applications.clone()?)
+    }
+
+    async fn ask_join_server(&self, _: &Target, body: Vec<u8>) -> Result<HttpAnswer, String> {
+        self.join_server.as_ref().ok_or("there is no route")?.post(body).await
     }
 
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {

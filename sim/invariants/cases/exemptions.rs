@@ -82,6 +82,7 @@ exemptions! {
     InMemory "in-memory" "one uplink, for 1.5 s and while disks are slow or full"
         "The node was killed before it can have written the uplink.";
     Incomplete "incomplete" "one answer" "The answer says that members are missing.";
+    JoinServer "join-server" "one join-request" "The join server has given no usable answer to it.";
     JumpInPause "jump-in-pause" "one downlink of one gateway, for 20 s after the pause"
         "The gateway's counter has jumped during a pause, so the node has used the old one.";
     Lagging "lagging" "until 5 s after a fault, and 0.5 s after a slow fsync or a change of node"

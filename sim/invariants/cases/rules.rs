@@ -102,6 +102,9 @@ rules! {
     Ways "S37 ways" 100 "a try at rest to reach a target that a node has missed" [];
     Records "S38" 100 "a change that a node applies" [];
     Codes "S39" 90 "a login with a code of a second factor" [LostMajority];
+    JoinServerCalls "S40 calls" 90 "a call to a join server"
+        [NodeFault, Partition, SlowLink, DiskError, SlowDisk];
+    OutsideSessions "S40 sessions" 100 "a join by a join server in a node's log" [];
     Starts "V1" 90 "the start of the nodes at rest" [DamagedNode];
     Routes "V2" 90 "a comparison of the route tables" [DamagedNode];
     Failures "V3" 100 "a look at a member's history" [];
@@ -110,10 +113,12 @@ rules! {
         [HeldInStream, WrongClock, PausedNode, LateCopy, Tampered];
     WindowsInFaults "V5 fault phase" 25 "a frame that wants an answer, while faults are injected"
         [NoPath, Deleted, WipedCluster, DeviceRestart, NodeFault, Partition, SlowLink, DiskError,
-         SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy];
+         SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy,
+         JoinServer];
     WindowsAtRest "V5 at rest" 55 "a frame that wants an answer, after the last fault has begun"
         [NoPath, Deleted, WipedCluster, DeviceRestart, NodeFault, Partition, SlowLink, DiskError,
-         SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy];
+         SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy,
+         JoinServer];
     Voters "V6" 90 "a member that must be up at the end" [DamagedLog];
     Probes "V7" 90 "a new device at rest" [DamagedNode, NoAirtime];
     Reach "V8 uplinks" 100 "an uplink after 320 on a steady link" [];

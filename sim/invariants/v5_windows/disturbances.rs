@@ -28,7 +28,7 @@ const ATTACKS: [FaultKind; 5] = [
 
 /// The faults of a run so far.
 #[derive(Debug, Default)]
-pub(super) struct Disturbances {
+pub(crate) struct Disturbances {
     /// How long a cluster may take to recover from a fault.
     calm: Duration,
     /// The times at which an exemption covers all frames.
@@ -42,7 +42,7 @@ pub(super) struct Disturbances {
 }
 
 impl Disturbances {
-    pub(super) fn observe(&mut self, seen: &Observation) {
+    pub(crate) fn observe(&mut self, seen: &Observation) {
         self.tampering.observe(seen);
         self.queues.observe(seen);
         let at = seen.at;
@@ -112,6 +112,12 @@ impl Disturbances {
         let all = all.chain(touched.map(|(one, _)| *one)).chain(corrupted);
         // A slow disk comes last, because it excuses less than the others.
         all.min_by_key(|one| *one == Exemption::SlowDisk)
+    }
+
+    /// Returns why the nodes may not agree on who handles a device between two times.
+    pub(crate) fn of_nodes(&self, from: Duration, until: Duration) -> Option<Exemption> {
+        let mut all = self.general.iter().filter(|(one, _)| **one != Exemption::Tampered);
+        all.find(|(_, periods)| periods.touch(from, until)).map(|(one, _)| *one)
     }
 
     /// Returns whether the link to a gateway is cut between two times.

@@ -29,7 +29,9 @@ fn lived(seed: u64, crashes: bool, api: fn(ApiHandle) -> ApiHandle) -> Vec<CallE
             Net::start();
             let scenario = Scenario::parse("t.toml", STORY).unwrap();
             let record = Record::new(Trace::new(Format::Silent, Box::new(std::io::sink())));
-            let machine = Machine::new(&scenario, Seed(seed), (0, &Addresses::new(1)), &record);
+            let join_server = JoinServer::new(&scenario, Seed(seed), &record);
+            let place = (0, &Addresses::new(1));
+            let machine = Machine::new(&scenario, Seed(seed), place, &join_server, &record);
             machine.start();
             assert!(
                 Operator::new(std::slice::from_ref(&machine), &record).ready_within(MINUTE).await

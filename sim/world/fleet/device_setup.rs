@@ -109,6 +109,7 @@ impl DeviceSetup {
             app_key,
             nwk_key,
             gen_app_key,
+            is_outside: scenario.joins_outside(place) && !is_probe,
             capabilities,
             personal,
         };

@@ -138,6 +138,11 @@ impl Decoder {
         self.roots.insert(dev_eui, root);
     }
 
+    /// Returns the keys of a device that has been introduced.
+    pub fn root_keys(&self, dev_eui: DevEui) -> Option<&RegisteredKeys> {
+        self.roots.get(&dev_eui)
+    }
+
     /// Returns the session keys that have been registered or derived since the last call.
     pub fn take_new_keys(&mut self) -> Vec<Key> {
         std::mem::take(&mut self.new_keys)

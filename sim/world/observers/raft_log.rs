@@ -257,6 +257,9 @@ impl Replay {
             let nonces = (join.join_eui, join.dev_eui, join.dev_nonce, join.expected_join_nonce);
             match join.rejoin {
                 Some(_) => self.permits.rejoins.insert((join.dev_eui, join.expected_join_nonce)),
+                None if join.outside.is_some() => {
+                    self.permits.outside_joins.insert((join.join_eui, join.dev_eui, join.dev_nonce))
+                }
                 None => self.permits.joins.insert(nonces),
             };
             self.learn_addresses(join.dev_eui);

@@ -23,6 +23,11 @@ impl Record {
         locked(&self.0).decoder.introduce(dev_eui, root);
     }
 
+    /// Returns the keys of a device that has been introduced.
+    pub(crate) fn root_keys(&self, dev_eui: DevEui) -> Option<RegisteredKeys> {
+        locked(&self.0).decoder.root_keys(dev_eui).cloned()
+    }
+
     /// Registers the keys of a multicast group.
     pub fn introduce_group(&self, mc_addr: DevAddr, keys: SessionKeys, class_b: bool) {
         locked(&self.0).decoder.introduce_group(mc_addr, keys, class_b);

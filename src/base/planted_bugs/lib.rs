@@ -150,6 +150,10 @@ bugs! {
     PendingSessionEnds: "pending-session-ends", ["S7", "V5"], "late_join_request";
     /// A node tries only the first of the sessions that share the DevAddr of an uplink.
     DevAddrTakenAsUnique: "dev-addr-taken-as-unique", ["S7", "V5"], "foreign_gateways";
+    /// A node that has forwarded a join-request takes it back while the join server is being asked.
+    JoinServerAskedTwice: "join-server-asked-twice", ["S40"], "join_server";
+    /// A node takes any JoinAns for the answer to its request.
+    JoinAnsUnmatched: "join-ans-unmatched", ["S40"], "join_server";
     /// A node without a quorum takes the next JoinNonce, as the other side does.
     JoinLanesShared: "join-lanes-shared", ["S5"], "local_join_both_sides";
     /// The log reserves the frame counters that a node has used after a local join.

@@ -1,4 +1,4 @@
-//! The HTTP requests that an event becomes.
+//! The HTTP requests that an event or another message becomes.
 //!
 //! Sources: `chirpstack/src/integration/http.rs` of chirpstack/chirpstack for the query, and
 //! standard-webhooks/standard-webhooks, `spec/standard-webhooks.md`, for the signature.
@@ -86,6 +86,13 @@ impl Request {
     /// Returns the request that gives a web hook some records of the audit log, as a JSON array.
     pub fn audit(target: &Target, url: &Url, id: Id, now: WallTime, body: Vec<u8>) -> Self {
         Self::signed(target, (id, now), with_event(url, "audit"), "application/json", body)
+    }
+
+    /// Returns the request that gives a join server a message of the Backend Interfaces.
+    pub fn backend(target: &Target, url: &Url, body: Vec<u8>) -> Self {
+        let mut headers = BTreeMap::from([("content-type".into(), "application/json".into())]);
+        headers.extend(target.headers.iter().map(|(name, it)| (name.to_lowercase(), it.clone())));
+        Self { path: url.path_and_query.clone(), headers, body }
     }
 
     fn signed(

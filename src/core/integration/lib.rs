@@ -7,6 +7,7 @@ pub mod event_json;
 pub mod home_assistant;
 pub mod http_request;
 pub mod influxdb;
+pub mod join_server;
 mod line_protocol;
 pub mod payload_codec;
 pub mod target;

@@ -46,7 +46,8 @@ pub fn begin_for(state: &State, device: &Device, task: Task, at: WallTime) -> Op
 #[must_use]
 pub fn begin_for_event(state: &State, record: &EventRecord) -> Option<Step> {
     let Event::Up(up) = &record.event else { return None };
-    let task = Task::Decode { bytes: up.data.to_vec(), f_port: up.f_port? };
+    let f_port = up.f_port.filter(|_| up.join_server.is_none())?;
+    let task = Task::Decode { bytes: up.data.to_vec(), f_port };
     let DeviceInfo { dev_eui, tenant_id, device_profile_id, .. } = *record.device;
     let is_same = |one: &&Device| state.tenant_of(one.application_id) == Some(tenant_id);
     if let Some(device) = state.device(dev_eui).filter(is_same) {

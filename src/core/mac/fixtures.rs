@@ -106,6 +106,7 @@ pub(crate) fn uplink(f_cnt: u32, digest: u8) -> AcceptUplink {
         awaits_codec: false,
         acked_item: None,
         dev_addr: None,
+        join_server: None,
     }
 }
 

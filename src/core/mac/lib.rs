@@ -45,6 +45,7 @@ mod session;
 pub mod transition;
 mod version;
 
+pub use backend_interfaces::JoinServerContext;
 pub use clock_reading::{CLOCK_SET_AFTER, ClockReading};
 pub use coverage::{HeardBy, heard_by};
 pub use dev_addr_prefix::{DevAddrPrefix, ParsePrefixError};
@@ -61,17 +62,17 @@ pub use machine::{
     AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, Awaited, BUFFER_BYTES_DEFAULT,
     BufferPosition, BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT,
     Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
-    GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinView, LinkView, LocalJoinView,
-    LocalQueues, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone, MulticastRequest,
-    MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView, TurnGateway,
-    UplinkContent, UplinkError, WaitingUplink, WrongPlan,
+    GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinServerFailure, JoinView, LinkView,
+    LocalJoinView, LocalQueues, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone,
+    MulticastRequest, MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView,
+    TurnGateway, UplinkContent, UplinkError, WaitingUplink, WrongPlan,
 };
 pub use mesh::MeshState;
 pub use plans::ChannelPlan;
 pub use profile::MacProfile;
 pub use proposal::{
     AcceptJoin, AcceptUplink, AckedItem, AssignedItem, Decoded, JoinReply, MissingMetadata,
-    PlanDownlink, PlanReply, Reception, RecordTxAck, Rejoin, RequestId, UplinkReply,
+    OutsideJoin, PlanDownlink, PlanReply, Reception, RecordTxAck, Rejoin, RequestId, UplinkReply,
 };
 pub use proposal_window::ProposalWindow;
 pub use radio_settings::{

@@ -10,7 +10,7 @@ use lorawan::{
 };
 use minicbor::{Decode, Encode};
 
-use crate::{Digest, FCntRange, MacVersion, NodeId, Sealed, SessionEpoch};
+use crate::{Digest, FCntRange, JoinServerContext, MacVersion, NodeId, Sealed, SessionEpoch};
 
 /// Uniquely identifies a proposal submitted to the Raft log. A retry with the same identifier
 /// returns the same reply as the first attempt.
@@ -226,6 +226,10 @@ pub struct AcceptUplink {
     /// does not need it.
     #[n(26)]
     pub dev_addr: Option<DevAddr>,
+    /// Set if `data` is ciphertext for the application. The session may have ended when the uplink
+    /// is committed, and the event would be unreadable without this.
+    #[n(27)]
+    pub join_server: Option<Box<JoinServerContext>>,
 }
 
 /// A confirmed downlink that a node has heard the device acknowledge.
@@ -370,6 +374,18 @@ pub struct AcceptJoin {
     /// Set for a rejoin-request. `dev_nonce` is then its RJcount.
     #[n(17)]
     pub rejoin: Option<Rejoin>,
+    /// Set if a join server has made the join-accept. Only that server knows the JoinNonce, so
+    /// `expected_join_nonce` is 0.
+    #[n(18)]
+    pub outside: Option<OutsideJoin>,
+}
+
+/// What a join server adds to a join.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct OutsideJoin {
+    /// See [`crate::DeviceSession::join_server`].
+    #[n(0)]
+    pub context: Option<Box<JoinServerContext>>,
 }
 
 /// The type of a rejoin-request, with the session that has signed it (LoRaWAN 1.1 §6.2.4).

@@ -350,6 +350,9 @@ pub struct DeviceSession {
     /// `None` before the first uplink at feature level 11 or higher.
     #[n(26)]
     pub dialogue: Option<Dialogue>,
+    /// Set if a join server has given the AppSKey to the application alone.
+    #[n(27)]
+    pub join_server: Option<Box<crate::JoinServerContext>>,
 }
 
 impl DeviceSession {

@@ -42,6 +42,13 @@ pub enum Input {
         /// What became of it.
         report: Box<codec::Report>,
     },
+    /// A call to a join server has ended.
+    JoinServerAnswered {
+        /// The request ID that the node passed in [`crate::Effect::AskJoinServer`].
+        request: RequestId,
+        /// The response, or why there is none.
+        response: Result<backend_interfaces::HttpAnswer, String>,
+    },
     /// The node has received a datagram from a gateway.
     Datagram {
         /// Index of the UDP socket that received the datagram. The gateway sockets are indexed in

@@ -69,6 +69,7 @@ const fn kind_of(error: &UplinkError) -> &'static str {
             | UplinkError::NoRootKey { .. }
             | UplinkError::JoinMic { .. }
             | UplinkError::DevNonceUsed { .. }
+            | UplinkError::JoinServer { .. }
             | UplinkError::JoinBufferFull { .. }
             | UplinkError::JoinNonceExhausted { .. }
             | UplinkError::JoinOutOfBand { .. }

@@ -163,6 +163,11 @@ impl Devices for StateView<'_> {
         })
     }
 
+    fn has_join_server(&self, dev_eui: DevEui, join_eui: JoinEui) -> bool {
+        self.state.device(dev_eui).is_some_and(|device| device.keys.is_none())
+            && self.state.join_server_of(join_eui).is_some()
+    }
+
     fn is_on_this_side(&self, dev_eui: DevEui) -> bool {
         let has_path = |gateway| self.pull_age(gateway).is_some_and(|age| age <= PATH_AGE_MAX);
         let heard_by = self.state.device(dev_eui).and_then(|device| device.heard_by.as_ref());

@@ -22,7 +22,8 @@ const BATTERY_OK_MIN: u8 = 51;
 pub enum DeviceState {
     /// The server ignores all frames of the device.
     Disabled,
-    /// The device has neither root keys nor a session, so the server can accept none of its frames.
+    /// The device has no root keys, no join server and no session, so none of its frames can be
+    /// accepted.
     NoKeys,
     /// The server has never accepted a frame of the device.
     #[default]
@@ -107,7 +108,8 @@ pub fn state_of(state: &State, device: &Device, now: WallTime, limit_s: u32) -> 
     if device.is_disabled {
         return DeviceState::Disabled;
     }
-    if device.keys.is_none() && device.session.is_none() && device.pending_session.is_none() {
+    let has_session = device.session.is_some() || device.pending_session.is_some();
+    if device.keys.is_none() && !has_session && !state.may_join_outside(device) {
         return DeviceState::NoKeys;
     }
     let Some(seen_at) = device.last_seen_at else { return DeviceState::NeverSeen };

@@ -216,6 +216,8 @@ features! {
         DevAddrPrefixes: "DevAddr prefixes of the cluster and of tenants",
         /// [`crate::ForeignSource`].
         ForeignGateways: "hearing gateways that are not registered",
+        /// [`crate::join_servers`], [`mac::OutsideJoin`] and [`mac::JoinServerContext`].
+        JoinServers: "outside join servers",
     }
 }
 

@@ -23,6 +23,7 @@ use crate::fuota::{Deployment, DeploymentDevice, Target};
 use crate::held_events::{HeldEvent, HeldKey};
 use crate::index::Index;
 use crate::integrations::Integration;
+use crate::join_servers::JoinServer;
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
@@ -198,6 +199,8 @@ pub struct State {
     /// The plans that users have made, by name.
     pub(crate) channel_plans: OrdMap<String, Arc<ChannelPlan>>,
     pub(crate) integrations: OrdMap<Id, Arc<Integration>>,
+    /// By name.
+    pub(crate) join_servers: OrdMap<String, Arc<JoinServer>>,
     pub(crate) multicast_groups: OrdMap<Id, Arc<MulticastGroup>>,
     pub(crate) multicast_members: OrdMap<(Id, DevEui), ()>,
     /// By group and frame counter.
@@ -243,6 +246,7 @@ tables! {
     device_profiles: 8, Values(|one: &DeviceProfile| one.id), Counted("device profile"), Keep;
     channel_plans: 19, Values(|one: &ChannelPlan| one.name.clone()), Counted("channel plan"), Keep;
     integrations: 33, Values(|one: &Integration| one.id), Counted("integration"), Keep;
+    join_servers: 49, Values(|one: &JoinServer| one.name.clone()), Counted("join server"), Keep;
     multicast_groups: 34, Values(|one: &MulticastGroup| one.id), Counted("multicast group"), Adjust;
     multicast_members: 35, Pairs, Nothing, Keep;
     multicast_items: 36, Pairs, Counted("queued multicast downlink"), Keep;

@@ -4,6 +4,7 @@
 
 mod amqp;
 mod http;
+mod join_server;
 mod kafka;
 mod mqtt;
 mod postgres;

@@ -85,10 +85,16 @@ impl CsvColumns {
 
     /// Adds the columns that these devices need, and returns whether any was new.
     ///
-    /// * Errors: an import would not read so many columns.
+    /// * Errors: an import would not read so many columns, or a session would lose its AppSKey.
     pub fn add(&mut self, devices: &[DeviceToImport]) -> Result<bool, String> {
         let before = self.count();
         for one in devices {
+            if one.session.as_ref().is_some_and(|session| session.join_server_context.is_some()) {
+                let dev_eui = &one.device.dev_eui;
+                return Err(format!(
+                    "no column takes the wrapped AppSKey of {dev_eui}: export as JSON"
+                ));
+            }
             self.has_gen_app_key |= self.keys && !gen_app_key(one).is_empty();
             self.tags.extend(one.device.tags.keys().cloned());
             self.variables.extend(one.device.variables.keys().cloned());

@@ -435,6 +435,14 @@ impl World for RealWorld {
         Some(Arc::<connectors::Connectors>::clone(&self.connectors))
     }
 
+    async fn ask_join_server(
+        &self,
+        target: &integration::target::Target,
+        body: Vec<u8>,
+    ) -> Result<backend_interfaces::HttpAnswer, String> {
+        self.connectors.ask_join_server(target, body).await
+    }
+
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {
         self.scripts.submit(job, done);
     }

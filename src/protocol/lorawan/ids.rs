@@ -205,6 +205,11 @@ identifier!(
     8
 );
 identifier!(
+    /// The EUI-64 of a network server (NSID), from version 1.1 of the Backend Interfaces on.
+    NsId,
+    8
+);
+identifier!(
     /// The 32-bit address of a device in its network. Several devices can have the same address.
     DevAddr,
     4

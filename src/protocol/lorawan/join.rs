@@ -136,7 +136,8 @@ pub enum CfList {
 }
 
 impl CfList {
-    fn parse(bytes: &[u8; CF_LIST_LEN]) -> Result<Self, JoinAcceptError> {
+    /// Reads the 16 bytes of the field.
+    pub fn parse(bytes: &[u8; CF_LIST_LEN]) -> Result<Self, JoinAcceptError> {
         let [body @ .., kind] = bytes;
         match kind {
             0 => {
@@ -157,7 +158,8 @@ impl CfList {
         }
     }
 
-    pub(crate) fn encode(&self) -> [u8; CF_LIST_LEN] {
+    /// Returns the 16 bytes of the field.
+    pub fn encode(&self) -> [u8; CF_LIST_LEN] {
         let mut bytes = [0; CF_LIST_LEN];
         match self {
             Self::Frequencies(frequencies) => {
@@ -238,15 +240,18 @@ impl JoinAccept {
         bytes
     }
 
+    /// Returns the field DLSettings.
+    pub fn dl_settings(&self) -> u8 {
+        u8::from(self.opt_neg) << 7 | (self.rx1_dr_offset & 0x07) << 4 | self.rx2_dr & 0x0F
+    }
+
     fn encode_unsigned(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(1 + LONG_LEN + MIC_LEN);
         bytes.push(MType::JoinAccept.to_mhdr());
         bytes.extend_from_slice(&self.join_nonce.0.to_le_bytes()[..3]);
         bytes.extend_from_slice(&self.net_id.to_le_bytes());
         bytes.extend_from_slice(&self.dev_addr.to_le_bytes());
-        bytes.push(
-            u8::from(self.opt_neg) << 7 | (self.rx1_dr_offset & 0x07) << 4 | self.rx2_dr & 0x0F,
-        );
+        bytes.push(self.dl_settings());
         bytes.push(self.rx_delay & 0x0F);
         if let Some(cf_list) = &self.cf_list {
             bytes.extend_from_slice(&cf_list.encode());

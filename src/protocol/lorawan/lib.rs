@@ -48,7 +48,9 @@ pub use fcnt::{FCntExhausted, fcnt_candidates};
 pub use frame::{
     EncodeError, Frame, MType, PHY_PAYLOAD_LEN_MAX, ParseError, Signed, encode_proprietary,
 };
-pub use ids::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, NetId, ParseIdError};
+pub use ids::{
+    DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, NetId, NsId, ParseIdError,
+};
 pub use join::{
     CF_LIST_FREQUENCIES, CF_LIST_MASKS, CfList, DecryptedJoinAccept, EncryptedJoinAccept,
     JoinAccept, JoinAcceptError, JoinContext, JoinReqType, JoinRequest,

@@ -435,6 +435,16 @@ pub(super) fn checked_name(field: &str, name: &str) -> Result<String, ApiError> 
     Ok(name.to_owned())
 }
 
+/// Checks a name that also identifies its object in paths and metrics.
+pub(crate) fn check_plain_name(name: &str) -> Result<(), ApiError> {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "_-.".contains(letter);
+    let begins_well = name.starts_with(|letter: char| letter.is_ascii_alphanumeric());
+    if begins_well && name.len() <= 64 && name.chars().all(is_allowed) {
+        return Ok(());
+    }
+    Err(ApiError::invalid("name", "up to 64 letters and digits, also `_`, `-` and `.` in between"))
+}
+
 /// Checks that an object's description and tags are within their size limits. These lengths are
 /// limited because the values are stored in the Raft log, and a device's tags are copied into each
 /// of its events.

@@ -26,6 +26,7 @@ pub mod event_loop;
 pub mod health;
 pub mod history;
 pub mod integrations;
+mod join_servers;
 pub mod membership;
 pub mod password;
 pub mod peer;

@@ -167,6 +167,9 @@ enum Command {
     /// Manage channel plans: channels, receive windows and dwell times within a region.
     #[command(subcommand)]
     ChannelPlan(channel_plan::PlanCommand),
+    /// Manage outside join servers, which have the root keys of some devices.
+    #[command(subcommand)]
+    JoinServer(device::join_server::JoinServerCommand),
     /// Deliver the events of an application to a webhook, a database or a broker.
     #[command(subcommand)]
     Integration(integration::IntegrationCommand),
@@ -340,6 +343,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Application(_)
         | Command::Profile(_)
         | Command::ChannelPlan(_)
+        | Command::JoinServer(_)
         | Command::Codec(_)
         | Command::Threshold(_)
         | Command::Integration(_)
@@ -397,6 +401,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Tenant(command) => tenant::run(command, &client, &out),
         Command::Application(command) => application::run(command, &client, &out),
         Command::Profile(command) => profile::profile(command, &client, &out),
+        Command::JoinServer(command) => device::join_server::run(command, &client, &out),
         Command::ChannelPlan(command) => channel_plan::run(command, &client, &out),
         Command::Threshold(command) => threshold::run(command, &client, &out),
         Command::Integration(command) => integration::run(command, &client, &out),

@@ -11,6 +11,7 @@ import {
   Gauge,
   HardDriveDownload,
   KeyRound,
+  KeySquare,
   LogOut,
   Menu,
   MessagesSquare,
@@ -59,6 +60,7 @@ function sections(): [string, Entry[]][] {
     ['/codecs', 'Codecs', Braces],
     ['/integrations', 'Integrations', Webhook],
     ['/channel-plans', 'Channel plans', Waves],
+    ['/join-servers', 'Join servers', KeySquare, isAdmin.value],
     ['/mqtt', 'MQTT', MessagesSquare, may('devices')],
   ];
   const access: Entry[] = [

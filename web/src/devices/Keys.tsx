@@ -82,13 +82,17 @@ function RootKeys({ details, is11 }: Props) {
       actions={hasRootKeys && <Reveal what="root keys" isShown={isShown} onChange={setShown} />}
     >
       {!hasRootKeys && (
-        <p class="muted">The device has no root key, so it cannot join over the air.</p>
+        <p class="muted">
+          {details.hasJoinServer
+            ? 'A join server has the root keys, and answers the device’s join-requests.'
+            : 'The device has no root key, so it cannot join over the air.'}
+        </p>
       )}
       {hasRootKeys &&
         (isShown ? <Loaded query={keys}>{(read) => facts(read.deviceKeys)}</Loaded> : facts({}))}
       <div class="row">
         <Button
-          kind={!hasRootKeys && details.supportsOtaa ? 'primary' : 'plain'}
+          kind={!hasRootKeys && !details.hasJoinServer && details.supportsOtaa ? 'primary' : 'plain'}
           onClick={() => setDialog('keys')}
         >
           {hasRootKeys ? 'Replace keys' : 'Set keys'}
@@ -117,7 +121,7 @@ function Deactivate({ details, onClose }: { details: Details; onClose: () => voi
     >
       <p>
         The server refuses the uplinks of the device until it{' '}
-        {details.hasRootKeys
+        {details.hasRootKeys || details.hasJoinServer
           ? 'joins again. Many devices do so only after a restart.'
           : 'is activated again.'}
       </p>

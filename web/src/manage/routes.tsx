@@ -4,6 +4,7 @@ import { Account } from './Account.tsx';
 import { ApiKeys } from './ApiKeys.tsx';
 import { ApplicationList, ApplicationPage } from './Applications.tsx';
 import { ChannelPlanList, ChannelPlanPage } from './ChannelPlans.tsx';
+import { JoinServerList } from './JoinServers.tsx';
 import { ProfileList, ProfilePage } from './Profiles.tsx';
 import { TenantList, TenantPage } from './Tenants.tsx';
 import { UserList, UserPage } from './Users.tsx';
@@ -20,5 +21,6 @@ export const routes: Route[] = [
   { path: '/profiles/:id', view: (param) => <ProfilePage id={param('id')} /> },
   { path: '/channel-plans', view: () => <ChannelPlanList /> },
   { path: '/channel-plans/:id', view: (param) => <ChannelPlanPage id={param('id')} /> },
+  { path: '/join-servers', view: () => <JoinServerList />, isForAdmins: true },
   { path: '/api-keys', view: () => <ApiKeys /> },
 ];

@@ -19,6 +19,8 @@ pub struct RegisteredKeys {
     pub nwk_key: Option<Key>,
     /// The GenAppKey of a LoRaWAN 1.0 device that takes firmware updates.
     pub gen_app_key: Option<Key>,
+    /// Whether the operator leaves the root keys to the join server.
+    pub is_outside: bool,
     /// What its profile says.
     pub capabilities: scenario::Capabilities,
     /// The fixed session of an ABP device, or `None` for an OTAA device.

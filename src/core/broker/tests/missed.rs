@@ -94,6 +94,7 @@ fn registry() -> Vec<Command> {
         updated_at: WallTime::UNIX_EPOCH,
         codec_failures: None,
         recent_uplinks: None,
+        outside_nonces: None,
     };
     let activation = AbpActivation {
         dev_addr: DevAddr::default(),
@@ -150,6 +151,7 @@ fn uplink(f_cnt: u32) -> Command {
         awaits_codec: false,
         acked_item: None,
         dev_addr: None,
+        join_server: None,
     }))
 }
 

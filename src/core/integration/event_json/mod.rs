@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::WallTime;
 use lorawan::{CodeRate, LrFhssCodeRate, Modulation};
-use mac::Reception;
+use mac::{JoinServerContext, Reception};
 use serde::Serialize;
 use store::model::{Location, Tags};
 use store::{DeviceInfo, Event, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent};
@@ -170,8 +170,36 @@ struct EventJson {
     description: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     context: Option<Tags>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    join_server_context: Option<JoinServerJson>,
     #[serde(skip_serializing_if = "unset")]
     region_config_id: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct JoinServerJson {
+    #[serde(skip_serializing_if = "unset")]
+    session_key_id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    app_s_key: Option<EnvelopeJson>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct EnvelopeJson {
+    kek_label: String,
+    aes_key: String,
+}
+
+impl JoinServerJson {
+    fn of(context: &JoinServerContext) -> Self {
+        let app_s_key = context.app_s_key.as_ref().map(|key| EnvelopeJson {
+            kek_label: key.kek_label.clone(),
+            aes_key: STANDARD.encode(&key.aes_key),
+        });
+        Self { session_key_id: hex::encode(&context.session_key_id), app_s_key }
+    }
 }
 
 #[derive(Serialize)]
@@ -284,7 +312,8 @@ impl EventJson {
         };
         match &record.event {
             Event::Up(up) => message.up(up, &device.region),
-            Event::Join { dev_addr } => Self {
+            Event::Join { dev_addr, join_server } => Self {
+                join_server_context: join_server.as_deref().map(JoinServerJson::of),
                 dev_addr: dev_addr.to_string(),
                 region_config_id: device.region.clone(),
                 ..message
@@ -336,6 +365,7 @@ impl EventJson {
                 modulation: ModulationJson::of(up.modulation, false),
                 timing: None,
             }),
+            join_server_context: up.join_server.as_deref().map(JoinServerJson::of),
             region_config_id: region.to_owned(),
             ..self
         }

@@ -83,6 +83,7 @@ fn an_uplink_has_every_field() {
         late: false,
         locations: Some(vec![Some(Location { latitude: 52.5, longitude: 13.4, altitude: 0.0 })]),
         object: None,
+        join_server: None,
     })));
     let (topic, payload) = topic_and_json(&up);
     assert_eq!(
@@ -145,6 +146,7 @@ fn zero_and_false_are_values() {
             late: false,
             locations,
             object: None,
+            join_server: None,
         })))
     };
     assert_eq!(
@@ -190,7 +192,10 @@ fn an_acknowledgement_and_a_join_say_what_they_are_about() {
         assert_eq!(ack["acknowledged"], acknowledged);
         assert_eq!(ack["fCntDown"], f_cnt_down);
     }
-    let join = body(&record(Event::Join { dev_addr: DevAddr::from_be_bytes([0, 0x12, 0, 1]) }));
+    let join = body(&record(Event::Join {
+        dev_addr: DevAddr::from_be_bytes([0, 0x12, 0, 1]),
+        join_server: None,
+    }));
     assert_eq!(join["devAddr"], "00120001");
     assert_eq!(join["regionConfigId"], "eu868");
 }

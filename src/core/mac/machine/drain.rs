@@ -48,6 +48,7 @@ impl Mac {
         let is_open = |flow: &Flow| match flow.stage {
             Stage::Forwarded { .. }
             | Stage::Collecting
+            | Stage::Asking { .. }
             | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting

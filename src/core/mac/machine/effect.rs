@@ -30,6 +30,13 @@ pub enum Effect {
         /// The command to submit to the Raft log. It asks the cluster to activate the device.
         join: Box<AcceptJoin>,
     },
+    /// Send this to the join server of its JoinEUI, and pass the outcome to `handle_join_answer`.
+    AskJoinServer {
+        /// Identifies the call.
+        request: RequestId,
+        /// The message.
+        question: Box<backend_interfaces::JoinReq>,
+    },
     /// Ask the cluster to choose a downlink's contents (MAC requests and a queued payload). Pass
     /// the reply to `handle_plan_reply`.
     Plan {

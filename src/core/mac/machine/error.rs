@@ -6,6 +6,8 @@ use lorawan::{
     DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, MType, Modulation, ParseError,
 };
 
+use super::JoinServerFailure;
+
 /// A gateway's report of a frame on a frequency that the device's region does not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -225,6 +227,14 @@ pub enum UplinkError {
         /// DevNonce in the join-request.
         dev_nonce: DevNonce,
     },
+    /// The device's root keys are at a join server, which has given it no session.
+    #[error("join from {dev_eui}: {failure}")]
+    JoinServer {
+        /// The device that the join-request names.
+        dev_eui: DevEui,
+        /// What has gone wrong.
+        failure: Box<JoinServerFailure>,
+    },
     /// The node has no quorum, and no room for another local join.
     #[error("join from {dev_eui}: too many joins already wait for a quorum")]
     JoinBufferFull {
@@ -304,6 +314,7 @@ impl UplinkError {
             Self::NoRootKey { .. } => "no_root_key",
             Self::JoinMic { .. } => "join_mic",
             Self::DevNonceUsed { .. } => "dev_nonce_used",
+            Self::JoinServer { failure, .. } => failure.reason(),
             Self::JoinBufferFull { .. } => "join_buffer_full",
             Self::JoinNonceExhausted { .. } => "join_nonce_exhausted",
             Self::JoinOutOfBand { .. } => "join_out_of_band",
@@ -377,6 +388,7 @@ impl UplinkError {
             Self::DevNonceUsed { dev_eui, .. } => {
                 format!("if the device forgets its nonces: tern device flush-nonces {dev_eui}")
             }
+            Self::JoinServer { failure, .. } => failure.remedy()?.into(),
             Self::JoinBufferFull { .. } => "bring the majority back".into(),
             Self::JoinNonceExhausted { .. } => "give the device a new AppKey".into(),
             Self::JoinOutOfBand { report, .. } => report.remedy(),
@@ -413,6 +425,7 @@ impl UplinkError {
             | Self::DevNonceUsed { dev_eui, .. }
             | Self::JoinOutOfBand { dev_eui, .. }
             | Self::LateCopy { dev_eui, .. }
+            | Self::JoinServer { dev_eui, .. }
             | Self::JoinBufferFull { dev_eui }
             | Self::JoinNonceExhausted { dev_eui, .. } => Some(*dev_eui),
             Self::Crc
@@ -459,6 +472,7 @@ impl UplinkError {
             | Self::RejoinReplayed { .. }
             | Self::RejoinTooSoon { .. }
             | Self::DevNonceUsed { .. }
+            | Self::JoinServer { .. }
             | Self::JoinBufferFull { .. }
             | Self::JoinNonceExhausted { .. }
             | Self::JoinOutOfBand { .. }
@@ -495,6 +509,7 @@ impl UplinkError {
             | Self::RejoinTooSoon { .. }
             | Self::DevNonceUsed { .. }
             | Self::JoinOutOfBand { .. }
+            | Self::JoinServer { .. }
             | Self::JoinBufferFull { .. }
             | Self::JoinNonceExhausted { .. } => Some(LogCode::Otaa),
             Self::Crc

@@ -11,6 +11,7 @@ use clock::{Duration, Instant, WallTime};
 use lorawan::{CounterSample, DevEui, DevNonce, JoinEui, Modulation, Region};
 use planted_bugs::Bug;
 
+use super::activation::join::Offer;
 use super::answer::downlink::Window;
 use super::answer::obstacles::Withheld;
 use super::lookup_table::{LookupTable, Salt};
@@ -52,7 +53,7 @@ impl FlowKey {
 /// transmission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Pending {
-    /// The frame is waiting for the reply to this Raft proposal.
+    /// The frame is waiting for the reply to this Raft proposal, or to this call of a join server.
     Request(RequestId),
     /// The node has responded to the frame with a downlink, and is waiting to learn whether the
     /// transmission succeeded.
@@ -159,6 +160,8 @@ pub(crate) struct DataBody {
 pub(crate) struct JoinBody {
     /// Data rate index of the join-request.
     pub(super) dr: u8,
+    /// Whether a join server has the root keys. The MIC is then not checked here.
+    pub(super) is_outside: bool,
     /// The Raft proposal for this activation, or `None` if the node has not built it yet.
     pub(super) join: Option<AcceptJoin>,
     /// The join-accept, which is sent only after the cluster has committed the device's activation.
@@ -189,6 +192,8 @@ pub(crate) enum Stage {
     Standby { owner: NodeId },
     /// The deduplication window is open: the node collects copies of the frame.
     Collecting,
+    /// The node has asked a join server for a join-accept with this `offer`.
+    Asking { request: RequestId, offer: Box<Offer> },
     /// The node has proposed the frame to the Raft log and is waiting for the result. `again`: if
     /// true, the node resubmits its Raft proposal when `Flow::deadline` passes. `until`: the time
     /// at which the node stops waiting for the cluster's reply. `may_buffer`: if true, the node
@@ -220,6 +225,7 @@ impl Stage {
         match self {
             Self::Forwarded { .. } | Self::Standby { .. } => "another owner",
             Self::Collecting => "deduplication window",
+            Self::Asking { .. } => "join server",
             Self::Committing { .. } | Self::Planning { .. } => "proposal",
             Self::Buffered { .. } => "response without a commit",
             Self::Waiting => "downlink wait",
@@ -265,7 +271,13 @@ impl Flows {
     pub(super) fn has_join(&self, dev_eui: DevEui) -> bool {
         let (join_eui, dev_nonce) = (JoinEui::default(), DevNonce(0));
         let first = FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin: None };
-        self.by_key.range(first..).next().is_some_and(|(key, _)| key.dev_eui() == dev_eui)
+        let mut own = self.by_key.range(first..).take_while(|(key, _)| key.dev_eui() == dev_eui);
+        // Anybody can have sent a request that no join server has accepted.
+        let is_genuine = |flow: &Flow| match &flow.body {
+            Body::Join(body) => !body.is_outside || body.join.is_some(),
+            Body::Data(_) => false,
+        };
+        own.any(|(_, id)| self.by_id.get(id).is_none_or(|flow| is_genuine(flow)))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -345,6 +357,7 @@ impl Flows {
         let theirs = |flow: &Flow| match flow.stage {
             Stage::Forwarded { owner } | Stage::Standby { owner } => owner == node,
             Stage::Collecting
+            | Stage::Asking { .. }
             | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting

@@ -41,6 +41,7 @@ use lorawan::{DevEui, GatewayEui, NetId};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
+pub use activation::outside_join::JoinServerFailure;
 pub use answer::f_cnt_allocator::PersistedFCnt;
 pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferPosition, BufferStats, FrameId};
 pub use buffer::waiting_uplink::{Awaited, WaitingUplink};
@@ -265,6 +266,10 @@ impl Mac {
             }
             let stage = core::mem::replace(&mut flow.stage, Stage::Done);
             match stage {
+                Stage::Forwarded { .. } if flow.left_to_owner_until().is_some() => {
+                    self.done(now, &mut flow);
+                }
+                Stage::Asking { .. } => self.stop_asking(now, &mut flow),
                 Stage::Forwarded { .. } => {
                     if !self.take_back(now, &mut flow) {
                         self.close_window(now, devices, &mut flow);

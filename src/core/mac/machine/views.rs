@@ -162,6 +162,12 @@ pub trait Devices {
     /// Finds the registered device with this DevEUI.
     fn join(&self, dev_eui: DevEui) -> Option<JoinView<'_>>;
 
+    /// Returns whether the device has no root keys here, and a join server answers this JoinEUI.
+    fn has_join_server(&self, dev_eui: DevEui, join_eui: JoinEui) -> bool {
+        let _ = (dev_eui, join_eui);
+        false
+    }
+
     /// Returns whether this node reaches all gateways that heard the device's last logged uplink.
     fn is_on_this_side(&self, dev_eui: DevEui) -> bool;
 

@@ -59,6 +59,7 @@ pub fn activate_join(
     session.rx1_dr_offset = join.rx1_dr_offset;
     session.rx2_dr = join.rx2_dr;
     session.dr = join.dr;
+    session.join_server = join.outside.as_ref().and_then(|outside| outside.context.clone());
     for (index, channel) in
         extra_channels(region, &join.extra_channels_hz, crate::EXTRA_CHANNELS_MAX)
     {
@@ -159,5 +160,6 @@ fn blank(
         boot_windows: None,
         dialogue: None,
         link: None,
+        join_server: None,
     }
 }

@@ -82,6 +82,9 @@ pub enum DiscardReason {
     /// taken or too far ahead. The event's code is F_CNT_DOWN. A frame counter is considered taken
     /// if it might already have been used, for example by another node.
     WrongFCnt,
+    /// The payload is plaintext, and only the application has the AppSKey. The event's code is
+    /// UNKNOWN.
+    NotEncrypted,
 }
 
 impl DiscardReason {
@@ -94,6 +97,9 @@ impl DiscardReason {
             }
             Self::Expired => "Device queue-item discarded because it has expired",
             Self::WrongFCnt => "Device queue-item discarded because its frame-counter is invalid",
+            Self::NotEncrypted => {
+                "Device queue-item discarded because only the application has the AppSKey"
+            }
         }
     }
 }
@@ -304,6 +310,9 @@ fn discard_reason(
     }
     if item.data.len() > usize::from(proposal.max_payload) {
         return Some(DiscardReason::TooLarge);
+    }
+    if session.join_server.is_some() && item.encrypted_f_cnt.is_none() {
+        return Some(DiscardReason::NotEncrypted);
     }
     let (counter, next_f_cnt) = if session.mac_version.is_1_1() {
         (&session.a_f_cnt_down, proposal.next_a_f_cnt)

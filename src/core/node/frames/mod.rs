@@ -6,6 +6,7 @@ pub(crate) mod codecs;
 pub(crate) mod connections;
 pub(crate) mod gateway_reports;
 pub(crate) mod held_events;
+pub(crate) mod join_servers;
 pub(crate) mod local_downlinks;
 pub(crate) mod local_joins;
 pub(crate) mod local_records;

@@ -56,6 +56,7 @@ pub(crate) fn record_of(cx: &Context, accept: &AcceptUplink) -> Option<EventReco
         frequency_hz: accept.frequency_hz,
         modulation: accept.modulation,
         late: true,
+        join_server: accept.join_server.clone(),
         object: accept.decoded.as_ref().and_then(mac::Decoded::object).map(str::to_owned),
         locations: cx.state.locations_of(&accept.receptions),
     };

@@ -234,6 +234,9 @@ impl Node {
             mac::Effect::Join { request, join } => (request, Command::AcceptJoin(join)),
             mac::Effect::Plan { request, plan } => (request, Command::PlanDownlink(plan)),
             mac::Effect::Record { request, record } => (request, Command::RecordTxAck(record)),
+            mac::Effect::AskJoinServer { request, question } => {
+                return self.join_servers.ask(&mut self.cx, now, request, *question);
+            }
             mac::Effect::PersistFCnt(write) => {
                 return local_records::persist_f_cnt(&mut self.cx, &write);
             }

@@ -45,6 +45,7 @@ use crate::frames::codecs;
 use crate::frames::connections::{self, Stations};
 use crate::frames::gateway_reports::ProposedReports;
 use crate::frames::held_events::HeldDecoder;
+use crate::frames::join_servers::JoinServerCalls;
 use crate::frames::local_downlinks::hand_over::HandOver;
 use crate::frames::local_downlinks::intake::Intake;
 use crate::frames::local_downlinks::ranges::RangeClaims;
@@ -76,6 +77,7 @@ pub struct Node {
     datagrams_wait: bool,
     unregistered_frames: u64,
     held: HeldDecoder,
+    join_servers: JoinServerCalls,
     multicast: Senders,
     fuota: Fuota,
     settings: Arc<NetworkSettings>,
@@ -168,6 +170,7 @@ impl Node {
             datagrams_wait: false,
             unregistered_frames: 0,
             held: HeldDecoder::default(),
+            join_servers: JoinServerCalls::default(),
             multicast: Senders::default(),
             fuota: Fuota::default(),
             settings: Arc::new(config.network),
@@ -321,6 +324,9 @@ impl Node {
                 self.handle_quorum(now, available, disk_full);
             }
             Input::ScriptRan { token, report } => self.handle_script_ran(now, token, *report),
+            Input::JoinServerAnswered { request, response } => {
+                self.join_servers.handle_answer(&mut self.cx, now, request, response);
+            }
             Input::Halt { halted } => self.cx.halt(now, halted),
             Input::PeerLink { node, up, transit } => {
                 self.handle_peer_link(now, NodeId(node), up, transit);

@@ -95,6 +95,7 @@ impl Node {
     pub fn metrics(&self, now: Now) -> Vec<Metric> {
         let mut metrics = self.cx.metrics.export();
         metrics.push(catalog::RECORDS.export(self.records.counts.samples()));
+        metrics.push(self.join_servers.metric());
         metrics.push(status::datagrams(&self.cx.gateways));
         metrics.extend(gauges::export(&self.cx, now));
         metrics.extend(self.alerts.metrics(&self.cx.state));

@@ -58,6 +58,9 @@ metrics! {
         "Frames of devices that were received, forwarded or committed; status reports of gateways.";
     UPLINKS_REFUSED: Counter<1> = "tern_uplinks_refused_total" ["reason"]
         "Frames of devices that were refused, by reason.";
+    JOIN_SERVER_CALLS: Counter<2> = "tern_join_server_calls_total" ["server", "result"]
+        "Join-requests for a join server: accepted, refused, unanswered, bad_answer, too_late, or \
+         not sent because of a limit.";
     DROPPED: Counter<1> = "tern_dropped_total" ["reason"]
         "Uplinks, downlinks and MQTT messages that were dropped, by reason.";
     RECORDS: Counter<1> = "tern_records_total" ["reason"]

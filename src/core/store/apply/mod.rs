@@ -390,6 +390,8 @@ impl State {
             C::SetTimeForward(step) => self.set_time_forward(*step),
             C::SkipFCnts(copied_at) => self.skip_f_cnts(*copied_at),
             C::Settled { node, index } => self.settle(*node, *index),
+            C::PutJoinServer(put) => self.put_join_server(put),
+            C::DeleteJoinServer(name) => self.delete_join_server(name),
             C::SetAlertRecipients(tenant, to) => self.set_alert_recipients(*tenant, to),
             C::RecordTenantDelivery(tenant, to) => self.record_tenant_delivery(*tenant, to),
             C::SetBackupSchedule(schedule) => self.set_backup_schedule(schedule.as_deref()),

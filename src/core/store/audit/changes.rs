@@ -140,6 +140,10 @@ impl State {
                 let fields = fields.into_iter().filter_map(|(id, name)| id.map(|_| name)).collect();
                 Change { fields, ..self.batch("update_device", devices) }
             }
+            C::PutJoinServer(put) => self.join_server_change(&put.value),
+            C::DeleteJoinServer(name) => {
+                self.change("delete_join_server", S::JoinServer(name.clone()))
+            }
             C::SetAlertRecipients(id, _) => self.change("set_alert_recipients", S::Tenant(*id)),
             C::StepDelivery(id, step) => self.change(delivery_action(step)?, S::Integration(*id)),
             C::Multicast(command) => self.multicast_change(command)?,
@@ -215,6 +219,7 @@ impl State {
             Update::MqttAccount(put) => self.account_change(&put.value),
             Update::ChannelPlan(put) => self.plan_change(&put.value),
             Update::Integration(put) => self.integration_change(&put.value),
+            Update::JoinServer(put) => self.join_server_change(&put.value),
             Update::DeviceKeys(id, _) => self.change("set_device_keys", S::Device(*id)),
             Update::MulticastGroup(put) => self.group_change(&put.value),
             Update::Deployment(id, settings) => self.deployment_change(*id, settings),
@@ -265,6 +270,10 @@ impl State {
     fn plan_change(&self, new: &mac::ChannelPlan) -> Change {
         let old = self.channel_plans.get(&new.name).map(AsRef::as_ref);
         self.put(S::ChannelPlan(new.name.clone()), old, new)
+    }
+
+    fn join_server_change(&self, new: &crate::join_servers::JoinServer) -> Change {
+        self.put(S::JoinServer(new.name.clone()), self.join_server(&new.name), new)
     }
 
     fn device_change(&self, new: &Device) -> Change {

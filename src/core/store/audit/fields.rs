@@ -9,6 +9,7 @@ use crate::ClusterSettings;
 use crate::access::{LoginSettings, Provider};
 use crate::fuota::Settings;
 use crate::integrations::Integration;
+use crate::join_servers::JoinServer;
 use crate::model::{
     Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
@@ -40,6 +41,8 @@ fields! {
         tags: "tags", quotas: "quotas", dev_addr_prefixes: "devAddrPrefixes";
         id, created_at, updated_at
     }
+    // The settings are sealed anew with each change, so they always differ.
+    JoinServer { prefixes: "joinEuiPrefixes"; name, settings, updated_at }
     TenantUser {
         is_admin: "isAdmin", is_device_admin: "isDeviceAdmin", is_gateway_admin: "isGatewayAdmin",
         grants: "applications";
@@ -88,7 +91,7 @@ fields! {
         dev_eui, keys, session, pending_session, last_epoch, queue, status, last_seen_at,
         last_reply, earlier_replies, last_owner, last_join_eui, heard_by, ended_sessions,
         replaced_sessions, local_joins, local_queues, values, created_at, updated_at,
-        codec_failures, recent_uplinks
+        codec_failures, recent_uplinks, outside_nonces
     }
     Gateway {
         name: "name", description: "description", location: "location", tags: "tags",

@@ -29,6 +29,8 @@ pub enum Subject {
     DeviceProfile(Id),
     /// A channel plan, by its name.
     ChannelPlan(String),
+    /// A join server, by its name.
+    JoinServer(String),
     /// A device.
     Device(DevEui),
     /// A gateway.
@@ -85,6 +87,7 @@ impl State {
                 ("device_profile", id.to_string(), found)
             }
             S::ChannelPlan(name) => ("channel_plan", name.clone(), Some((name.clone(), None))),
+            S::JoinServer(name) => ("join_server", name.clone(), Some((name.clone(), None))),
             S::Device(id) => (
                 "device",
                 id.to_string(),

@@ -8,6 +8,7 @@ pub(super) mod foreign_sources;
 pub(super) mod history_layout;
 pub(super) mod inventory;
 mod join_lanes;
+pub mod join_servers;
 pub(super) mod member;
 pub(super) mod merge;
 pub(super) mod schema;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::WallTime;
 use lorawan::{DevAddr, DevEui, GatewayEui, Modulation};
-use mac::Reception;
+use mac::{JoinServerContext, Reception};
 use minicbor::{Decode, Encode};
 
 use crate::Id;
@@ -125,6 +125,9 @@ pub enum Event {
         /// The DevAddr assigned to the device by the join.
         #[n(0)]
         dev_addr: DevAddr,
+        /// Set if only the application can read the payloads of the new session.
+        #[n(1)]
+        join_server: Option<Box<JoinServerContext>>,
     },
     /// `status`: the device has reported its battery level and signal quality.
     #[n(2)]
@@ -233,6 +236,9 @@ pub struct UpEvent {
     /// What the payload codec has decoded: a JSON object.
     #[n(12)]
     pub object: Option<String>,
+    /// Set if `data` is ciphertext.
+    #[n(13)]
+    pub join_server: Option<Box<JoinServerContext>>,
 }
 
 /// A downlink that a gateway reported as sent.

@@ -144,7 +144,7 @@ impl HistoryRegistry {
                 }));
                 Entry::Frame(Box::new(uplink(up, facts)))
             }
-            Event::Join { dev_addr } => {
+            Event::Join { dev_addr, .. } => {
                 Entry::Frame(Box::new(accepted(FrameKind::Join, *dev_addr)))
             }
             Event::Status { battery, .. } => Entry::Battery(*battery),

@@ -113,6 +113,9 @@ pub struct Device {
     /// `None` until an uplink is decoded. Needs [`crate::Feature::LatestValues`].
     #[n(30)]
     pub values: Option<Box<super::LatestValues>>,
+    /// `None` until a join server has accepted a join. Needs [`crate::Feature::JoinServers`].
+    #[n(31)]
+    pub outside_nonces: Option<Box<super::OutsideNonces>>,
 }
 
 /// A device's root keys, and the nonces that have been used with these keys.

@@ -14,6 +14,7 @@ mod latest_values;
 mod local_joins;
 mod local_queues;
 mod measurement;
+mod outside_nonces;
 mod profile;
 mod recent_uplinks;
 mod replaced_sessions;
@@ -39,6 +40,7 @@ pub use local_queues::LocalQueues;
 pub use lorawan::Location;
 pub(crate) use mac::transition::GapHorizon;
 pub use measurement::{Measurement, Number, Threshold};
+pub use outside_nonces::OutsideNonces;
 pub use profile::{
     AppLayerParams, DeviceModel, DeviceProfile, Package, PayloadCodec, SavedDownlink,
     UnusedSettings,

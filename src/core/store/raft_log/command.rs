@@ -589,4 +589,10 @@ pub enum Command {
     /// Add to the audit log, or say how far it is stored and delivered.
     #[n(134)]
     Audit(#[n(0)] Box<crate::audit::AuditCommand>),
+    /// Create or change a join server.
+    #[n(135)]
+    PutJoinServer(#[n(0)] Box<Put<crate::join_servers::JoinServer>>),
+    /// Delete the join server with this name.
+    #[n(136)]
+    DeleteJoinServer(#[n(0)] String),
 }

@@ -37,6 +37,9 @@ impl Command {
         use Feature as F;
         use Work::{EndSessions, Items, Publish, PublishWill, Single};
         let (class, feature, work) = match self {
+            Self::AcceptJoin(join) if join.outside.is_some() => {
+                (Frame, Some(F::JoinServers), Single)
+            }
             Self::AcceptUplink(_)
             | Self::AcceptJoin(_)
             | Self::PlanDownlink(_)
@@ -105,6 +108,8 @@ impl Command {
             | Self::CancelItem { .. } => (Maintenance, None, Single),
             Self::PutChannelPlan(_) => (Write, Some(F::ChannelPlans), Single),
             Self::DeleteChannelPlan(_) => (Maintenance, Some(F::ChannelPlans), Single),
+            Self::PutJoinServer(_) => (Write, Some(F::JoinServers), Single),
+            Self::DeleteJoinServer(_) => (Maintenance, Some(F::JoinServers), Single),
             Self::PutIntegration(_) => (Write, Some(F::Integrations), Single),
             Self::SetGatewayCredentials(..) => (Maintenance, Some(F::GatewayCredentials), Single),
             Self::Multicast(command) => {

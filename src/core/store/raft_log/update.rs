@@ -50,6 +50,9 @@ pub enum Update {
     /// As in [`FuotaCommand::Update`].
     #[n(11)]
     Deployment(#[n(0)] Id, #[n(1)] Box<Settings>),
+    /// As in [`Command::PutJoinServer`].
+    #[n(12)]
+    JoinServer(#[n(0)] Box<Put<crate::join_servers::JoinServer>>),
 }
 
 /// The root keys of a device.
@@ -83,6 +86,7 @@ impl Update {
             Self::DeviceKeys(..) => Feature::LoRaWan1_1,
             Self::MulticastGroup(_) => Feature::Multicast,
             Self::Deployment(..) => Feature::Fuota,
+            Self::JoinServer(_) => Feature::JoinServers,
             Self::Tenant(_)
             | Self::User(_)
             | Self::Application(_)
@@ -111,6 +115,7 @@ impl Update {
             Self::MqttAccount(put) => Command::PutMqttAccount(put),
             Self::ChannelPlan(put) => Command::PutChannelPlan(put),
             Self::Integration(put) => Command::PutIntegration(put),
+            Self::JoinServer(put) => Command::PutJoinServer(put),
             Self::DeviceKeys(dev_eui, keys) => keys.into_command(dev_eui, Some(true)),
             Self::MulticastGroup(put) => Command::Multicast(Box::new(MulticastCommand::Put(put))),
             Self::Deployment(id, settings) => {
@@ -168,6 +173,9 @@ impl State {
             Update::ChannelPlan(put) => {
                 let plan = self.channel_plans().find(|one| one.name == put.value.name);
                 ("channel plan", plan.and_then(|one| one.updated_at))
+            }
+            Update::JoinServer(put) => {
+                ("join server", self.join_server(&put.value.name).map(|one| one.updated_at))
             }
             Update::DeviceKeys(dev_eui, _) => {
                 ("set of root keys", self.device(*dev_eui).and_then(Device::keys_updated_at))

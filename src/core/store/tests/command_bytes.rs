@@ -192,6 +192,8 @@ pub(super) fn samples() -> Vec<Command> {
         }))),
         crate::access::AccessCommand::EndLogins(TENANT).into(),
         crate::audit::AuditCommand::Trim(5).into(),
+        join_servers::put("a", &["0102030405060708"]),
+        Command::DeleteJoinServer("a".into()),
     ]
 }
 
@@ -440,6 +442,11 @@ const BYTES: &[&str] = &[
     "821885818201815001010101010101010101010101010101",
     // Audit
     "8218868182018105",
+    // PutJoinServer
+    "8218878182f48461618182480102030405060708184083015818\
+     010101010101010101010101010101010101010101010101410100",
+    // DeleteJoinServer
+    "821888816161",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

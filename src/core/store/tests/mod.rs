@@ -21,6 +21,7 @@ mod history_rows;
 mod import;
 mod integrations;
 mod item_outcomes;
+mod join_servers;
 mod late_uplinks;
 mod local_joins;
 mod local_queues;
@@ -328,6 +329,7 @@ fn device(dev_eui: DevEui) -> Device {
         updated_at: WallTime::UNIX_EPOCH,
         codec_failures: None,
         recent_uplinks: None,
+        outside_nonces: None,
     }
 }
 
@@ -390,6 +392,7 @@ fn uplink(f_cnt: u32) -> AcceptUplink {
         awaits_codec: false,
         acked_item: None,
         dev_addr: None,
+        join_server: None,
     }
 }
 
@@ -417,6 +420,7 @@ fn join(dev_nonce: u16, expected_join_nonce: u32) -> AcceptJoin {
         modulation: lora(),
         receptions: vec![],
         received_at: wall(0),
+        outside: None,
     }
 }
 

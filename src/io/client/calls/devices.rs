@@ -1,4 +1,4 @@
-//! The calls about devices, their profiles, channel plans and codecs.
+//! The calls about devices, their profiles, channel plans, join servers and codecs.
 
 use super::request;
 
@@ -17,6 +17,13 @@ calls! {
     UpdateChannelPlan(plan, version) =>
         request().at(&plan.name).query("ifUpdatedAt", version).field("channelPlan", plan);
     DeleteChannelPlan(name) => request().at(name);
+    CreateJoinServer(server) => request().field("joinServer", server);
+    ListJoinServers(query) => request().queries(query);
+    GetJoinServer(name) => request().at(name);
+    UpdateJoinServer(server, version) =>
+        request().at(&server.name).query("ifUpdatedAt", version).field("joinServer", server);
+    DeleteJoinServer(name) => request().at(name);
+    TestJoinServer(name) => request().at(name);
     GetGatewayMetrics(id, graph) => request()
         .at(id)
         .query("start", graph.range.start)

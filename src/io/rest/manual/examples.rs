@@ -101,6 +101,11 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
         r#"[{"name": "mail", "target": "ops@example.org", "waiting": 0,
         "sentAt": null, "error": ""}]"#,
     ),
+    (
+        "joinServerContext",
+        r#"{"sessionKeyId": "0a1b",
+            "appSKey": {"kekLabel": "app", "aesKey": "H6aLCoEStEeu80vY+1p7gp0+hiNx0s/l"}}"#,
+    ),
     ("appSKey", r#""ffeeddccbbaa99887766554433221100""#),
     ("applicationId", r#""3a6e1bb2-8c1f-4b0a-9d53-0c2a7a1f5e10""#),
     ("applied", "15230"),

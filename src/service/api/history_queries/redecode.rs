@@ -108,7 +108,7 @@ impl RequestContext {
             return None;
         };
         let device = self.state.device(dev_eui).filter(|device| subject.has(device))?;
-        let f_port = frame.f_port.filter(|port| *port > 0)?;
+        let f_port = frame.f_port.filter(|port| *port > 0 && !device.is_end_to_end_encrypted())?;
         let task = Task::Decode { bytes: frame.data.to_vec(), f_port };
         payload_codec::begin_for(&self.state, device, task, record.time)
     }

@@ -11,6 +11,7 @@ mod devices;
 mod fuota;
 mod gateways;
 mod integrations;
+mod join_servers;
 mod macros;
 mod migration;
 mod monitoring;
@@ -69,6 +70,8 @@ operations! {
     choices: ListRegions, ListAdrAlgorithms, ListProfilesInUse, ListDeviceTags;
     profiles::channel_plans: CreateChannelPlan, ListChannelPlans, GetChannelPlan, UpdateChannelPlan,
         DeleteChannelPlan;
+    join_servers: CreateJoinServer, ListJoinServers, GetJoinServer, UpdateJoinServer,
+        DeleteJoinServer, TestJoinServer;
     profiles::codecs: TryCodec, RedecodeHistory;
     devices::registration: CreateDevice;
     devices::list: ListDevices;
@@ -161,6 +164,8 @@ outcomes! {
         Applications(List<wire::ApplicationListItem>),
         DeviceProfiles(List<wire::DeviceProfileListItem>),
         ChannelPlans(List<wire::ChannelPlan>),
+        JoinServers(List<wire::JoinServerDetails>),
+        JoinServerTest(wire::JoinServerTest),
         Devices(List<wire::DeviceListItem>),
         DeviceSummaries(List<wire::DeviceSummary>),
         Batch(wire::BatchReport),
@@ -243,6 +248,7 @@ outcomes! {
         Metrics(Vec<wire::Metric>),
     }
     boxed {
+        JoinServer(wire::JoinServerDetails),
         LoginSettings(wire::LoginSettings),
         DeviceProfile(wire::DeviceProfileDetails),
         ChannelPlan(wire::ChannelPlanDetails),

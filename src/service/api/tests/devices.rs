@@ -140,6 +140,7 @@ fn join_request(world: &Fixture, join_eui: &str) -> store::Command {
         modulation: lorawan::EU868.modulation(5).unwrap(),
         receptions: vec![],
         received_at: WallTime::from_unix_secs(1_000),
+        outside: None,
     }))
 }
 

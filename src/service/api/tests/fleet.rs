@@ -89,6 +89,7 @@ impl Fixture {
             awaits_codec: false,
             acked_item: None,
             dev_addr: None,
+            join_server: None,
         })));
     }
 

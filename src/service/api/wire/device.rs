@@ -176,6 +176,9 @@ impl core::fmt::Debug for DeviceActivation {
 pub struct ActivationDetails {
     /// The activation of the device, or null if the device is not activated.
     pub device_activation: Option<DeviceActivation>,
+    /// Present if a join server has given the AppSKey to the application alone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub join_server_context: Option<super::JoinServerContext>,
 }
 
 /// Asks a LoRaWAN 1.1 device to rejoin (ForceRejoinReq). ChirpStack's API does not have it.

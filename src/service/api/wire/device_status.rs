@@ -69,6 +69,8 @@ pub struct DeviceStateDetails {
     pub status_at: Option<WallTime>,
     /// Whether the device has root keys.
     pub has_root_keys: bool,
+    /// Whether it has none, and a join server may answer its join-requests.
+    pub has_join_server: bool,
     /// Number of used DevNonces that the server remembers.
     pub dev_nonces: u32,
     /// The session in use, or null if the device is not activated.

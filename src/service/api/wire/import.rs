@@ -87,6 +87,9 @@ pub struct ImportedSession {
     /// The time at which the device was last asked for its status.
     #[schemars(with = "Option<Time>")]
     pub status_requested_at: Option<WallTime>,
+    /// What the application gets in place of plaintext. It takes the place of `appSKey`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub join_server_context: Option<super::JoinServerContext>,
 }
 
 impl core::fmt::Debug for ImportedSession {

@@ -28,6 +28,7 @@ mod history;
 mod import;
 mod import_file;
 mod integration;
+mod join_server;
 mod link_metrics;
 mod login;
 mod migration;
@@ -74,6 +75,9 @@ pub use self::integration::{
     HttpIntegration, HttpIntegrationDetails, InfluxDbIntegration, InfluxDbIntegrationDetails,
     Integration, IntegrationDetails, IntegrationKind, IntegrationListItem, Replay, SetAsideChoice,
     SetAsideEvent, Skip, SkippedEvent, ThingsBoardIntegration, ThingsBoardIntegrationDetails,
+};
+pub use self::join_server::{
+    JoinServer, JoinServerContext, JoinServerDetails, JoinServerTest, KeyEnvelope,
 };
 pub use self::login::{
     GroupRule, LinkUse, LoginItem, LoginOptions, LoginSettings, PasswordChange, Provider,

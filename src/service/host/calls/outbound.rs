@@ -1,6 +1,8 @@
-//! The targets of alerts and integrations as the API calls them.
+//! The targets of alerts and integrations, and join servers, as the API calls them.
 
 use backend::{Outbound, Pending};
+use backend_interfaces::HttpAnswer;
+use integration::target::Target;
 use integration::test_event::IntegrationTest;
 use node::alerts::{Notification, Settings};
 use reports::IntegrationTestResult;
@@ -24,6 +26,15 @@ impl<W: World> Outbound for Handle<W> {
         self.run(async move {
             Ok(try_once(&commands.world, &context, channel, &notification).await.map(drop))
         })
+    }
+
+    fn ask_join_server(
+        &self,
+        target: Target,
+        body: Vec<u8>,
+    ) -> Pending<'_, Result<HttpAnswer, String>> {
+        let world = self.world.clone();
+        self.run(async move { Ok(crate::join_servers::ask(&world, &target, body).await) })
     }
 
     fn test_integration(&self, test: IntegrationTest) -> Pending<'_, IntegrationTestResult> {

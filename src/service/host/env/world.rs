@@ -305,6 +305,18 @@ pub trait World: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Posts one message to a join server. The caller limits its time.
+    ///
+    /// Errors: why no response has come, without secrets.
+    fn ask_join_server(
+        &self,
+        target: &integration::target::Target,
+        body: Vec<u8>,
+    ) -> impl Future<Output = Result<backend_interfaces::HttpAnswer, String>> + Send {
+        drop((target, body));
+        std::future::ready(Err("this node cannot reach join servers".to_owned()))
+    }
+
     /// Starts the script of a payload codec without waiting for it. `done` must be called once.
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {
         drop(job);

@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicUsize;
 
 use broker::StreamId;
 use bytes::Bytes;
+use integration::target::Target;
 use node::{Effect, Input, Node, Token};
 use store::{Command, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
 
@@ -274,6 +275,9 @@ impl<W: World> EventLoop<W> {
                     self.local.push(Local::ReadEvents(token, from, limit));
                 }
                 Effect::RunScript { token, job } => self.run_script(token, *job),
+                Effect::AskJoinServer { request, target, body } => {
+                    self.ask_join_server(request, target, body);
+                }
                 Effect::CheckPassword { token, password, phc } => {
                     self.work(move || Input::PasswordChecked {
                         token,
@@ -298,6 +302,14 @@ impl<W: World> EventLoop<W> {
             local.push(Local::Input(Input::ScriptRan { token, report: Box::new(report) }))
         };
         self.world.run_script(job, Box::new(done));
+    }
+
+    fn ask_join_server(&self, request: RequestId, target: Box<Target>, body: Vec<u8>) {
+        let (world, local) = (self.world.clone(), self.local.clone());
+        detach::<W::Runtime>(async move {
+            let response = crate::join_servers::ask(&world, &target, body).await;
+            local.push(Local::Input(Input::JoinServerAnswered { request, response }));
+        });
     }
 
     fn pass_to_history(&mut self, input: node::HistoryInput) {

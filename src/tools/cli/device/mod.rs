@@ -3,6 +3,7 @@
 mod export;
 pub(crate) mod fleet;
 mod import;
+pub(crate) mod join_server;
 pub(crate) mod parents;
 pub(crate) mod profile;
 pub(crate) mod simulated;
@@ -359,9 +360,9 @@ fn add(args: AddArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
     let keys = (!args.keys.is_empty()).then(|| args.keys.first_keys(eui)).transpose()?;
     let (application_id, device_profile_id) = parents(&args, client)?;
     // The profile is read first, so that a failure to read it leaves no device behind.
-    let next = match keys {
-        Some(_) => "it may join".to_owned(),
-        None => step_without_keys(eui, &profile(&device_profile_id, client)?),
+    let step = match keys {
+        Some(_) => None,
+        None => Some(step_without_keys(eui, &profile(&device_profile_id, client)?)),
     };
     let reply = client.call(ops::CreateDevice(Device {
         dev_eui: eui.clone(),
@@ -380,6 +381,14 @@ fn add(args: AddArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
             CliError::Usage(format!("device {eui} is registered, but without keys: {error}"))
         })?;
     }
+    let state = || client.call(ops::GetDeviceState(eui.clone()));
+    let next = match &step {
+        None => "it may join",
+        Some(_) if state().is_ok_and(|state| state.has_join_server) => {
+            "it may join through a join server"
+        }
+        Some(step) => step,
+    };
     out.done(&format!("device {eui} registered; {next}"), &reply.json)
 }
 

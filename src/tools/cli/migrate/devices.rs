@@ -62,6 +62,7 @@ impl Migration<'_> {
         import["queue"] = queue["result"].clone();
         if let Some(mut session) = activation["deviceActivation"].as_object().cloned() {
             session.remove("devEui");
+            take_over_context(&mut session, &activation["joinServerContext"]);
             // An ABP device that has sent nothing yet still has the windows of its profile.
             let is_configured = !keys.is_null() || session["fCntUp"].as_u64() > Some(1);
             session
@@ -202,5 +203,17 @@ pub(super) fn send(
             let (first, second) = batch.split_at(batch.len() / 2);
             Ok([send(here, first, options)?, send(here, second, options)?].concat())
         }
+    }
+}
+
+/// Gives a session what its join server has sent in place of a readable AppSKey.
+///
+/// ChirpStack shows a wrapped key as if it were the AppSKey, and hides its label if the session
+/// also has a SessionKeyID. The application then has only that id.
+fn take_over_context(session: &mut serde_json::Map<String, Value>, context: &Value) {
+    let is_readable = session.get("appSKey").is_some_and(|key| text(key).len() == 32);
+    if context.is_object() && !is_readable {
+        session.remove("appSKey");
+        session.insert("joinServerContext".into(), context.clone());
     }
 }

@@ -19,7 +19,8 @@ pub(super) fn adapt(one: &mut Value) -> Vec<String> {
     if !keys.is_null() && is_zero(&keys["nwkKey"]) {
         remarks.push("its root key `nwkKey` is all zeros, as it is there".to_owned());
     }
-    if !session.is_null() && is_zero(&session["appSKey"]) {
+    if !session.is_null() && is_zero(&session["appSKey"]) && session["joinServerContext"].is_null()
+    {
         remarks.push("its session has no AppSKey, so its payloads cannot be read".to_owned());
     }
     let description = text(&one["device"]["description"]);

@@ -110,8 +110,9 @@ async fn read_sessions(
         let dev_eui = device.dev_eui.clone();
         let activation = Operation::from(ops::GetActivation(dev_eui.clone()));
         let outcome = node.call("activation", activation).await.map_err(text)?;
-        if let Outcome::Activation(ActivationDetails { device_activation: Some(activation) }) =
-            outcome
+        if let Outcome::Activation(ActivationDetails {
+            device_activation: Some(activation), ..
+        }) = outcome
         {
             observed.activations.insert(dev_eui.clone(), activation);
         }

@@ -34,6 +34,7 @@ const BLANK: NewDevice = {
 const ACTIVATIONS = [
   ['otaa', 'Over the air (OTAA)'],
   ['abp', 'By personalisation (ABP)'],
+  ['joinServer', 'By a join server'],
 ] as const;
 
 const HINTS: Partial<Record<HexField, string>> = {
@@ -125,7 +126,7 @@ export function AddDeviceForm(props: Props) {
   const form = useValues({ ...BLANK, devEui, joinEui });
   const { values, bind } = form;
   const [begun] = useState(() => new Set<string>());
-  const isOtaa = values.activation === 'otaa';
+  const isOtaa = values.activation !== 'abp';
   const placement = usePlacement({ isOtaa, applicationId });
   const fields = fieldsOf(values, placement.is11);
   const input = (field: HexField) => <HexInput key={field} form={form} field={field} />;

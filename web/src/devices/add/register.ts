@@ -7,7 +7,7 @@ import { BYTES, type HexField, hexProblem, TITLES } from './label.ts';
 import type { Place } from './Placement.tsx';
 
 export interface NewDevice extends Record<HexField, string> {
-  activation: 'otaa' | 'abp';
+  activation: 'otaa' | 'abp' | 'joinServer';
   name: string;
   skipFcntCheck: boolean;
 }
@@ -16,6 +16,7 @@ export interface NewDevice extends Record<HexField, string> {
 export function fieldsOf(device: NewDevice, is11: boolean): HexField[] {
   const network: HexField[] = is11 ? ['fNwkSIntKey', 'sNwkSIntKey', 'nwkSEncKey'] : ['nwkSKey'];
   if (device.activation === 'abp') return ['devEui', 'devAddr', ...network, 'appSKey'];
+  if (device.activation === 'joinServer') return ['devEui', 'joinEui'];
   return ['devEui', 'joinEui', 'appKey', ...(is11 ? (['nwkKey'] as const) : [])];
 }
 
@@ -44,7 +45,7 @@ export async function register(device: NewDevice, place: Place, begun: Set<strin
   // The API has the AppKey of LoRaWAN 1.0 in `nwkKey`.
   const keys = nwkKey ? { nwkKey, appKey } : { nwkKey: appKey };
   const given = { devEui, joinEui, name, skipFcntCheck, ...place };
-  const devices = [{ device: given, deviceKeys: isAbp ? null : keys }];
+  const devices = [{ device: given, deviceKeys: device.activation === 'otaa' ? keys : null }];
   const send = async (options: { dryRun: boolean; newOnly: boolean }) => {
     const body = { devices, ...options };
     const report = await call(api.POST('/api/v1/devices/import-many', { body }));
@@ -83,8 +84,8 @@ export function commandOf(
 ): string {
   const eui = parseHex(device.devEui, 8) ?? 'DEV_EUI';
   const shared = { name: device.name, ...names };
-  if (device.activation === 'otaa') {
-    const keys = { 'app-key': 'KEY', 'nwk-key': fields.includes('nwkKey') && 'KEY' };
+  if (device.activation !== 'abp') {
+    const keys = { 'app-key': fields.includes('appKey') && 'KEY', 'nwk-key': fields.includes('nwkKey') && 'KEY' };
     const joinEui = parseHex(device.joinEui, 8);
     return tern('device add', [eui], { ...shared, 'join-eui': joinEui, ...keys });
   }

@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use clock::Now;
 use lorawan::{
-    DevAddr, DevEui, JOIN_ACCEPT_DELAY1, JoinAccept, JoinContext, JoinNonce, JoinReqType, Key,
-    NetId, RX2_AFTER_RX1, derive_js_enc_key, derive_js_int_key, derive_session_1_0,
+    DevAddr, DevEui, DevNonce, JOIN_ACCEPT_DELAY1, JoinAccept, JoinContext, JoinEui, JoinNonce,
+    JoinReqType, Key, RX2_AFTER_RX1, derive_js_enc_key, derive_js_int_key, derive_session_1_0,
     derive_session_1_1,
 };
 use planted_bugs::Bug;
@@ -40,6 +40,35 @@ const DRAWS_MAX: usize = 16;
 /// if a concurrent activation has used the same JoinNonce.
 const REBUILDS_MAX: u8 = 3;
 
+/// What the network gives a device that joins, whoever has its keys.
+#[derive(Debug)]
+pub(crate) struct Offer {
+    pub(super) mac_version: MacVersion,
+    extra_channels_hz: Vec<u32>,
+    /// The join-accept, but for its JoinNonce.
+    pub(super) fields: JoinAccept,
+}
+
+/// The join-request or rejoin-request of a flow.
+struct Request {
+    dev_eui: DevEui,
+    join_eui: JoinEui,
+    dev_nonce: DevNonce,
+    rejoin: Option<Rejoin>,
+    dr: u8,
+}
+
+impl Request {
+    fn of(flow: &Flow) -> Result<Self, UplinkError> {
+        let (FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin }, Body::Join(body)) =
+            (flow.key, &flow.body)
+        else {
+            return Err(UplinkError::Unserved { mtype: lorawan::MType::RejoinRequest });
+        };
+        Ok(Self { dev_eui, join_eui, dev_nonce, rejoin, dr: body.dr })
+    }
+}
+
 impl Mac {
     /// Derives and encrypts the session keys, builds the join-accept, and proposes the device's
     /// activation to the Raft log.
@@ -54,21 +83,31 @@ impl Mac {
         nonce: Option<JoinNonce>,
     ) {
         match self.build_join(devices, flow, nonce, None) {
-            Ok((join, join_accept)) => {
-                let request = self.draw_request();
-                let local_at = local_join_time(devices, flow);
-                if let Body::Join(body) = &mut flow.body {
-                    body.join = Some(join.clone());
-                    body.join_accept = join_accept;
-                    body.local_at = local_at.filter(|_| body.local_accept.is_none());
-                }
-                let until = flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1;
-                flow.await_commit(until, request);
-                if !self.await_local_joins(now, devices, flow, (request, until)) {
-                    self.effects.push_back(Effect::Join { request, join: Box::new(join) });
-                }
-            }
+            Ok((join, join_accept)) => self.commit_join(now, devices, flow, join, join_accept),
             Err(error) => self.refuse(now, flow, error),
+        }
+    }
+
+    /// Proposes a join, and keeps its join-accept until the cluster has replied.
+    pub(super) fn commit_join(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut Flow,
+        join: AcceptJoin,
+        join_accept: Bytes,
+    ) {
+        let request = self.draw_request();
+        let local_at = local_join_time(devices, flow);
+        if let Body::Join(body) = &mut flow.body {
+            body.join = Some(join.clone());
+            body.join_accept = join_accept;
+            body.local_at = local_at.filter(|_| body.local_accept.is_none());
+        }
+        let until = flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1;
+        flow.await_commit(until, request);
+        if !self.await_local_joins(now, devices, flow, (request, until)) {
+            self.effects.push_back(Effect::Join { request, join: Box::new(join) });
         }
     }
 
@@ -80,13 +119,9 @@ impl Mac {
         nonce: Option<JoinNonce>,
         lane: Option<JoinLane>,
     ) -> Result<(AcceptJoin, Bytes), UplinkError> {
-        let (FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin }, Body::Join(body)) =
-            (flow.key, &flow.body)
-        else {
-            return Err(UplinkError::Unserved { mtype: lorawan::MType::RejoinRequest });
-        };
+        let Request { dev_eui, join_eui, dev_nonce, rejoin, .. } = Request::of(flow)?;
         let gone = UplinkError::Gone { dev_eui };
-        let JoinView { profile, nwk_key, app_key, next_join_nonce, .. } =
+        let JoinView { nwk_key, app_key, next_join_nonce, .. } =
             devices.join(dev_eui).ok_or(gone)?;
         let nwk_key = nwk_key.ok_or(UplinkError::NoRootKey { dev_eui })?;
         if planted_bugs::planted(Bug::SecretInLog) {
@@ -97,44 +132,85 @@ impl Mac {
         if next.0 > JOIN_NONCE_MAX {
             return Err(UplinkError::JoinNonceExhausted { dev_eui, next });
         }
-        let region = region_of(dev_eui, profile)?;
-        let dev_addr = self.draw_dev_addr(devices, dev_eui, lane);
-        let net_id = self.config.net_id;
-        let app_key = app_key.filter(|_| profile.mac_version.is_1_1() && devices.supports_1_1());
-        let keys = SessionKeys::from(match &app_key {
-            Some(app_key) => derive_session_1_1(&nwk_key, app_key, next, join_eui, dev_nonce),
+        let offer = self.offer(devices, flow, lane, app_key.is_some())?;
+        let keys = SessionKeys::from(match app_key.filter(|_| offer.fields.opt_neg) {
+            Some(app_key) => derive_session_1_1(&nwk_key, &app_key, next, join_eui, dev_nonce),
             None if rejoin.is_some() => return Err(UplinkError::NoRootKey { dev_eui }),
-            None => derive_session_1_0(&nwk_key, next, net_id, dev_nonce),
+            None => derive_session_1_0(&nwk_key, next, self.config.net_id, dev_nonce),
         });
+        let join = self.accept_of(devices, flow, &offer, next, &keys)?;
+        let join_accept = encode(&JoinAccept { join_nonce: next, ..offer.fields }, &join, &nwk_key);
+        Ok((join, join_accept.into()))
+    }
+
+    /// Chooses the address, the version and the radio settings of a new session.
+    ///
+    /// * `has_app_key`: whether whoever makes the join-accept has both root keys of LoRaWAN 1.1.
+    pub(super) fn offer(
+        &mut self,
+        devices: &impl Devices,
+        flow: &Flow,
+        lane: Option<JoinLane>,
+        has_app_key: bool,
+    ) -> Result<Offer, UplinkError> {
+        let Request { dev_eui, rejoin, .. } = Request::of(flow)?;
+        let profile = devices.join(dev_eui).ok_or(UplinkError::Gone { dev_eui })?.profile;
+        let region = region_of(dev_eui, profile)?;
+        let mac_version =
+            session_version(profile.mac_version, has_app_key && devices.supports_1_1());
         let windows = offered_windows(devices, flow, rejoin, (profile, region));
+        let extra_channels_hz = extra_channels(profile, region, rejoin);
+        // Below LoRaWAN 1.0.3, a CFList has no channel masks. They follow in a LinkADRReq.
+        let masks = profile.channels.filter(|_| profile.mac_version.knows_mask_list());
+        let enabled: Vec<u8> = masks.iter().flat_map(crate::ChannelSet::iter).collect();
+        let fields = JoinAccept {
+            join_nonce: JoinNonce::default(),
+            net_id: self.config.net_id,
+            dev_addr: self.draw_dev_addr(devices, dev_eui, lane),
+            opt_neg: mac_version.is_1_1(),
+            rx1_dr_offset: windows.rx1_dr_offset,
+            rx2_dr: windows.rx2_dr,
+            rx_delay: windows.rx1_delay_s,
+            cf_list: region.cf_list(&extra_channels_hz, enabled).filter(|_| rejoin.is_none()),
+        };
+        Ok(Offer { mac_version, extra_channels_hz, fields })
+    }
+
+    /// Builds the proposal of a session with these keys.
+    pub(super) fn accept_of(
+        &mut self,
+        devices: &impl Devices,
+        flow: &Flow,
+        offer: &Offer,
+        join_nonce: JoinNonce,
+        keys: &SessionKeys,
+    ) -> Result<AcceptJoin, UplinkError> {
+        let Request { dev_eui, join_eui, dev_nonce, rejoin, dr } = Request::of(flow)?;
         let mut seal_nonce = [0; 24];
         self.rng.fill_bytes(&mut seal_nonce);
-        let keys = devices.seal(dev_eui, &keys, seal_nonce);
-        let join = AcceptJoin {
+        let keys = devices.seal(dev_eui, keys, seal_nonce);
+        let copies = flow.copies.iter().take(RECEPTIONS_MAX);
+        Ok(AcceptJoin {
             dev_eui,
             join_eui,
             dev_nonce,
-            expected_join_nonce: next,
-            dev_addr,
-            mac_version: session_version(profile.mac_version, app_key.is_some()),
+            expected_join_nonce: join_nonce,
+            dev_addr: offer.fields.dev_addr,
+            mac_version: offer.mac_version,
             keys: keys.ok_or(UplinkError::KeysUnavailable { dev_eui })?,
-            rx1_delay_s: windows.rx1_delay_s,
-            rx1_dr_offset: windows.rx1_dr_offset,
-            rx2_dr: windows.rx2_dr,
-            extra_channels_hz: extra_channels(profile, region, rejoin),
+            rx1_delay_s: offer.fields.rx_delay,
+            rx1_dr_offset: offer.fields.rx1_dr_offset,
+            rx2_dr: offer.fields.rx2_dr,
+            extra_channels_hz: offer.extra_channels_hz.clone(),
             rejoin,
             owner: self.config.owner,
-            dr: body.dr,
+            dr,
             frequency_hz: flow.frequency_hz,
             modulation: flow.modulation,
-            receptions: {
-                let copies = flow.copies.iter().take(RECEPTIONS_MAX);
-                copies.map(|copy| copy.reception.clone()).collect()
-            },
+            receptions: copies.map(|copy| copy.reception.clone()).collect(),
             received_at: flow.received_wall,
-        };
-        let join_accept = encode(&join_accept_of(&join, profile, region, net_id), &join, &nwk_key);
-        Ok((join, join_accept.into()))
+            outside: None,
+        })
     }
 
     /// Picks a random device address from the device's address ranges. If every random pick is
@@ -286,30 +362,6 @@ fn extra_channels(
         return Vec::new();
     }
     profile.extra_channels_hz.iter().copied().take(EXTRA_CHANNELS_MAX).collect()
-}
-
-/// Fills in the fields of the join-accept.
-fn join_accept_of(
-    join: &AcceptJoin,
-    profile: &MacProfile,
-    region: &lorawan::Region,
-    net_id: NetId,
-) -> JoinAccept {
-    // The node includes channel masks in the CFList only if the device's LoRaWAN version supports
-    // that kind of CFList. If the device's LoRaWAN version is below 1.0.3, the channel masks are
-    // sent in a LinkADRReq after activation.
-    let masks = profile.channels.filter(|_| profile.mac_version.knows_mask_list());
-    let enabled: Vec<u8> = masks.iter().flat_map(crate::ChannelSet::iter).collect();
-    JoinAccept {
-        join_nonce: join.expected_join_nonce,
-        net_id,
-        dev_addr: join.dev_addr,
-        opt_neg: join.mac_version.is_1_1(),
-        rx1_dr_offset: join.rx1_dr_offset,
-        rx2_dr: join.rx2_dr,
-        rx_delay: join.rx1_delay_s,
-        cf_list: region.cf_list(&join.extra_channels_hz, enabled).filter(|_| join.rejoin.is_none()),
-    }
 }
 
 /// The receive windows of the new session. After a rejoin of type 0 or 1, LoRaMac-node returns to

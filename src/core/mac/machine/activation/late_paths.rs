@@ -16,8 +16,10 @@ const LATE_PATH_WAIT: Duration = Duration::from_secs(1);
 impl Flow {
     /// Keeps the copy of a join-request from a further gateway, after the window has closed.
     pub(crate) fn keep_late_path(&mut self, devices: &impl Devices, copy: &RxInfo) {
-        let (Body::Join(body), Stage::Committing { .. } | Stage::Sending | Stage::Waiting) =
-            (&mut self.body, &self.stage)
+        let (
+            Body::Join(body),
+            Stage::Asking { .. } | Stage::Committing { .. } | Stage::Sending | Stage::Waiting,
+        ) = (&mut self.body, &self.stage)
         else {
             return;
         };

@@ -4,11 +4,11 @@
 
 use lorawan::{DevNonce, Region, RejoinRequest, Signed, Uplink, derive_js_int_key};
 
-use crate::Rejoin;
 use crate::machine::error::UplinkError;
 use crate::machine::flow::FlowKey;
 use crate::machine::receive::verify::admit_join;
 use crate::machine::views::Devices;
+use crate::{JoinServerFailure, Rejoin};
 
 /// Returns the request's key, and what [`admit_join`] returns.
 ///
@@ -30,6 +30,10 @@ pub(crate) fn verify_rejoin(
     if !devices.supports_1_1() {
         return Err(UplinkError::Version { dev_eui });
     }
+    let join_eui = named.or(view.join_eui).or(view.last_join_eui).unwrap_or_default();
+    if devices.has_join_server(dev_eui, join_eui) {
+        return Err(UplinkError::JoinServer { dev_eui, failure: JoinServerFailure::Rejoin.into() });
+    }
     let wrong = || UplinkError::RejoinMic { dev_eui };
     let is_1_1 = view.profile.mac_version.is_1_1() && view.app_key.is_some();
     let nwk_key = view.nwk_key.as_ref().filter(|_| is_1_1).ok_or_else(wrong)?;
@@ -46,7 +50,6 @@ pub(crate) fn verify_rejoin(
     if !signed.verify(&(&key).into()) {
         return Err(wrong());
     }
-    let join_eui = named.or(view.join_eui).or(view.last_join_eui).unwrap_or_default();
     let replay =
         (last >= Some(rj_count)).then_some(UplinkError::RejoinReplayed { dev_eui, rj_count });
     let radio = admit_join(devices, &view, (dev_eui, join_eui), replay, rx)?;

@@ -537,6 +537,7 @@ impl Mac {
             | Stage::Committing { .. }
             | Stage::Buffered { .. } => matches!(flow.body, Body::Data(_)),
             Stage::Standby { .. }
+            | Stage::Asking { .. }
             | Stage::Waiting
             | Stage::Planning { .. }
             | Stage::Sending

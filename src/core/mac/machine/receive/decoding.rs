@@ -18,7 +18,8 @@ const NOT_ASKED: &str = "not decoded, because the uplink had no deduplication wi
 
 /// Marks an uplink whose codec has yet to answer.
 pub(super) fn await_codec(devices: &impl Devices, accept: &mut AcceptUplink) {
-    accept.awaits_codec = accept.f_port.is_some() && devices.has_codec(accept.dev_eui);
+    let is_readable = accept.f_port.is_some() && accept.join_server.is_none();
+    accept.awaits_codec = is_readable && devices.has_codec(accept.dev_eui);
     accept.decoded = accept.awaits_codec.then(|| Decoded::Failed(NOT_ASKED.to_owned()));
 }
 

@@ -90,7 +90,8 @@ impl Flow {
         let owner = match self.stage {
             Stage::Forwarded { owner } | Stage::Standby { owner } => Some(owner),
             Stage::Collecting => None,
-            Stage::Committing { .. }
+            Stage::Asking { .. }
+            | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting
             | Stage::Planning { .. }

@@ -61,7 +61,8 @@ impl Mac {
             flow.deadline = now.instant + STANDBY_TIME;
         } else {
             flow.stage = Stage::Forwarded { owner };
-            flow.deadline = now.instant + self.config.dedup + OWNER_TIMEOUT;
+            let usual = now.instant + self.config.dedup + OWNER_TIMEOUT;
+            flow.deadline = flow.left_to_owner_until().unwrap_or(usual);
         }
         self.forward(owner, rx);
     }
@@ -76,6 +77,12 @@ impl Mac {
 
     fn forward(&mut self, to: NodeId, rx: &Uplink) {
         self.effects.push_back(Effect::ForwardUplink { to, uplink: Box::new(rx.clone()) });
+    }
+
+    fn forward_own_copies(&mut self, flow: &Flow, to: NodeId) {
+        for copy in flow.copies.iter().filter(|copy| copy.via.is_none()) {
+            self.forward(to, &flow.uplink_of(copy));
+        }
     }
 
     /// Makes this node process a frame itself, even though it has already forwarded the frame to
@@ -116,11 +123,7 @@ impl Mac {
         if !devices.is_reachable(winner) {
             return false;
         }
-        let own = flow.copies.iter().filter(|copy| copy.via.is_none());
-        let receptions: Vec<Uplink> = own.map(|copy| flow.uplink_of(copy)).collect();
-        for rx in receptions {
-            self.forward(winner, &rx);
-        }
+        self.forward_own_copies(flow, winner);
         flow.stage = Stage::Standby { owner: winner };
         flow.deadline = (flow.opened_at + STANDBY_TIME).max(now.instant);
         true
@@ -177,11 +180,21 @@ impl Mac {
         for id in self.flows.of_owner(node) {
             let Some((id, mut flow)) = self.flows.take_id(id) else { continue };
             match flow.stage {
+                // Otherwise each node that has heard the request would call the join server.
+                Stage::Forwarded { .. }
+                    if flow.is_outside_join()
+                        && let Owner::Remote(owner) = devices.owner(flow.key.dev_eui())
+                        && owner != node =>
+                {
+                    self.forward_own_copies(&flow, owner);
+                    flow.stage = Stage::Forwarded { owner };
+                }
                 Stage::Forwarded { .. } => {
                     self.take_back(now, &mut flow);
                 }
                 Stage::Standby { .. } => self.respond_for_owner(now, devices, &mut flow),
                 Stage::Collecting
+                | Stage::Asking { .. }
                 | Stage::Committing { .. }
                 | Stage::Buffered { .. }
                 | Stage::Waiting

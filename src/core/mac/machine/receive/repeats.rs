@@ -73,6 +73,7 @@ impl Mac {
             Stage::Forwarded { .. }
             | Stage::Standby { .. }
             | Stage::Collecting
+            | Stage::Asking { .. }
             | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting

@@ -160,7 +160,9 @@ impl Mac {
             Frame::JoinRequest(signed) => {
                 let (region, dr, frequency_hz) = verify_join(devices, signed, rx)
                     .map_err(|error| self.recent.explain_join(now.instant, rx, error))?;
-                let body = JoinBody { dr, ..JoinBody::default() };
+                let is_outside =
+                    devices.has_join_server(signed.fields.dev_eui, signed.fields.join_eui);
+                let body = JoinBody { dr, is_outside, ..JoinBody::default() };
                 (join_key(signed), region, frequency_hz, Body::Join(Box::new(body)))
             }
             Frame::Rejoin(signed) => {
@@ -177,7 +179,9 @@ impl Mac {
             self.refuse_late_join(now, rx, dev_eui)?;
         }
         let known = self.flows.of_frame(&rx.phy_payload).map_or(key, |flow| flow.key);
-        if let Some(flow) = self.flows.of_key(&known) {
+        // With another MIC, one of two unchecked requests is forged, and must not hide the other.
+        let is_same = |flow: &&mut Flow| !flow.is_outside_join() || flow.frame == rx.phy_payload;
+        if let Some(flow) = self.flows.of_key(&known).filter(is_same) {
             let owner = flow.add_copy(copy);
             self.forward_copy(owner, rx);
             return Ok(());
@@ -321,6 +325,7 @@ impl Mac {
             awaits_codec: false,
             acked_item: None,
             dev_addr: Some(frame.dev_addr),
+            join_server: verified.join_server,
         };
         await_codec(devices, &mut accept);
         let VerifiedUplink { repeat, resets, .. } = verified;
@@ -349,6 +354,7 @@ impl Mac {
             self.note_local_uplink(now, devices, &mut body.accept);
         }
         match &mut flow.body {
+            Body::Join(body) if body.is_outside => self.ask_join_server(now, devices, flow),
             Body::Join(_) => self.propose_join(now, devices, flow, None),
             Body::Data(body) if body.repeat => self.respond_to_repeat(now, devices, flow),
             // Another node has buffered this uplink and sent this node a backup copy. That peer
@@ -573,6 +579,7 @@ impl Flow {
             Stage::Forwarded { .. }
             | Stage::Standby { .. }
             | Stage::Collecting
+            | Stage::Asking { .. }
             | Stage::Waiting
             | Stage::Planning { .. }
             | Stage::Sending

@@ -16,7 +16,7 @@ use super::mic_budget::is_crowded;
 use crate::machine::error::{UplinkError, WrongPlan};
 use crate::machine::views::{Devices, GatewayAccess, JoinView, SessionView};
 use crate::transition::{FCntVerdict, classify};
-use crate::{DevAddrPrefix, Digest, SessionEpoch};
+use crate::{DevAddrPrefix, Digest, JoinServerContext, SessionEpoch};
 
 /// A data frame whose MIC is correct.
 #[derive(Clone, Debug)]
@@ -41,6 +41,8 @@ pub(crate) struct VerifiedUplink {
     pub(crate) data: Bytes,
     /// Decrypted MAC commands of the frame.
     pub(crate) mac_commands: Bytes,
+    /// See [`crate::AcceptUplink::join_server`].
+    pub(crate) join_server: Option<Box<JoinServerContext>>,
 }
 
 /// Whether to reject a frame whose counter is lower than the last accepted counter.
@@ -246,6 +248,7 @@ fn check_f_cnt(
         ack,
         data,
         mac_commands,
+        join_server: session.join_server.clone(),
     })
 }
 
@@ -277,7 +280,7 @@ fn dr_of(region: &Region, rx: &Uplink) -> Result<u8, UplinkError> {
 }
 
 /// Checks a join-request's device, key, MIC and nonce before the node proposes the activation to
-/// the cluster.
+/// the cluster. If a join server has the key, that server will check the MIC.
 ///
 /// * Returns the device's region, the data rate index of the join-request, and the centre of its
 ///   channel in hertz.
@@ -295,9 +298,12 @@ pub(super) fn verify_join(
             UplinkError::UnknownDevEui { dev_eui, join_eui }
         });
     };
-    let nwk_key = view.nwk_key.as_ref().ok_or(UplinkError::NoRootKey { dev_eui })?;
-    if !signed.verify(&nwk_key.into()) {
-        return Err(UplinkError::JoinMic { dev_eui });
+    match &view.nwk_key {
+        Some(key) if !signed.verify(&key.into()) => return Err(UplinkError::JoinMic { dev_eui }),
+        None if !devices.has_join_server(dev_eui, join_eui) => {
+            return Err(UplinkError::NoRootKey { dev_eui });
+        }
+        Some(_) | None => {}
     }
     let is_used = devices.is_nonce_used(dev_eui, join_eui, dev_nonce);
     let replay = is_used.then_some(UplinkError::DevNonceUsed { dev_eui, dev_nonce });

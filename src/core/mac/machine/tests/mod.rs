@@ -18,6 +18,7 @@ mod mic_1_1;
 mod missing_metadata;
 mod new_sessions;
 mod no_quorum;
+mod outside_joins;
 mod restarts;
 mod second_window;
 mod slow_gateways;

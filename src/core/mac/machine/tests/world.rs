@@ -82,6 +82,7 @@ pub(super) struct State {
     pub(super) keeps_duty_cycle: bool,
     pub(super) link: Option<LinkView>,
     pub(super) has_codec: bool,
+    pub(super) has_join_server: bool,
     pub(super) supports_1_1: bool,
     pub(super) local_join: Option<LocalJoinView>,
     pub(super) local_f_cnts: Vec<(u32, bool)>,
@@ -205,6 +206,10 @@ impl Devices for State {
         self.has_codec
     }
 
+    fn has_join_server(&self, _: DevEui, _: JoinEui) -> bool {
+        self.has_join_server
+    }
+
     fn has_disk(&self) -> bool {
         !self.is_in_memory
     }
@@ -253,6 +258,7 @@ pub(super) struct Seen {
     pub(super) decodes: Vec<FrameId>,
     pub(super) accepted: Vec<AcceptUplink>,
     pub(super) joins: Vec<AcceptJoin>,
+    pub(super) asked: Vec<(crate::RequestId, backend_interfaces::JoinReq)>,
     pub(super) plans: Vec<PlanDownlink>,
     pub(super) sent: Vec<(u64, Downlink)>,
     pub(super) f_cnt_writes: Vec<FCntWrite>,
@@ -325,6 +331,7 @@ impl World {
                 keeps_duty_cycle: false,
                 link: None,
                 has_codec: false,
+                has_join_server: false,
                 supports_1_1: true,
                 local_join: None,
                 local_f_cnts: Vec::new(),
@@ -468,6 +475,9 @@ impl World {
                 self.seen.joins.push((*join).clone());
                 let reply = self.apply_join(&join);
                 self.mac.handle_join_reply(now, &self.state, request, reply);
+            }
+            Effect::AskJoinServer { request, question } => {
+                self.seen.asked.push((request, *question))
             }
             Effect::Plan { request, plan } => {
                 let reply = self.apply_plan(&plan, now.wall);

@@ -44,9 +44,11 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Returns whether the device has the same root key in both clusters.
+    /// Returns whether the device has the same root key in both clusters, or at a join server.
     fn merge_nonces(&mut self, theirs: &MergedDevice) -> bool {
-        let Some(used) = &theirs.keys else { return false };
+        let Some(used) = &theirs.keys else {
+            return self.device(theirs.dev_eui).is_some_and(|device| self.may_join_outside(device));
+        };
         let device = self.device(theirs.dev_eui).filter(|device| device.keys.is_some());
         let profile = device.and_then(|device| self.device_profile(device.device_profile_id));
         let Some(version) = profile.map(|profile| profile.mac.mac_version) else {

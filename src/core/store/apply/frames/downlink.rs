@@ -139,6 +139,7 @@ impl State {
                 DiscardReason::TooLarge => LogCode::DownlinkPayloadSize,
                 DiscardReason::Expired => LogCode::Expired,
                 DiscardReason::WrongFCnt => LogCode::FCntDown,
+                DiscardReason::NotEncrypted => LogCode::Unknown,
             };
             let mut context = Tags::from([("queue_item_id".into(), Id(*item_id).to_string())]);
             if *reason == DiscardReason::TooLarge {
@@ -356,7 +357,7 @@ fn discard_details(
             ("max_payload_size", proposal.max_payload.into()),
             ("item_size", item.data.len() as u64),
         ],
-        DiscardReason::Expired => Vec::new(),
+        DiscardReason::Expired | DiscardReason::NotEncrypted => Vec::new(),
         DiscardReason::WrongFCnt => {
             let session = device.sessions().find(|one| one.epoch == proposal.session_epoch);
             let next = session.map_or(0, |one| match one.mac_version.is_1_1() {

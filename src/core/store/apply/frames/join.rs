@@ -6,7 +6,8 @@
 use clock::WallTime;
 use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
 use mac::{
-    AcceptJoin, EventSource, ForceRejoin, JoinReply, Rejoin, RequestId, SessionEpoch, transition,
+    AcceptJoin, DeviceSession, EventSource, ForceRejoin, JoinReply, Rejoin, RequestId,
+    SessionEpoch, transition,
 };
 use planted_bugs::Bug;
 
@@ -47,7 +48,7 @@ impl State {
         let (horizon, queue) = (self.gap_horizon(), self.queue_of(join.dev_eui));
         // These requests do not show that the device has given up its pending session.
         let leaves_open = match join.rejoin {
-            None => !profile.mac.mac_version.dev_nonce_rises(),
+            None => join.outside.is_some() || !profile.mac.mac_version.dev_nonce_rises(),
             Some(rejoin) => rejoin == Rejoin::Type1,
         };
         let keeps_unused = self.supports(Feature::ReplacedSessions)
@@ -72,8 +73,13 @@ impl State {
                 // session. Applications can queue new downlinks as soon as they receive the join
                 // event. If the queue were flushed only at the first uplink after the join, newly
                 // queued downlinks would be lost too.
+                // That also goes for ciphertext, if the join event gives an application its key.
                 let before = device.queue.len();
-                device.queue.retain(|item| !flushes || item.state != ItemState::Queued);
+                let has_new_key = device.is_end_to_end_encrypted();
+                device.queue.retain(|item| {
+                    let is_void = flushes || has_new_key && item.encrypted_f_cnt.is_some();
+                    !is_void || item.state != ItemState::Queued
+                });
                 queue_changed = device.queue.len() != before;
                 device.cache_reply(request, &reply);
             }
@@ -94,7 +100,9 @@ impl State {
                 None => EventSource::Join { join_eui, dev_nonce },
             };
             let mut events = EventWriter::of(self, applied, &device);
-            events.write(&source, join.received_at, Event::Join { dev_addr: join.dev_addr });
+            let join_server = join.outside.as_ref().and_then(|outside| outside.context.clone());
+            let event = Event::Join { dev_addr: join.dev_addr, join_server };
+            events.write(&source, join.received_at, event);
             if is_full {
                 events.log(LogLevel::Warning, LogCode::Unknown, UNUSED_SESSION_ENDS, Tags::new());
             }
@@ -130,6 +138,9 @@ fn accept(
     let names_us = device.join_eui.is_none_or(|ours| ours == join.join_eui);
     if device.is_disabled || !profile.mac.supports_otaa || !names_us {
         return JoinReply::Gone;
+    }
+    if join.outside.is_some() {
+        return accept_outside(device, profile, join, now);
     }
     let is_too_soon = join.rejoin == Some(Rejoin::Type1) && may_use_pending_session(device, now);
     let Some(keys) = &mut device.keys else { return JoinReply::Gone };
@@ -170,6 +181,34 @@ fn accept(
     if !planted_bugs::planted(Bug::JoinNonceRepeats) {
         keys.next_join_nonce = JoinNonce(next.0 + 1);
     }
+    begin_session(device, session, join, now)
+}
+
+/// Like [`accept`], for a join whose MIC and nonces a join server has checked.
+fn accept_outside(
+    device: &mut Device,
+    profile: &DeviceProfile,
+    join: &AcceptJoin,
+    now: WallTime,
+) -> JoinReply {
+    if device.has_outside_nonce(join.join_eui, join.dev_nonce) {
+        return JoinReply::DevNonceUsed;
+    }
+    let session_epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
+    let Ok(session) = transition::activate_join(join, &profile.mac, session_epoch) else {
+        return JoinReply::Gone;
+    };
+    device.use_outside_nonce(join.join_eui, join.dev_nonce);
+    begin_session(device, session, join, now)
+}
+
+fn begin_session(
+    device: &mut Device,
+    session: DeviceSession,
+    join: &AcceptJoin,
+    now: WallTime,
+) -> JoinReply {
+    let session_epoch = session.epoch;
     device.last_epoch = session_epoch;
     device.pending_session = Some(Box::new(session));
     device.session.iter_mut().for_each(transition::forget_gateways);
@@ -200,7 +239,9 @@ impl State {
     pub fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool {
         let Some(device) = self.device(dev_eui) else { return false };
         let Some(profile) = self.device_profile(device.device_profile_id) else { return false };
-        let keys = device.keys.as_ref();
-        keys.is_some_and(|keys| keys.is_nonce_used(profile.mac.mac_version, join_eui, nonce))
+        match &device.keys {
+            Some(keys) => keys.is_nonce_used(profile.mac.mac_version, join_eui, nonce),
+            None => device.has_outside_nonce(join_eui, nonce),
+        }
     }
 }

@@ -152,7 +152,11 @@ impl State {
             && let Some(device) = self.devices.get(&dev_eui).cloned()
         {
             let mut events = EventWriter::of(self, applied, &device);
-            events.write(&EventSource::Session(epoch), time, Event::Join { dev_addr });
+            events.write(
+                &EventSource::Session(epoch),
+                time,
+                Event::Join { dev_addr, join_server: None },
+            );
         }
     }
 }

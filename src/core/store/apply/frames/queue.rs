@@ -30,6 +30,11 @@ impl State {
     ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         Self::check_item(item)?;
+        if item.encrypted_f_cnt.is_none() && device.is_end_to_end_encrypted() {
+            let text = "only the application has the AppSKey of this device: encrypt the payload, \
+                and give isEncrypted and fCntDown";
+            return Err(Refusal::Invalid(text.into()));
+        }
         // An application cannot tell whether a node without a quorum has sent its first attempt.
         let was_sent =
             self.has_local_downlinks(dev_eui) && device.repeats_sent_item(item.id, self.time());

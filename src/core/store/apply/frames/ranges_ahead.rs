@@ -9,7 +9,9 @@ use crate::{Member, Reply, State};
 impl State {
     /// Returns whether a node without a quorum takes and sends downlinks for this device.
     pub fn has_local_downlinks(&self, dev_eui: DevEui) -> bool {
-        let profile = self.device(dev_eui).and_then(|it| self.device_profile(it.device_profile_id));
+        // Such a node could not choose the counter with which an application has encrypted.
+        let device = self.device(dev_eui).filter(|device| !device.is_end_to_end_encrypted());
+        let profile = device.and_then(|it| self.device_profile(it.device_profile_id));
         profile.is_some_and(|profile| profile.local_downlinks == Some(true))
     }
 

@@ -20,7 +20,7 @@ use super::late_uplink;
 use super::local_join::accept_of_candidate;
 use super::unchecked_f_cnt::apply_unchecked;
 use crate::apply::event_writer::EventWriter;
-use crate::apply::registry::device::drop_in_flight;
+use crate::apply::registry::device::end_items;
 use crate::apply::{Applied, Change};
 use crate::held_events::HeldEvent;
 use crate::model::{
@@ -143,7 +143,9 @@ impl State {
                 self.follow_device_mode(uplink, session_epoch, applied);
                 self.keep_out_of_left_session(uplink);
                 self.note_gateway_clocks(&uplink.receptions);
-                self.app_layer_uplink(uplink, applied);
+                if uplink.join_server.is_none() {
+                    self.app_layer_uplink(uplink, applied);
+                }
             }
             None if reply == Reply::Uplink(UplinkReply::Conflict) => {
                 self.write_conflict(uplink, applied);
@@ -164,6 +166,7 @@ impl State {
             follows_restarts: self.supports(Feature::AbpRestart),
             serves_1_1: self.supports(Feature::LoRaWan1_1),
             has_dialogue: self.supports(Feature::MacDialogue),
+            has_join_servers: self.supports(Feature::JoinServers),
         }
     }
 
@@ -217,6 +220,7 @@ impl State {
             late: uplink.late,
             locations,
             object: None,
+            join_server: uplink.join_server.clone(),
         };
         let record = events.record(&source, time, Event::Up(Box::new(up)), accepted.lost);
         let decoded = uplink.decoded.clone();
@@ -265,6 +269,8 @@ pub(crate) struct FrameTime {
     pub(crate) serves_1_1: bool,
     /// See [`Feature::MacDialogue`].
     pub(crate) has_dialogue: bool,
+    /// See [`Feature::JoinServers`].
+    pub(crate) has_join_servers: bool,
 }
 
 /// Accepts or rejects a data uplink, and updates the device's state if the uplink is accepted.
@@ -332,7 +338,9 @@ pub(crate) fn accept(
         transition::forget_last(session, skip, uplink, now, ticks);
     }
     let owner = device.last_owner;
-    let reply = transition::accept_uplink(session, skip, owner, uplink, now, eager_ranges);
+    let unmoved = without_hand_over(&device.queue, uplink, time);
+    let counted = unmoved.as_ref().unwrap_or(uplink);
+    let reply = transition::accept_uplink(session, skip, owner, counted, now, eager_ranges);
     let UplinkReply::Accepted { range, .. } = reply else { return (reply, None) };
     session.uplink.ticks = ticks;
     // An epoch number identifies each session of a device. A frame counter reset starts a new
@@ -357,7 +365,10 @@ pub(crate) fn accept(
     let items_before = device.queue.len();
     let mut settled = if activates {
         device.activate_pending(epoch_before, horizon);
-        drop_in_flight(device, profile.flush_queue_on_activate && !time.flushes_at_join)
+        let flushes = profile.flush_queue_on_activate && !time.flushes_at_join;
+        // The latest join has removed the ciphertext for earlier sessions.
+        let is_own_key = device.is_end_to_end_encrypted() && epoch_before == device.last_epoch;
+        end_items(device, |item| !flushes && (is_own_key || item.encrypted_f_cnt.is_none()))
     } else {
         let queue: Vec<_> = device.queue.iter().map(item_view).collect();
         transition::confirm(session, &profile.mac, &queue, uplink.ack, now)
@@ -384,6 +395,20 @@ pub(crate) fn accept(
         warnings,
     };
     (UplinkReply::Accepted { session_epoch, range }, Some(accepted))
+}
+
+/// Keeps the next counters with the node that answers, if an application has encrypted an item with
+/// one of them. In the range of a better placed node, that item could not be sent.
+fn without_hand_over(
+    queue: &[QueueItem],
+    uplink: &AcceptUplink,
+    time: &FrameTime,
+) -> Option<AcceptUplink> {
+    let is_ciphertext =
+        |item: &QueueItem| item.state == ItemState::Queued && item.encrypted_f_cnt.is_some();
+    let stays =
+        time.has_join_servers && uplink.received_by.is_some() && queue.iter().any(is_ciphertext);
+    stays.then(|| AcceptUplink { received_by: None, ..uplink.clone() })
 }
 
 /// How an uplink relates to the one before it.

@@ -197,10 +197,12 @@ impl State {
     }
 
     pub(crate) fn flush_dev_nonces(&mut self, dev_eui: DevEui) -> ApplyResult {
-        if self.need_device(dev_eui)?.keys.is_none() {
+        let device = self.need_device(dev_eui)?;
+        if device.keys.is_none() && device.outside_nonces.is_none() {
             return Err(Refusal::NotFound(format!("keys of device {dev_eui}")));
         }
         self.change_device(dev_eui, |device| {
+            device.outside_nonces = None;
             if let Some(keys) = &mut device.keys {
                 keys.dev_nonces.clear();
                 keys.rj_count1 = None;
@@ -421,6 +423,7 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
         replaced_sessions: None,
         local_joins: None,
         local_queues: None,
+        outside_nonces: None,
         values: None,
         ..value.clone()
     }
@@ -438,6 +441,14 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
 /// * Returns a "lost" report for each confirmed downlink that was in flight and had not been
 ///   acknowledged.
 pub(crate) fn drop_in_flight(device: &mut Device, flush: bool) -> Vec<Confirmation> {
+    end_items(device, |item| !flush && item.encrypted_f_cnt.is_none())
+}
+
+/// Like [`drop_in_flight`]. Of the items that wait, it keeps those that `stays` chooses.
+pub(crate) fn end_items(
+    device: &mut Device,
+    stays: impl Fn(&QueueItem) -> bool,
+) -> Vec<Confirmation> {
     let mut lost = Vec::new();
     for item in device.queue.iter().filter(|item| item.confirmed) {
         let f_cnt_down = match item.state {
@@ -447,8 +458,7 @@ pub(crate) fn drop_in_flight(device: &mut Device, flush: bool) -> Vec<Confirmati
         };
         lost.push(Confirmation { item_id: item.id.0, outcome: ItemOutcome::Lost, f_cnt_down });
     }
-    let waits = |item: &QueueItem| item.state == ItemState::Queued && !flush;
-    device.queue.retain(|item| waits(item) && item.encrypted_f_cnt.is_none());
+    device.queue.retain(|item| item.state == ItemState::Queued && stays(item));
     if device.queue.is_empty() {
         device.queue = Vec::new();
     }

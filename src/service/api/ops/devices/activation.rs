@@ -7,6 +7,7 @@ use secrets::aad_session;
 use store::model::{Device, DeviceProfile};
 use store::{Command, Feature};
 
+use super::join_server_context::context_to_wire;
 use super::keys::parse_key;
 use crate::ApiError;
 use crate::context::{RequestContext, missing};
@@ -72,7 +73,11 @@ async fn get_activation(cx: RequestContext, id: String) -> ApiResult<wire::Activ
     }
     let device_activation = newest_session(device)
         .map(|session| cx.activation_to_wire(device.dev_eui, session, rights.devices));
-    Ok(wire::ActivationDetails { device_activation })
+    let context = newest_session(device).and_then(|session| session.join_server.as_deref());
+    Ok(wire::ActivationDetails {
+        device_activation,
+        join_server_context: context.map(context_to_wire),
+    })
 }
 
 /// Deactivate a device, ending its LoRaWAN session.

@@ -3,6 +3,7 @@
 pub(super) mod activation;
 pub(super) mod batch;
 mod class;
+pub(super) mod join_server_context;
 pub(super) mod keys;
 mod link_state;
 pub(super) mod list;

@@ -148,6 +148,7 @@ impl RequestContext {
             updated_at: WallTime::UNIX_EPOCH,
             codec_failures: None,
             recent_uplinks: None,
+            outside_nonces: None,
         })
     }
 }

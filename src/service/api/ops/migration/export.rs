@@ -13,6 +13,7 @@ use crate::context::{PAGE_MAX, RequestContext, denied, parse_eui};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{Params, ResponseFormat};
 use crate::ops::devices::activation::newest_session;
+use crate::ops::devices::join_server_context::context_to_wire;
 use crate::wire::{
     DeviceKeys, DeviceToImport, DevicesExport, ExportQuery, GivenDevice, ImportedSession,
 };
@@ -171,6 +172,7 @@ impl RequestContext {
             nb_trans: session.nb_trans,
             abp: Some(session.abp),
             status_requested_at: None,
+            join_server_context: session.join_server.as_deref().map(context_to_wire),
         }
     }
 }

@@ -24,6 +24,7 @@ use crate::frequency_plan;
 use crate::http::schema;
 use crate::ops::devices::activation::{activated, parse_dev_addr, session_keys, session_version};
 use crate::ops::devices::batch::{check_region, is_activated};
+use crate::ops::devices::join_server_context::context_of_wire;
 use crate::ops::profiles::device_profiles::parse_channels;
 use crate::wire::{
     self, DeviceChange, DeviceVerdict, DevicesImport, GivenDevice, ImportAction, ImportReport,
@@ -260,8 +261,12 @@ impl RequestContext {
             channels,
         };
         let mut session = activated(activation, profile)?;
-        let has_keys = joins || holder.keys.is_some();
-        session.abp = given.abp.unwrap_or(!has_keys);
+        if let Some(context) = given.join_server_context.as_ref().filter(|_| keys.app_s.is_none()) {
+            self.need_feature(Feature::JoinServers)?;
+            session.join_server = Some(Box::new(context_of_wire(context)?));
+        }
+        let has_keys = joins || holder.keys.is_some() || session.join_server.is_some();
+        session.abp = given.abp.unwrap_or(!has_keys && !self.state.may_join_outside(holder));
         if session.abp && self.state.supports(Feature::AbpRestart) {
             let boot = profile.boot_windows(region);
             session.boot_windows = (boot != session.windows()).then_some(boot);
@@ -323,7 +328,7 @@ impl RequestContext {
         one.keys.iter_mut().for_each(|keys| keys.join_nonce = options.join_nonce);
         let has_session = one.session.is_some() || old.is_some_and(is_activated);
         let has_keys = one.keys.is_some() || old.is_some_and(|old| old.keys.is_some());
-        verdict.is_keyless = !has_keys && !has_session;
+        verdict.is_keyless = !has_keys && !has_session && !state.may_join_outside(&one.put.value);
         let Some(old) = old else {
             verdict.action = ImportAction::Created;
             if verdict.is_keyless {

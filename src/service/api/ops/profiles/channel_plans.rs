@@ -10,13 +10,12 @@ use store::{Command, Put, Update};
 
 use super::device_profiles::{check_extra_channels, parse_channels};
 use crate::ApiError;
-use crate::context::{RequestContext, check_text, contains, missing, page};
+use crate::context::{RequestContext, check_plain_name, check_text, contains, missing, page};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
 use crate::rx_windows;
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
-const NAME_MAX: usize = 64;
 /// No gateway hears more channels.
 const FREQUENCIES_MAX: usize = 256;
 
@@ -154,12 +153,7 @@ impl RequestContext {
 }
 
 fn plan_of_wire(one: wire::ChannelPlan) -> ApiResult<ChannelPlan> {
-    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "_-.".contains(letter);
-    let begins_well = one.name.starts_with(|letter: char| letter.is_ascii_alphanumeric());
-    if !begins_well || one.name.len() > NAME_MAX || !one.name.chars().all(is_allowed) {
-        let why = format!("up to {NAME_MAX} letters and digits, also `_`, `-` and `.` in between");
-        return Err(ApiError::invalid("name", why));
-    }
+    check_plain_name(&one.name)?;
     check_text(&one.description, &[])?;
     let region = Region::from_name(&one.region)
         .map_err(|error| ApiError::invalid("region", error.to_string()))?;

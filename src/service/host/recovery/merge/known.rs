@@ -97,6 +97,7 @@ mod tests {
             late: false,
             locations: None,
             object: None,
+            join_server: None,
         };
         let (id, time) = (Id([cluster; 16]), WallTime::from_unix_secs(at_s));
         let event = Event::Up(Box::new(up));

@@ -1,0 +1,20 @@
+//! Observations of the outside join server.
+
+use bytes::Bytes;
+use lorawan::{DevAddr, DevNonce};
+
+/// Something that has happened in a call about one device.
+#[derive(Clone, Debug)]
+pub enum JoinServerFact {
+    /// A node has called about this join-request.
+    Asked {
+        /// The node.
+        node: String,
+        /// The join-request.
+        frame: Bytes,
+    },
+    /// The join server has made a join-accept with this address.
+    Agreed(DevNonce, DevAddr),
+    /// The call about this request gets no usable answer, through no fault of the node.
+    Failed(DevNonce),
+}
