@@ -52,6 +52,7 @@ const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
   no_majority: /Node .* has no majority/,
   overloaded: /Node .* is overloaded/,
   quota_reached: /Tenant .* has used up a quota/,
+  relay_gateway_silent: /1 relay gateway of .* is silent/,
   split_brain: /Node .* has found a second cluster/,
   uplinks_refused: /The uplinks of .* are refused/,
   value_out_of_range: /A value of .* is out of range/,
@@ -105,6 +106,28 @@ test('the problems of gateways appear', async (world) => {
     appears(page, 'downlinks_failing'),
   ]);
   await assertAccessible(page);
+});
+
+test('a relay gateway whose heartbeats stop appears, and is deleted', async (world) => {
+  const { node, site, page } = await serve(world, { 'alerts.delay': '1s' });
+  const { gatewayId } = await site.gateway({ statsInterval: 600 });
+  await pushFrame(node, { gatewayId, name: '' }, frameOf(await site.activeDevice(), 1));
+  const made = await node.run('mqtt-user', 'add', 'border', '--all', '--publish', '--json');
+  const heartbeat = { gatewayId, relayId: 'aabbccdd', events: [{ heartbeat: {} }] };
+  await run('mosquitto_pub', [
+    ...['-h', '127.0.0.1', '-p', `${node.ports.mqtt}`, '-q', '1'],
+    ...['-u', 'border', '-P', JSON.parse(made).password],
+    ...['-t', `gateway/${gatewayId}/event/mesh`, '-m', JSON.stringify(heartbeat)],
+  ]);
+  const list = await world.open('/gateways', { node });
+  await list.getByRole('button', { name: 'Edit aabbccdd' }).click();
+  await list.getByLabel('Status interval in seconds').fill('1');
+  await list.getByRole('button', { name: 'Save' }).click();
+  await appears(page, 'relay_gateway_silent');
+  await assertAccessible(list);
+  await list.getByRole('button', { name: 'Delete aabbccdd' }).click();
+  await list.getByRole('button', { name: 'Delete relay gateway' }).click();
+  await list.getByRole('table', { name: 'Relay gateways' }).waitFor({ state: 'detached' });
 });
 
 test('a quota that is used up and an audit target that refuses appear', async (world) => {

@@ -7,7 +7,7 @@
 //! `libconcentratord/src/jitqueue.rs`.
 
 use clock::Duration;
-use lorawan::RxExtras;
+use lorawan::{RelayId, RxExtras};
 use minicbor::{Decode, Encode};
 
 use crate::{DeviceSession, Reception};
@@ -22,7 +22,7 @@ const HOP_ROUND_TRIP: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MeshPath {
     /// The relay gateway that has heard the device.
-    pub(crate) relay_id: u32,
+    pub(crate) relay_id: RelayId,
     hops: u8,
 }
 
@@ -30,7 +30,7 @@ impl MeshPath {
     /// Returns `None` for a frame that the reporting gateway has heard itself.
     pub(crate) fn of(extras: Option<&RxExtras>) -> Option<Self> {
         let metadata = &extras?.metadata;
-        let relay_id = u32::from_str_radix(metadata.get("relay_id")?, 16).ok()?;
+        let relay_id = metadata.get("relay_id")?.parse().ok()?;
         let hops: u8 = metadata.get("hop_count")?.parse().ok()?;
         Some(Self { relay_id, hops: hops.clamp(1, HOPS_MAX) })
     }

@@ -69,6 +69,8 @@ pub enum AlertKind {
     AuditBehind,
     /// A tenant has used up its quota of downlinks, or of time for its codecs.
     QuotaReached,
+    /// The heartbeats of some relay gateways of a tenant have stopped.
+    RelayGatewaySilent,
 }
 
 /// How urgent an alert is.

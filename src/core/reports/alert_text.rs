@@ -6,7 +6,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::AlertSeverity;
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, crate::AlertKind); 28] = [
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 29] = [
     (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", crate::AlertKind::Disk),
@@ -43,6 +43,7 @@ pub const KINDS: [(AlertKind, &str, crate::AlertKind); 28] = [
     (AlertKind::UplinksRefused, "uplinks_refused", crate::AlertKind::UplinksRefused),
     (AlertKind::AuditBehind, "audit_behind", crate::AlertKind::AuditBehind),
     (AlertKind::QuotaReached, "quota_reached", crate::AlertKind::QuotaReached),
+    (AlertKind::RelayGatewaySilent, "relay_gateway_silent", crate::AlertKind::RelayGatewaySilent),
 ];
 
 /// Returns the name of a kind, like `gateway_silent`.
@@ -141,6 +142,7 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::GatewayNotConnected, _) => {
             some("gateway", ["has not connected", "have not connected"])
         }
+        (AlertKind::RelayGatewaySilent, _) => some("relay gateway", ["is silent", "are silent"]),
         (AlertKind::DeviceWithoutKeys, _) => some("device", ["has no keys", "have no keys"]),
         (AlertKind::DownlinksFailing, _) => format!("Downlinks of {name} are not sent"),
         (AlertKind::DataDropped, _) => "Messages were dropped".to_owned(),

@@ -218,6 +218,8 @@ features! {
         ForeignGateways: "hearing gateways that are not registered",
         /// [`crate::join_servers`], [`mac::OutsideJoin`] and [`mac::JoinServerContext`].
         JoinServers: "outside join servers",
+        /// [`crate::relay_gateways`] and their alert.
+        RelayGateways: "the list of relay gateways",
     }
 }
 

@@ -28,6 +28,7 @@ use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
 use crate::multicast::{MulticastGroup, MulticastItem};
+use crate::relay_gateways::RelayGateway;
 use crate::snapshot::format::{Format as _, Pairs, Replies, Sessions, SharedPairs, Values};
 use crate::table::Contents::{Counted, CountedUnless, Nothing, Uncounted};
 use crate::table::Restore::{Adjust, Clear, Keep};
@@ -213,6 +214,8 @@ pub struct State {
     pub(crate) devices: OrdMap<DevEui, Arc<Device>>,
     pub(crate) held_events: OrdMap<HeldKey, Arc<HeldEvent>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
+    /// By tenant and id.
+    pub(crate) relay_gateways: OrdMap<(Id, lorawan::RelayId), Arc<RelayGateway>>,
     /// A recent reading at which each clock was right. Needs [`crate::Feature::GatewayBacklogs`].
     pub(crate) gateway_clocks: OrdMap<GatewayEui, mac::ClockReading>,
     /// The serial numbers of devices and gateways, as far as they are not 0.
@@ -242,6 +245,8 @@ tables! {
     members: 1, Pairs, Nothing, Adjust;
     devices: 9, Values(|one: &Device| one.dev_eui), Counted("device"), Adjust;
     gateways: 10, Values(|one: &Gateway| one.gateway_id), Counted("gateway"), Keep;
+    relay_gateways: 50, Values(|one: &RelayGateway| (one.tenant_id, one.relay_id)),
+        Counted("relay gateway"), Keep;
     applications: 7, Values(|one: &Application| one.id), Counted("application"), Keep;
     device_profiles: 8, Values(|one: &DeviceProfile| one.id), Counted("device profile"), Keep;
     channel_plans: 19, Values(|one: &ChannelPlan| one.name.clone()), Counted("channel plan"), Keep;

@@ -287,6 +287,8 @@ async fn call_route(
         ("userId", "anna"),
         ("devEui", "70b3d57ed0001234"),
         ("gatewayId", "0016c001ff10a235"),
+        ("tenantId", "acme"),
+        ("relayId", "aabbccdd"),
         ("name", "dashboard"),
     ];
     let mut params = Params { body: body.as_object().unwrap().clone(), ..Params::default() };
@@ -342,6 +344,9 @@ async fn responses_of_a_node_fit_their_schemas() {
         let body = if body.is_empty() { route.unwrap().body_example().unwrap() } else { body };
         call_route(&node, &described, &mut ids, route.unwrap(), body).await;
     }
+    let adds = |one: &&Route| one.verb == HttpMethod::Put && one.path.ends_with("{relayId}");
+    let route = routes.iter().find(adds).unwrap();
+    call_route(&node, &described, &mut ids, route, route.body_example().unwrap()).await;
     let is_collection = |path: &str| {
         let item = format!("{path}/{{");
         routes.iter().any(|one| one.verb == HttpMethod::Get && one.path.starts_with(&item))

@@ -22,8 +22,8 @@ pub use connections::{
 };
 pub use gateways::Gateways;
 pub use values::{
-    Acknowledging, GatewayKind, GatewaySettings, KnownGateway, Output, PATH_AGE_MAX, Refusal,
-    SendError,
+    Acknowledging, GatewayKind, GatewaySettings, KnownGateway, MeshHeartbeat, Output, PATH_AGE_MAX,
+    Refusal, SendError,
 };
 
 /// Returns whether a station or an MQTT client has brought an uplink, and not a datagram.

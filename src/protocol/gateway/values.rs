@@ -182,6 +182,13 @@ pub enum Output {
         /// What the gateway reports.
         stat: semtech::Stat,
     },
+    /// A border gateway has passed on the heartbeat of a relay gateway.
+    Heartbeat {
+        /// The border gateway.
+        gateway: GatewayEui,
+        /// The heartbeat.
+        heartbeat: MeshHeartbeat,
+    },
     /// A gateway has accepted or rejected a downlink.
     TxAck(TxAck),
     /// A gateway did not send a TX_ACK in time, so the downlink has failed.
@@ -284,4 +291,13 @@ impl Refusal {
 pub(crate) fn fine_time(gps_micros: u64, nanos: u64) -> Option<u64> {
     const SECOND: u64 = 1_000_000_000;
     (gps_micros / 1_000_000).checked_mul(SECOND)?.checked_add(nanos).filter(|_| nanos < SECOND)
+}
+
+/// The sign of life of a relay gateway in a Gateway Mesh.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MeshHeartbeat {
+    /// The relay gateway that has sent it.
+    pub relay_id: lorawan::RelayId,
+    /// The relay gateways that have repeated it, in their order.
+    pub path: Vec<lorawan::RelayId>,
 }

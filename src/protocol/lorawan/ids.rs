@@ -215,6 +215,11 @@ identifier!(
     4
 );
 identifier!(
+    /// The identifier of a relay gateway in a Gateway Mesh: by default the end of its EUI.
+    RelayId,
+    4
+);
+identifier!(
     /// The 24-bit identifier of a network.
     NetId,
     3

@@ -49,7 +49,7 @@ pub use frame::{
     EncodeError, Frame, MType, PHY_PAYLOAD_LEN_MAX, ParseError, Signed, encode_proprietary,
 };
 pub use ids::{
-    DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, NetId, NsId, ParseIdError,
+    DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, NetId, NsId, ParseIdError, RelayId,
 };
 pub use join::{
     CF_LIST_FREQUENCIES, CF_LIST_MASKS, CfList, DecryptedJoinAccept, EncryptedJoinAccept,

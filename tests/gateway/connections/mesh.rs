@@ -12,7 +12,7 @@ use tests::traffic::{self, data, dev_eui};
 use tests::{Tern, eventually};
 
 use super::forwarders::{account, command, message};
-use super::{GATEWAY, SOON, events, start};
+use super::{GATEWAY, SOON, events, failure, start};
 
 /// The prefix, the ID of the relay gateway, and the number that it gave the uplink.
 const CONTEXT: [u8; 9] = [1, 2, 3, 0xAA, 0xBB, 0xCC, 0xDD, 0, 7];
@@ -36,6 +36,11 @@ impl BorderGateway {
         }
         let topic = format!("gateway/{GATEWAY}/event/up");
         self.0.publish(&topic, &uplink.to_string(), Qos::AtLeastOnce);
+    }
+
+    fn mesh_event(&mut self, event: &Value) {
+        let topic = format!("gateway/{GATEWAY}/event/mesh");
+        self.0.publish(&topic, &event.to_string(), Qos::AtLeastOnce);
     }
 
     /// Acknowledges the next downlink, and returns the first item. The mesh takes no other.
@@ -87,4 +92,38 @@ fn a_join_accept_has_a_delay_that_is_long_enough_for_the_hops() {
         let Ok(Frame::JoinAccept(frame)) = Frame::parse(&bytes) else { panic!("{bytes:02x?}") };
         assert_eq!(frame.decrypt(&Aes::new(&key)).fields().unwrap().rx_delay, delay_s, "{hops}");
     }
+}
+
+fn heartbeat(relay_id: &str, path: &[&str]) -> Value {
+    let hop = |id| json!({"relayId": id, "rssi": -90, "snr": -3});
+    let heartbeat = json!({"relayPath": path.iter().map(hop).collect::<Vec<_>>()});
+    // The clock of a relay gateway is often not set.
+    json!({"gatewayId": GATEWAY, "relayId": relay_id, "time": "1970-01-01T00:05:00Z",
+        "events": [{"heartbeat": heartbeat}]})
+}
+
+#[test]
+fn heartbeats_list_the_relay_gateways_and_their_end_raises_an_alert() {
+    let (tern, _) = start(&[("alerts.delay", "1s")]);
+    let mut border = BorderGateway::connect(&tern);
+    let listed = || tern.json(&["gateway", "relay", "list"])["result"].take();
+    border.mesh_event(&json!({"gatewayId": GATEWAY, "relayId": "01020304",
+        "events": [{"proprietary": {"eventType": 128, "payload": "AQ=="}}]}));
+    border.mesh_event(&heartbeat("not an id", &[]));
+    assert!(failure(&tern, GATEWAY, "unreadable_message").contains("relayId"));
+    border.mesh_event(&heartbeat("aabbccdd", &["11223344"]));
+    let first = eventually("it is listed", SOON, || listed().get(0).cloned());
+    assert_eq!(listed().as_array().unwrap().len(), 1);
+    assert_eq!(
+        [&first["name"], &first["state"], &first["relayPath"][0], &first["borderGatewayId"]],
+        ["aabbccdd", "ONLINE", "11223344", GATEWAY]
+    );
+
+    let named = ["AA:BB:CC:DD", "--rename", "barn", "--stats-interval", "1s"];
+    tern.ok(&[&["gateway", "relay", "update"], &named[..]].concat());
+    let has_alert = || tern.ok(&["alert", "list"]).contains("1 relay gateway of");
+    eventually("it has an alert", 4 * SOON, || has_alert().then_some(()));
+    assert_eq!([&listed()[0]["name"], &listed()[0]["state"]], ["barn", "OFFLINE"]);
+    tern.ok(&["gateway", "relay", "delete", "barn", "--yes"]);
+    eventually("the alert ends", 4 * SOON, || (!has_alert()).then_some(()));
 }

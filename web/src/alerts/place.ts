@@ -8,6 +8,7 @@ type Alert = Schema<'Alert'>;
 const GROUPS: Partial<Record<Alert['kind'], string>> = {
   gateway_silent: link(['gateways'], { state: 'OFFLINE' }),
   gateway_not_connected: link(['gateways'], { state: 'NEVER_SEEN' }),
+  relay_gateway_silent: link(['gateways']),
   device_without_keys: link(['devices'], { state: 'NO_KEYS' }),
   downlinks_failing: link(['frames'], { problems: true }),
   gateway_airtime: link(['gateways']),
@@ -25,6 +26,7 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
 const REMEDIES: Partial<Record<Alert['kind'], string>> = {
   gateway_unknown: 'See the gateways',
   gateway_not_connected: 'Check the gateways',
+  relay_gateway_silent: 'See the relay gateways',
   device_without_keys: 'Enter the keys',
   downlinks_failing: 'See the frames',
   integration_behind: 'Check the integration',

@@ -22,6 +22,7 @@ import {
 import { GatewayMap } from './GatewayMap.tsx';
 import { isPlaced, positionText } from './location.ts';
 import { GATEWAYS_MAX, type Gateways, useGateways, useUnknownGateways } from './queries.ts';
+import { RelayGateways } from './RelayGateways.tsx';
 import { GatewayBadge, GatewayLink, type ListedGateway, STATES } from './state.tsx';
 import { UnknownGateways } from './UnknownGateways.tsx';
 
@@ -135,6 +136,7 @@ export function GatewayList() {
         </div>
         <Loaded query={gateways}>{(all) => <Results all={all} state={state} />}</Loaded>
       </Card>
+      <RelayGateways />
     </Page>
   );
 }

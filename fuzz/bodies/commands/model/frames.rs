@@ -184,7 +184,9 @@ impl Model {
             modulation: uplink.modulation,
             late: false,
             locations: is_reported.then_some(places),
-            object: None, join_server: None,};
+            object: None,
+            join_server: None,
+        };
         self.emit(uplink.dev_eui, uplink.received_at, Event::Up(Box::new(up)));
     }
 
@@ -209,7 +211,11 @@ impl Model {
         self.emit_dropped(join.dev_eui, &queue);
         if matches!(reply, JoinReply::Accepted { .. }) {
             self.remember(join.dev_eui, request, given);
-            self.emit(join.dev_eui, join.received_at, Event::Join { dev_addr: join.dev_addr, join_server: None,});
+            self.emit(
+                join.dev_eui,
+                join.received_at,
+                Event::Join { dev_addr: join.dev_addr, join_server: None },
+            );
         }
         Reply::Join(reply)
     }

@@ -149,7 +149,9 @@ impl Script<'_> {
             decoded: None,
             awaits_codec: false,
             acked_item: None,
-            dev_addr: None, join_server: None,}))
+            dev_addr: None,
+            join_server: None,
+        }))
     }
 
     /// Decodes the input bytes `[device, nonce, flags]` into an `AcceptJoin` command. Bits 0-1 of
@@ -200,7 +202,9 @@ impl Script<'_> {
             frequency_hz: 868_100_000,
             modulation: lora(),
             receptions: vec![],
-            received_at: moment(model, two(flags, 6)), outside: None,}))
+            received_at: moment(model, two(flags, 6)),
+            outside: None,
+        }))
     }
 
     /// Decodes the input bytes `[device, flags, space]` into a `PlanDownlink` command. The third

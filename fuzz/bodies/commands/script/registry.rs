@@ -259,7 +259,9 @@ impl Script<'_> {
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
             codec_failures: None,
-            recent_uplinks: None, outside_nonces: None,};
+            recent_uplinks: None,
+            outside_nonces: None,
+        };
         Command::PutDevice(Box::new(put(flags, value)))
     }
 }

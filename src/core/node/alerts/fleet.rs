@@ -95,6 +95,7 @@ impl Fleet {
         let own = members.iter().find(|one| one.info.node_id == self.view.node.0);
         search.devices(own.is_none_or(|own| !own.alerts.contains(&MemberAlert::ClockSkew)));
         search.gateways();
+        search.relay_gateways();
         search.airtime();
         search.refusals(members, AlertKind::JoinsRefused, |report| &report.refused_joins);
         search.refusals(members, AlertKind::UplinksRefused, |report| &report.refused_uplinks);
@@ -234,6 +235,34 @@ impl Search<'_> {
                     )
                 }),
             }
+        }
+    }
+
+    /// The alert of a silent border gateway stands for the relay gateways behind it.
+    fn relay_gateways(&mut self) {
+        let (state, fleet, now) = (self.state, self.fleet, self.now);
+        // No heartbeat is noted while no node runs.
+        let boots = state.live_members().map(|(_, member)| member.booted_at);
+        let running = now.since(boots.min().unwrap_or(now));
+        for relay in state.relay_gateways().filter(|one| one.is_online(now) == Some(false)) {
+            let Some(last) = &relay.heartbeat else { continue };
+            let (tenant, kind) = (Some(relay.tenant_id), AlertKind::RelayGatewaySilent);
+            let is_border_silent = state.gateway(last.border).is_some_and(|border| {
+                let path = fleet.paths.get(&last.border);
+                !path.is_some_and(|path| path.is_online(border.stats_interval_s))
+            });
+            if is_border_silent || running < relay.offline_after() / 2 {
+                let key = AlertKey { tenant, kind, subject: AlertSubject::Group };
+                self.findings.uncertain.insert(key);
+                continue;
+            }
+            self.add_to_group(kind, tenant, || {
+                let at = WallTime::from_unix_secs(last.at.unix_micros() / 1_000_000);
+                format!(
+                    "The last heartbeat of {} came at {at}. Check its power.",
+                    relay.settings.name
+                )
+            });
         }
     }
 

@@ -11,6 +11,7 @@ pub(crate) mod local_downlinks;
 pub(crate) mod local_joins;
 pub(crate) mod local_records;
 pub(crate) mod local_sessions;
+pub(crate) mod mesh_heartbeats;
 pub(crate) mod multicast;
 pub(crate) mod new_sessions;
 pub(crate) mod no_quorum;

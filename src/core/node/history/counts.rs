@@ -75,9 +75,9 @@ impl Counters {
             Output::TxAck(ack) => {
                 (ack.gateway, None, self.in_flight.remove(&(ack.gateway, ack.downlink_id)))
             }
-            Output::Stat { gateway, .. } | Output::PathConfirmed { gateway, .. } => {
-                (*gateway, None, None)
-            }
+            Output::Stat { gateway, .. }
+            | Output::Heartbeat { gateway, .. }
+            | Output::PathConfirmed { gateway, .. } => (*gateway, None, None),
             Output::Send { .. }
             | Output::Write { .. }
             | Output::Close { .. }

@@ -168,6 +168,9 @@ impl Node {
                 self.records.add_report(now, gateway, &stat);
                 self.proposed_reports.propose(&mut self.cx, now, gateway, &stat);
             }
+            Output::Heartbeat { gateway, heartbeat } => {
+                self.proposed_heartbeats.propose(&mut self.cx, now.instant, gateway, heartbeat)
+            }
             Output::TxAck(ack) => self.handle_tx_ack(now, ack),
             // The gateway has not sent a TX_ACK in time. Do not retry the downlink here. The MAC
             // layer has its own timeout, and has already moved on to the next gateway or receive

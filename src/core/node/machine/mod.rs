@@ -52,6 +52,7 @@ use crate::frames::local_downlinks::ranges::RangeClaims;
 use crate::frames::local_joins::LocalJoins;
 use crate::frames::local_records::{self, LocalRecords};
 use crate::frames::local_sessions::LocalSessions;
+use crate::frames::mesh_heartbeats::ProposedHeartbeats;
 use crate::frames::multicast::Senders;
 use crate::frames::no_quorum::QuorumLoss;
 use crate::frames::startup_queue::StartupQueue;
@@ -71,6 +72,7 @@ use crate::{NetworkSettings, live_view};
 pub struct Node {
     cx: Context,
     proposed_reports: ProposedReports,
+    proposed_heartbeats: ProposedHeartbeats,
     stations: Stations,
     startup_queue: StartupQueue,
     /// Whether the I/O layer has a backlog of datagrams.
@@ -165,6 +167,7 @@ impl Node {
         Self {
             cx,
             proposed_reports: ProposedReports::default(),
+            proposed_heartbeats: ProposedHeartbeats::default(),
             stations,
             startup_queue: StartupQueue::default(),
             datagrams_wait: false,

@@ -39,6 +39,7 @@ pub(crate) fn export(cx: &Context, now: Now) -> Vec<Metric> {
         catalog::EVENT_LOG_COVERS_SECONDS.single(events.covers.as_secs_f64()),
         catalog::DEVICES.single(number(state.device_count())),
         gateways_by_state(cx, now),
+        relay_gateways_by_state(cx, now),
         catalog::GATEWAY_CONNECTIONS.export(
             [("station", Protocol::Station), ("mqtt", Protocol::Mqtt)].map(|(name, protocol)| {
                 ([name.to_owned()], number(cx.gateways.connections.count(protocol)))
@@ -84,6 +85,14 @@ fn gateways_by_state(cx: &Context, now: Now) -> Metric {
     let states = [("online", online), ("offline", offline), ("never_seen", never_seen)];
     let states = states.map(|(state, count)| ([state.to_owned()], number(count)));
     catalog::GATEWAYS.export(states)
+}
+
+fn relay_gateways_by_state(cx: &Context, now: Now) -> Metric {
+    let states = [("online", Some(true)), ("offline", Some(false)), ("never_seen", None)];
+    catalog::RELAY_GATEWAYS.export(states.map(|(name, is_online)| {
+        let found = cx.state.relay_gateways().filter(|one| one.is_online(now.wall) == is_online);
+        ([name.to_owned()], number(found.count()))
+    }))
 }
 
 #[cfg(test)]

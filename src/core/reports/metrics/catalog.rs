@@ -105,6 +105,8 @@ metrics! {
         "Gateways that this node has heard in the last minute without their being registered.";
     GATEWAYS: Gauge<1> = "tern_gateways" ["state"]
         "Registered gateways: online, offline, or never seen.";
+    RELAY_GATEWAYS: Gauge<1> = "tern_relay_gateways" ["state"]
+        "Relay gateways of the Gateway Mesh: online, offline, or never seen.";
     DUTY_CYCLE_USED: Gauge<0> = "tern_duty_cycle_used_ratio" []
         "Highest share of its air time for an hour that any gateway has used in a sub-band.";
     ALERTS: Gauge<1> = "tern_alerts" ["kind"]

@@ -14,6 +14,7 @@ use crate::model::{
     User,
 };
 use crate::multicast::{MulticastCommand, MulticastGroup};
+use crate::relay_gateways::RelayGatewayCommand;
 use crate::{Command, Id, ImportedDevice, MemberStatus, State, Update};
 
 /// So many devices of a batch are named. A row has room for no more.
@@ -144,6 +145,7 @@ impl State {
             C::DeleteJoinServer(name) => {
                 self.change("delete_join_server", S::JoinServer(name.clone()))
             }
+            C::RelayGateway(command) => self.relay_gateway_change(command)?,
             C::SetAlertRecipients(id, _) => self.change("set_alert_recipients", S::Tenant(*id)),
             C::StepDelivery(id, step) => self.change(delivery_action(step)?, S::Integration(*id)),
             C::Multicast(command) => self.multicast_change(command)?,
@@ -274,6 +276,22 @@ impl State {
 
     fn join_server_change(&self, new: &crate::join_servers::JoinServer) -> Change {
         self.put(S::JoinServer(new.name.clone()), self.join_server(&new.name), new)
+    }
+
+    fn relay_gateway_change(&self, command: &RelayGatewayCommand) -> Option<Change> {
+        match command {
+            RelayGatewayCommand::Heartbeat { .. } => None,
+            RelayGatewayCommand::Put(tenant, id, new) => {
+                let old = self.relay_gateway(*tenant, *id).map(|old| &old.settings);
+                Some(
+                    self.put(S::RelayGateway(*tenant, *id), old, new)
+                        .named(&new.name, Some(*tenant)),
+                )
+            }
+            RelayGatewayCommand::Delete(tenant, id) => {
+                Some(self.change("delete_relay_gateway", S::RelayGateway(*tenant, *id)))
+            }
+        }
     }
 
     fn device_change(&self, new: &Device) -> Change {

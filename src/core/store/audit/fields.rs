@@ -14,6 +14,7 @@ use crate::model::{
     Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
 use crate::multicast::MulticastGroup;
+use crate::relay_gateways::RelayGatewaySettings;
 
 /// An object that people edit.
 pub(super) trait Fields {
@@ -43,6 +44,9 @@ fields! {
     }
     // The settings are sealed anew with each change, so they always differ.
     JoinServer { prefixes: "joinEuiPrefixes"; name, settings, updated_at }
+    RelayGatewaySettings {
+        name: "name", description: "description", stats_interval_s: "statsInterval";
+    }
     TenantUser {
         is_admin: "isAdmin", is_device_admin: "isDeviceAdmin", is_gateway_admin: "isGatewayAdmin",
         grants: "applications";

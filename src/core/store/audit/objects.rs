@@ -35,6 +35,8 @@ pub enum Subject {
     Device(DevEui),
     /// A gateway.
     Gateway(GatewayEui),
+    /// A relay gateway of a tenant.
+    RelayGateway(Id, lorawan::RelayId),
     /// An integration.
     Integration(Id),
     /// A multicast group.
@@ -96,6 +98,11 @@ impl State {
             S::Gateway(id) => {
                 let found = self.gateway(*id).map(|it| (it.name.clone(), Some(it.tenant_id)));
                 ("gateway", id.to_string(), found)
+            }
+            S::RelayGateway(tenant, id) => {
+                let found = self.relay_gateway(*tenant, *id);
+                let found = found.map(|it| (it.settings.name.clone(), Some(*tenant)));
+                ("relay_gateway", id.to_string(), found)
             }
             S::Integration(id) => {
                 let found = self.integration(*id).map(|it| of(&it.name, it.application_id));

@@ -107,6 +107,9 @@ pub enum AlertKind {
     /// A tenant has used up a quota.
     #[n(27)]
     QuotaReached = 27,
+    /// The heartbeats of some relay gateways of a tenant have stopped.
+    #[n(28)]
+    RelayGatewaySilent = 28,
 }
 
 impl AlertKind {
@@ -140,6 +143,7 @@ impl AlertKind {
             | Self::UplinksRefused => Feature::SetupAlerts,
             Self::AuditBehind => Feature::AuditLog,
             Self::QuotaReached => Feature::AccessControl,
+            Self::RelayGatewaySilent => Feature::RelayGateways,
         }
     }
 }

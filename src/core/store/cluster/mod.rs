@@ -11,5 +11,6 @@ mod join_lanes;
 pub mod join_servers;
 pub(super) mod member;
 pub(super) mod merge;
+pub mod relay_gateways;
 pub(super) mod schema;
 pub(super) mod site;

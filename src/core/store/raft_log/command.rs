@@ -595,4 +595,7 @@ pub enum Command {
     /// Delete the join server with this name.
     #[n(136)]
     DeleteJoinServer(#[n(0)] String),
+    /// Change the list of relay gateways.
+    #[n(137)]
+    RelayGateway(#[n(0)] Box<crate::relay_gateways::RelayGatewayCommand>),
 }

@@ -110,6 +110,7 @@ impl Command {
             Self::DeleteChannelPlan(_) => (Maintenance, Some(F::ChannelPlans), Single),
             Self::PutJoinServer(_) => (Write, Some(F::JoinServers), Single),
             Self::DeleteJoinServer(_) => (Maintenance, Some(F::JoinServers), Single),
+            Self::RelayGateway(_) => (Write, Some(F::RelayGateways), Single),
             Self::PutIntegration(_) => (Write, Some(F::Integrations), Single),
             Self::SetGatewayCredentials(..) => (Maintenance, Some(F::GatewayCredentials), Single),
             Self::Multicast(command) => {

@@ -194,6 +194,10 @@ pub(super) fn samples() -> Vec<Command> {
         crate::audit::AuditCommand::Trim(5).into(),
         join_servers::put("a", &["0102030405060708"]),
         Command::DeleteJoinServer("a".into()),
+        Command::RelayGateway(Box::new(crate::relay_gateways::RelayGatewayCommand::Delete(
+            TENANT,
+            lorawan::RelayId::from_be_bytes([1, 2, 3, 4]),
+        ))),
     ]
 }
 
@@ -447,6 +451,8 @@ const BYTES: &[&str] = &[
      010101010101010101010101010101010101010101010101410100",
     // DeleteJoinServer
     "821888816161",
+    // RelayGateway
+    "8218898182028250010101010101010101010101010101014401020304",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

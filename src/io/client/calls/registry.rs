@@ -53,6 +53,11 @@ calls! {
     UpdateGateway(gateway, version) =>
         request().at(&gateway.gateway_id).query("ifUpdatedAt", version).field("gateway", gateway);
     DeleteGateway(id) => request().at(id);
+    ListRelayGateways(list) => request().queries(list);
+    GetRelayGateway(tenant, id) => request().at(tenant).at(id);
+    UpdateRelayGateway(relay) =>
+        request().at(&relay.tenant_id).at(&relay.relay_id).field("relayGateway", relay);
+    DeleteRelayGateway(tenant, id) => request().at(tenant).at(id);
     ImportObject(import) => request().body(import);
     ListUnknownGatewaysOfCluster {} => request();
     GetGatewayConfig(id, host) => request().at(id).query("host", host);

@@ -37,6 +37,10 @@ impl Connections {
                 self.take_path(now, event);
                 self.outputs.push_back(Output::Stat { gateway, stat });
             }
+            Upstream::Heartbeat(heartbeat) => {
+                self.take_path(now, event);
+                self.outputs.push_back(Output::Heartbeat { gateway, heartbeat });
+            }
             Upstream::Frame(uplink) => {
                 self.take_path(now, event);
                 self.note_station(gateway, mqtt::is_of_station(&uplink.context));

@@ -287,3 +287,35 @@ pub(super) struct DownlinkTxAck {
     #[prost(string, tag = "6")]
     pub(super) gateway_id: String,
 }
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct MeshEvent {
+    #[prost(string, tag = "1")]
+    pub(super) gateway_id: String,
+    #[prost(string, tag = "2")]
+    pub(super) relay_id: String,
+    #[prost(message, repeated, tag = "4")]
+    pub(super) events: Vec<MeshEventItem>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct MeshEventItem {
+    #[prost(message, optional, tag = "2")]
+    pub(super) heartbeat: Option<MeshEventHeartbeat>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct MeshEventHeartbeat {
+    #[prost(message, repeated, tag = "4")]
+    pub(super) relay_path: Vec<MeshEventHeartbeatRelayPath>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct MeshEventHeartbeatRelayPath {
+    #[prost(string, tag = "1")]
+    pub(super) relay_id: String,
+}

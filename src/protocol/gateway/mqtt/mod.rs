@@ -15,7 +15,8 @@ use std::net::SocketAddr;
 
 use clock::{GpsTime, Instant, WallTime};
 use lorawan::{
-    CONTEXT_LEN_MAX, Downlink, DownlinkTiming, GatewayEui, Location, RxExtras, TxStatus, Uplink,
+    CONTEXT_LEN_MAX, Downlink, DownlinkTiming, GatewayEui, Location, RelayId, RxExtras, TxStatus,
+    Uplink,
 };
 use prost::Message;
 use serde::Serialize;
@@ -23,12 +24,12 @@ use serde::de::DeserializeOwned;
 
 use self::messages::{
     ConnState, Delay, DownlinkFrame, DownlinkFrameItem, DownlinkTxAck, DownlinkTxInfo,
-    GatewayStats, GpsEpoch, Immediately, Time, Timing, UplinkFrame,
+    GatewayStats, GpsEpoch, Immediately, MeshEvent, Time, Timing, UplinkFrame,
 };
 use crate::semtech::power::TxPowers;
 use crate::semtech::radio::rounded;
 use crate::semtech::{PHY_PAYLOAD_LEN_MAX, Stat};
-use crate::{Failure, GatewaySettings};
+use crate::{Failure, GatewaySettings, MeshHeartbeat};
 
 /// Longest message, in bytes. Statistics with all their tables have a few thousand.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -37,6 +38,8 @@ pub(crate) const CONTEXT_TAG: u8 = 0xFD;
 const CONTEXT_HEAD_LEN: usize = 5;
 /// Behind the bridge, the context of a station is `rctx` and `xtime`.
 const STATION_CONTEXT_LEN: usize = 16;
+/// A mesh packet makes at most eight hops.
+const RELAY_PATH_LEN_MAX: usize = 7;
 
 /// A message on `[PREFIX/]gateway/EUI/event/KIND` or `…/state/KIND`.
 #[derive(Clone, Copy, Debug)]
@@ -95,6 +98,7 @@ fn decode<T: Message + Default + DeserializeOwned>(payload: &[u8]) -> Result<T, 
 pub(crate) enum Upstream {
     Frame(Uplink),
     Stat(Stat),
+    Heartbeat(MeshHeartbeat),
     Ack { downlink_id: u32, statuses: Vec<Option<TxStatus>> },
     Online,
     Offline,
@@ -117,6 +121,10 @@ impl Upstream {
             "stats" => {
                 let stats: GatewayStats = decode(event.payload)?;
                 (stats.gateway_id.clone(), Self::Stat(stat(&stats)))
+            }
+            "mesh" => {
+                let mesh: MeshEvent = decode(event.payload)?;
+                (mesh.gateway_id.clone(), heartbeat(&mesh)?.map_or(Self::Other, Self::Heartbeat))
             }
             "ack" => {
                 let DownlinkTxAck { downlink_id, items, gateway_id } = decode(event.payload)?;
@@ -180,6 +188,22 @@ fn uplink(now: Instant, gateway: GatewayEui, frame: UplinkFrame) -> Result<Uplin
         context: [&[CONTEXT_TAG][..], &rx.board.to_be_bytes(), own].concat().into(),
         extras: extras.boxed(),
     })
+}
+
+/// Returns `None` for an event that has only proprietary items.
+fn heartbeat(event: &MeshEvent) -> Result<Option<MeshHeartbeat>, Failure> {
+    let Some(heartbeat) = event.events.iter().find_map(|item| item.heartbeat.as_ref()) else {
+        return Ok(None);
+    };
+    if heartbeat.relay_path.len() > RELAY_PATH_LEN_MAX {
+        return Err(Failure::unreadable("a heartbeat has made more than eight hops"));
+    }
+    let id = |text: &str| {
+        text.parse::<RelayId>().map_err(|why| Failure::unreadable(format!("`relayId`: {why}")))
+    };
+    let path =
+        heartbeat.relay_path.iter().map(|hop| id(&hop.relay_id)).collect::<Result<_, _>>()?;
+    Ok(Some(MeshHeartbeat { relay_id: id(&event.relay_id)?, path }))
 }
 
 fn location(given: &messages::Location) -> Option<Location> {

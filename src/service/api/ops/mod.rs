@@ -95,6 +95,8 @@ operations! {
     migration::chirpstack: StartMigration, GetMigration;
     gateways::registration: CreateGateway, ListGateways, GetGateway, UpdateGateway, DeleteGateway,
         ListUnknownGateways;
+    gateways::relay_gateways: ListRelayGateways, GetRelayGateway, UpdateRelayGateway,
+        DeleteRelayGateway;
     gateways::credentials: GetGatewayConfig, CreateGatewayCredentials, RevokeGatewayCredentials;
     multicast::groups: CreateMulticastGroup, ListMulticastGroups, GetMulticastGroup,
         UpdateMulticastGroup, DeleteMulticastGroup;
@@ -166,6 +168,7 @@ outcomes! {
         ChannelPlans(List<wire::ChannelPlan>),
         JoinServers(List<wire::JoinServerDetails>),
         JoinServerTest(wire::JoinServerTest),
+        RelayGateways(List<wire::RelayGatewayListItem>),
         Devices(List<wire::DeviceListItem>),
         DeviceSummaries(List<wire::DeviceSummary>),
         Batch(wire::BatchReport),
@@ -249,6 +252,7 @@ outcomes! {
     }
     boxed {
         JoinServer(wire::JoinServerDetails),
+        RelayGateway(wire::RelayGatewayDetails),
         LoginSettings(wire::LoginSettings),
         DeviceProfile(wire::DeviceProfileDetails),
         ChannelPlan(wire::ChannelPlanDetails),

@@ -20,6 +20,8 @@ pub(super) fn operation(route: &Route, ids: &Ids) -> Operation {
         ("loginId", MODEL),
         ("devEui", "70b3d57ed0001234"),
         ("gatewayId", "0016c001ff10a235"),
+        ("tenantId", "acme"),
+        ("relayId", "aabbccdd"),
         ("name", "dashboard"),
         ("sname", "n2@10.0.0.12"),
     ];
@@ -55,6 +57,8 @@ pub(super) fn filled() -> (Fixture, Ids) {
             ids.insert(route.path.rsplit('/').next().unwrap(), id.to_owned());
         }
     }
+    let adds = |route: &&Route| route.verb == HttpMethod::Put && route.path.ends_with("{relayId}");
+    world.ok(operation(routes.iter().find(adds).unwrap(), &ids));
     ids.extend(["vendors", "devices"].map(|name| (name, MODEL.to_owned())));
     (world, ids)
 }

@@ -36,6 +36,7 @@ mod multicast;
 mod names;
 mod object_import;
 mod profile;
+mod relay_gateway;
 mod rights;
 mod summary;
 mod tenant;
@@ -87,6 +88,7 @@ pub use self::migration::{
     MigrationCount, MigrationOrder, MigrationRemark, MigrationState, MigrationStatus,
 };
 pub use self::object_import::{ObjectImport, ObjectVerdict};
+pub use self::relay_gateway::{RelayGateway, RelayGatewayDetails, RelayGatewayListItem};
 pub use self::rights::{
     ApplicationGrant, Grants, Invitation, InvitationOffer, KeysOfUser, Link, MonthlyUsage,
     ProfileGrant, Quotas, Roles, Usage,

@@ -3,6 +3,7 @@
 pub(crate) mod channel_plan;
 mod export;
 mod import;
+mod relay;
 mod setup;
 
 use api::ops;
@@ -141,6 +142,9 @@ pub(crate) enum GatewayCommand {
     Credentials(setup::CredentialArgs),
     /// End the credentials of a gateway, and disconnect it.
     Revoke(setup::RevokeArgs),
+    /// List, change and delete the relay gateways of the Gateway Mesh.
+    #[command(subcommand)]
+    Relay(relay::RelayCommand),
     /// Change a gateway.
     Update {
         gateway: String,
@@ -167,6 +171,7 @@ pub(crate) fn run(command: GatewayCommand, client: &Client, out: &Printer) -> Re
                 cells![gateway.gateway_id, gateway.name, gateway.state, gateway.last_seen_at]
             })
         }
+        C::Relay(command) => relay::run(command, client, out),
         C::Import(args) => import::run(&args, client, out),
         C::Export(args) => export::run(&args, client, out),
         C::Config(args) => setup::config(&args, client, out),

@@ -9,11 +9,12 @@ use serde_json::json;
 
 use crate::print::{Printer, cells, clean};
 
-const KINDS: [&str; 11] = [
+const KINDS: [&str; 12] = [
     "tenant",
     "application",
     "profile",
     "gateway",
+    "relay gateway",
     "device",
     "integration",
     "plan",

@@ -45,7 +45,7 @@ impl From<&FlowKey> for Key {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Receiver {
     gateway: GatewayEui,
-    relay_id: Option<u32>,
+    relay_id: Option<lorawan::RelayId>,
 }
 
 impl Receiver {

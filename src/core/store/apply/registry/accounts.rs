@@ -55,6 +55,7 @@ impl State {
         }
         self.remove_accounts_within(MqttScope::Tenant(id), applied);
         self.remove_alert_recipients(id);
+        self.remove_relay_gateways_of(id);
         self.remove_invitations(|one| one.tenant_id == id);
         self.downlink_counts.remove(&id);
         self.index.tenant_removed(&tenant);

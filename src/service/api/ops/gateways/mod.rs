@@ -2,3 +2,4 @@
 
 pub(super) mod credentials;
 pub(super) mod registration;
+pub(super) mod relay_gateways;

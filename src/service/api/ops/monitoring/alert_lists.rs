@@ -41,7 +41,10 @@ impl AlertScope {
         let (devices, gateways) = *self.rights.get(&key.tenant)?;
         let is_gateway = matches!(
             key.kind,
-            AlertKind::GatewaySilent | AlertKind::GatewayAirtime | AlertKind::GatewayNotConnected
+            AlertKind::GatewaySilent
+                | AlertKind::GatewayAirtime
+                | AlertKind::GatewayNotConnected
+                | AlertKind::RelayGatewaySilent
         );
         match (key.tenant.and_then(|tenant| self.limited.get(&tenant)), key.subject) {
             _ if is_gateway => Some(gateways),
