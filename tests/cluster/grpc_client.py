@@ -88,8 +88,14 @@ missing = error_of(lambda: call(devices.Get, api.GetDeviceRequest(dev_eui="ü%")
 assert missing == ("NOT_FOUND", "there is no device `ü%`"), missing
 assert error_of(lambda: devices.Get(api.GetDeviceRequest(dev_eui=eui)))[0] == "UNAUTHENTICATED"
 relays = api.RelayServiceStub(channel)
-code, reason = error_of(lambda: call(relays.List, api.ListRelaysRequest()))
-assert code == "UNIMPLEMENTED" and "relays" in reason
+assert call(relays.List, api.ListRelaysRequest(limit=10)).total_count == 0
+to_itself = api.AddRelayDeviceRequest(relay_dev_eui=eui, device_dev_eui=eui)
+code, reason = error_of(lambda: call(relays.AddDevice, to_itself))
+assert code == "INVALID_ARGUMENT" and "isRelay" in reason, reason
+certificate = api.GenerateGatewayClientCertificateRequest()
+stub = api.GatewayServiceStub(channel)
+code, reason = error_of(lambda: call(stub.GenerateClientCertificate, certificate))
+assert code == "UNIMPLEMENTED" and "certificates" in reason
 huge = api.GetDeviceRequest(dev_eui="0" * 2**21)
 assert error_of(lambda: call(devices.Get, huge))[0] == "RESOURCE_EXHAUSTED"
 

@@ -38,6 +38,8 @@ mod past;
 mod quiet;
 mod quotas;
 mod readings;
+mod relay_device;
+mod relays;
 mod restart;
 mod retention;
 mod routes;

@@ -31,7 +31,7 @@ test('a join server is added, keeps its secrets in an edit, and takes a device',
   await page.getByText('The join server answers with HTTP status 40').waitFor();
 
   const devEui = 'f1ee700000020001';
-  const adding = await world.open(`/devices/add?applicationId=${applicationId}`);
+  const adding = await world.open(`/devices/new?applicationId=${applicationId}`);
   await field(adding, 'Activation').selectOption('By a join server');
   await field(adding, 'DevEUI').fill(devEui);
   await field(adding, 'JoinEUI').fill('f1ee000000000007');

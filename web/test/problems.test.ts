@@ -22,7 +22,7 @@ import {
   type World,
 } from './support/index.ts';
 import { reservePorts } from './support/node.ts';
-import { uplink } from './support/uplink.ts';
+import { relayReport, uplink } from './support/uplink.ts';
 import { startWebhook } from './support/webhook.ts';
 
 const WITHIN_MS = 60_000;
@@ -53,6 +53,7 @@ const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
   overloaded: /Node .* is overloaded/,
   quota_reached: /Tenant .* has used up a quota/,
   relay_gateway_silent: /1 relay gateway of .* is silent/,
+  relay_unknown_device: /Relay .* does not forward a device/,
   split_brain: /Node .* has found a second cluster/,
   uplinks_refused: /The uplinks of .* are refused/,
   value_out_of_range: /A value of .* is out of range/,
@@ -128,6 +129,24 @@ test('a relay gateway whose heartbeats stop appears, and is deleted', async (wor
   await list.getByRole('button', { name: 'Delete aabbccdd' }).click();
   await list.getByRole('button', { name: 'Delete relay gateway' }).click();
   await list.getByRole('table', { name: 'Relay gateways' }).waitFor({ state: 'detached' });
+});
+
+test('a device that a relay reports appears, and is added with a button', async (world) => {
+  const { node, site, gateway, page } = await serve(world, { 'alerts.delay': '1s' });
+  const withProfile = async (fields: Parameters<typeof site.profile>[0]) =>
+    site.activeDevice({ deviceProfileId: await site.profile(fields) });
+  const relay = await withProfile({ name: 'relays', isRelay: true });
+  const device = await withProfile({ name: 'meters', isRelayEd: true });
+  assert.ok(relay.session && device.session);
+  const report = relayReport(relay.session, 0, device.session.devAddr);
+  await pushFrame(node, gateway, report.toString('hex'));
+  await appears(page, 'relay_unknown_device');
+  await page.getByRole('link', { name: 'Add the device' }).click();
+  await page.getByRole('button', { name: `Add ${device.name}` }).click();
+  await page.getByRole('table', { name: 'End devices' }).getByText('Not yet').waitFor();
+  await assertAccessible(page);
+  await page.getByRole('button', { name: `Remove ${device.name}` }).click();
+  await page.getByText('This relay forwards no device yet').waitFor();
 });
 
 test('a quota that is used up and an audit target that refuses appear', async (world) => {

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-/// A set of MAC command identifiers (CIDs) below 32.
+/// A set of MAC command identifiers (CIDs): those below 0x18, and those of relays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct CidSet(#[n(0)] u32);
@@ -11,7 +11,7 @@ impl CidSet {
     /// Returns whether the set has this identifier.
     #[must_use]
     pub fn contains(self, cid: u8) -> bool {
-        self.0.checked_shr(cid.into()).is_some_and(|bits| bits & 1 == 1)
+        self.0.checked_shr(bit_of(cid)).is_some_and(|bits| bits & 1 == 1)
     }
 
     /// Returns whether the set has no identifier.
@@ -21,8 +21,13 @@ impl CidSet {
     }
 
     pub(crate) fn insert(&mut self, cid: u8) {
-        self.0 |= 1_u32.checked_shl(cid.into()).unwrap_or(0);
+        self.0 |= 1_u32.checked_shl(bit_of(cid)).unwrap_or(0);
     }
+}
+
+/// No command has an identifier from 0x18 to 0x1F.
+fn bit_of(cid: u8) -> u32 {
+    u32::from(if (0x40..=0x47).contains(&cid) { cid - 0x40 + 0x18 } else { cid })
 }
 
 /// The state of the MAC dialogue, beside the pending requests. A session that has one follows the

@@ -122,5 +122,6 @@ pub(crate) fn plan_request(max_payload: u8) -> PlanDownlink {
         uplink_f_cnt: 10,
         f_cnt_only: false,
         class_b_c: false,
+        for_relay: false,
     }
 }

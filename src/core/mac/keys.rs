@@ -81,6 +81,11 @@ impl SessionKeys {
         self.app_s.clone().unwrap_or(Key::from_bytes([0; KEY_LEN]))
     }
 
+    /// Returns the keys for FPort 226 of a relay, where the network key encrypts the payload.
+    pub(crate) fn for_relay_port(self) -> Self {
+        Self { app_s: Some(self.nwk_s_enc.clone()), ..self }
+    }
+
     /// Prepares the session keys for frames of the LoRaWAN version `version`. If the session has no
     /// AppSKey, do not use the returned ciphers to encrypt or decrypt application payloads.
     #[must_use]

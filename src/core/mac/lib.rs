@@ -40,6 +40,7 @@ mod proposal;
 mod proposal_window;
 mod radio_settings;
 mod region;
+mod relay;
 mod sealed;
 mod session;
 pub mod transition;
@@ -79,6 +80,10 @@ pub use radio_settings::{
     AdrBackOff, AdrSettings, ClassBSettings, PlanName, RadioSettings, RejoinParams, TxParams,
 };
 pub use region::{DYNAMIC_CHANNELS_MAX, EXTRA_CHANNELS_MAX};
+pub use relay::{
+    ListedDevice, RELAY_DEVICES_MAX, RelayLimit, RelaySettings, RelayState, TrustedSession,
+    UnknownEndDevice,
+};
 pub use sealed::Sealed;
 pub use session::{
     ChannelSet, DeviceSession, Digest, DownlinkCounter, ExtraChannel, FCntRange, Gap, MacVersion,

@@ -43,9 +43,12 @@ pub struct LinkState {
     /// `None` until something concerns rejoins.
     #[n(9)]
     pub rejoin: Option<RejoinState>,
-    /// `None` until an uplink comes through the Gateway Mesh alone.
+    /// `None` until an uplink comes through the Gateway Mesh or a relay alone.
     #[n(10)]
     pub mesh: Option<MeshState>,
+    /// `None` until something concerns relays.
+    #[n(11)]
+    pub relay: Option<Box<crate::RelayState>>,
 }
 
 /// What the server needs to send to a device without an uplink.

@@ -54,23 +54,28 @@ impl Reception {
 
     /// Returns whether the gateway has heard the device itself.
     pub(crate) fn is_direct(&self) -> bool {
-        self.mesh_path().is_none()
+        self.mesh_path().is_none() && self.relay().is_none()
     }
 }
 
 /// Returns the RX1 delay that the shortest way of a frame needs; `None` if one way is direct.
 pub(crate) fn rx1_delay_s<'a>(receptions: impl Iterator<Item = &'a Reception>) -> Option<u8> {
-    receptions.map(|one| one.mesh_path().map(MeshPath::rx1_delay_s)).min().flatten()
+    // Behind a relay, the answer leaves in the relay's windows, and the device's delay is unused.
+    let needed = |one: &Reception| match one.relay() {
+        Some(_) => Some(1),
+        None => one.mesh_path().map(MeshPath::rx1_delay_s),
+    };
+    receptions.map(needed).min().flatten()
 }
 
-/// What is kept of a session that has had an uplink through the mesh alone.
+/// What is kept of a session that has had an uplink through the mesh or a relay alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MeshState {
     /// The longest RX1 delay that an uplink has needed, in seconds. It never falls, or a device at
     /// the edge of a gateway's range would be sent one RXTimingSetupReq after the other.
     #[n(0)]
     pub rx1_delay_s: u8,
-    /// Whether the last uplink came through the mesh alone.
+    /// Whether the last uplink came only that way.
     #[n(1)]
     pub is_behind: bool,
 }

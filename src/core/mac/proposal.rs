@@ -475,6 +475,11 @@ pub struct PlanDownlink {
     #[n(9)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub class_b_c: bool,
+    /// Whether the counter is for an end device's frame, which a LoRaWAN 1.1 relay takes under
+    /// AFCntDown. `f_cnt_only` is then set.
+    #[n(10)]
+    #[cbor(with = "crate::cbor_flag", has_nil)]
+    pub for_relay: bool,
 }
 
 /// A queued downlink. The cluster has chosen one node to transmit it to the device.

@@ -35,6 +35,9 @@ pub struct RadioSettings {
     /// What RejoinParamSetupReq asks of LoRaWAN 1.1 devices.
     #[n(8)]
     pub rejoin: Option<RejoinParams>,
+    /// `None` if the devices neither are relays nor use them.
+    #[n(9)]
+    pub relay: Option<crate::RelaySettings>,
 }
 
 /// Names a channel plan.

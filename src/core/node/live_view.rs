@@ -83,7 +83,8 @@ pub(crate) fn assess(outcome: &FrameOutcome) -> (&'static str, WatchLevel, Optio
         FrameOutcome::Accepted { .. } | FrameOutcome::Late { .. } => {
             ("uplink", WatchLevel::Good, None)
         }
-        FrameOutcome::Buffered { .. } | FrameOutcome::Refused(UplinkError::LateCopy { .. }) => {
+        FrameOutcome::Buffered { .. }
+        | FrameOutcome::Refused(UplinkError::LateCopy { .. } | UplinkError::RelayOnly { .. }) => {
             ("uplink", WatchLevel::Note, None)
         }
         FrameOutcome::WrongPlan(report) => ("gateway", WatchLevel::Bad, Some(report.remedy())),
@@ -261,6 +262,7 @@ pub(crate) const fn log_level(level: mac::LogLevel) -> store::LogLevel {
 pub(crate) const fn log_code(code: mac::LogCode) -> store::LogCode {
     match code {
         mac::LogCode::Otaa => store::LogCode::Otaa,
+        mac::LogCode::Unknown => store::LogCode::Unknown,
         mac::LogCode::UplinkMic => store::LogCode::UplinkMic,
         mac::LogCode::UplinkFCntReset => store::LogCode::UplinkFCntReset,
         mac::LogCode::UplinkFCntRetransmission => store::LogCode::UplinkFCntRetransmission,

@@ -71,6 +71,8 @@ pub enum AlertKind {
     QuotaReached,
     /// The heartbeats of some relay gateways of a tenant have stopped.
     RelayGatewaySilent,
+    /// A relay hears a device of its application that is not among its devices.
+    RelayUnknownDevice,
 }
 
 /// How urgent an alert is.

@@ -6,7 +6,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::AlertSeverity;
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, crate::AlertKind); 29] = [
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 30] = [
     (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", crate::AlertKind::Disk),
@@ -44,6 +44,7 @@ pub const KINDS: [(AlertKind, &str, crate::AlertKind); 29] = [
     (AlertKind::AuditBehind, "audit_behind", crate::AlertKind::AuditBehind),
     (AlertKind::QuotaReached, "quota_reached", crate::AlertKind::QuotaReached),
     (AlertKind::RelayGatewaySilent, "relay_gateway_silent", crate::AlertKind::RelayGatewaySilent),
+    (AlertKind::RelayUnknownDevice, "relay_unknown_device", crate::AlertKind::RelayUnknownDevice),
 ];
 
 /// Returns the name of a kind, like `gateway_silent`.
@@ -143,6 +144,10 @@ fn title_of(alert: &Alert) -> String {
             some("gateway", ["has not connected", "have not connected"])
         }
         (AlertKind::RelayGatewaySilent, _) => some("relay gateway", ["is silent", "are silent"]),
+        (AlertKind::RelayUnknownDevice, false) => format!("Relay {name} does not forward a device"),
+        (AlertKind::RelayUnknownDevice, true) => {
+            some("relay", ["does not forward a device", "do not forward a device"])
+        }
         (AlertKind::DeviceWithoutKeys, _) => some("device", ["has no keys", "have no keys"]),
         (AlertKind::DownlinksFailing, _) => format!("Downlinks of {name} are not sent"),
         (AlertKind::DataDropped, _) => "Messages were dropped".to_owned(),

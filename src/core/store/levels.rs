@@ -220,6 +220,8 @@ features! {
         JoinServers: "outside join servers",
         /// [`crate::relay_gateways`] and their alert.
         RelayGateways: "the list of relay gateways",
+        /// [`crate::relays`], [`mac::RelaySettings`] and all that follows from them.
+        Relays: "relays",
     }
 }
 

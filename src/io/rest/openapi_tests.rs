@@ -344,9 +344,6 @@ async fn responses_of_a_node_fit_their_schemas() {
         let body = if body.is_empty() { route.unwrap().body_example().unwrap() } else { body };
         call_route(&node, &described, &mut ids, route.unwrap(), body).await;
     }
-    let adds = |one: &&Route| one.verb == HttpMethod::Put && one.path.ends_with("{relayId}");
-    let route = routes.iter().find(adds).unwrap();
-    call_route(&node, &described, &mut ids, route, route.body_example().unwrap()).await;
     let is_collection = |path: &str| {
         let item = format!("{path}/{{");
         routes.iter().any(|one| one.verb == HttpMethod::Get && one.path.starts_with(&item))
@@ -358,6 +355,9 @@ async fn responses_of_a_node_fit_their_schemas() {
             call_route(&node, &described, &mut ids, route, body).await;
         }
     }
+    let adds = |one: &&Route| one.verb == HttpMethod::Put && one.path.ends_with("{relayId}");
+    let route = routes.iter().find(adds).unwrap();
+    call_route(&node, &described, &mut ids, route, route.body_example().unwrap()).await;
     let is_asked = |route: &&Route| match route.form {
         ResponseFormat::Json
         | ResponseFormat::Events

@@ -23,6 +23,7 @@ mod radio;
 mod region;
 mod rejoin;
 mod relay;
+mod relay_frame;
 mod rx_extras;
 mod session;
 
@@ -83,5 +84,6 @@ pub use relay::{
     EndDeviceConf, FILTER_EUI_LEN_MAX, FilterAction, FilterRule, ForwardLimit, ForwardLimits,
     NewEndDevice, RelayActivation, RelayConf, ResetLimitCounter, SecondChannel, UplinkListEntry,
 };
+pub use relay_frame::{ForwardUplinkReq, RELAY_F_PORT, RelayRx, derive_root_wor_s_key};
 pub use rx_extras::{Location, RxExtras, bounded_metadata};
 pub use session::{OpenedData, SessionCiphers, SessionKeys};

@@ -54,6 +54,9 @@ pub struct RxExtras {
     /// The concentrator board, on a gateway that has several.
     #[n(3)]
     pub board: u32,
+    /// Set by the server, for a frame that it has taken out of a relay's uplink.
+    #[n(4)]
+    pub relay: Option<crate::RelayRx>,
 }
 
 impl RxExtras {

@@ -10,8 +10,7 @@ pub const STREAMS: [&str; 3] = [
 ];
 
 /// Parts of the names of methods that are not served, with the reason. The first that fits counts.
-const REASONS: [(&[&str], &str); 8] = [
-    (&["Relay"], "this server has no relays"),
+const REASONS: [(&[&str], &str); 7] = [
     (&["Certificate"], "this server issues no certificates"),
     (
         &["Gcp", "Aws", "Azure", "PilotThings", "Ifttt", "MyDevices", "Blynk"],

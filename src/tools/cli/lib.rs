@@ -167,6 +167,9 @@ enum Command {
     /// Manage channel plans: channels, receive windows and dwell times within a region.
     #[command(subcommand)]
     ChannelPlan(channel_plan::PlanCommand),
+    /// Choose the end devices whose frames a relay forwards.
+    #[command(subcommand)]
+    Relay(device::relay::RelayCommand),
     /// Manage outside join servers, which have the root keys of some devices.
     #[command(subcommand)]
     JoinServer(device::join_server::JoinServerCommand),
@@ -344,6 +347,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Profile(_)
         | Command::ChannelPlan(_)
         | Command::JoinServer(_)
+        | Command::Relay(_)
         | Command::Codec(_)
         | Command::Threshold(_)
         | Command::Integration(_)
@@ -401,6 +405,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Tenant(command) => tenant::run(command, &client, &out),
         Command::Application(command) => application::run(command, &client, &out),
         Command::Profile(command) => profile::profile(command, &client, &out),
+        Command::Relay(command) => device::relay::run(command, &client, &out),
         Command::JoinServer(command) => device::join_server::run(command, &client, &out),
         Command::ChannelPlan(command) => channel_plan::run(command, &client, &out),
         Command::Threshold(command) => threshold::run(command, &client, &out),

@@ -35,6 +35,7 @@ import { EventList } from './EventList.tsx';
 import { useEvents } from './events.ts';
 import { Keys } from './Keys.tsx';
 import { Overview } from './Overview.tsx';
+import { RelayDevices } from './RelayDevices.tsx';
 import { Session } from './Session.tsx';
 import { type Details, type Device, StateBadge } from './state.tsx';
 
@@ -136,6 +137,9 @@ function Found({ details, isStale, onEvent }: Props) {
     >
       <Tabs tabs={tabs} />
       {tab === '' && <DeviceProblems devEui={device.devEui} />}
+      {tab === '' && details.isRelay && (
+        <RelayDevices devEui={device.devEui} canChange={canChange} />
+      )}
       <Loaded query={{ data: details, error: undefined, isStale, isLoading: false }}>
         {() => (
           <>

@@ -92,7 +92,9 @@ function RootKeys({ details, is11 }: Props) {
         (isShown ? <Loaded query={keys}>{(read) => facts(read.deviceKeys)}</Loaded> : facts({}))}
       <div class="row">
         <Button
-          kind={!hasRootKeys && !details.hasJoinServer && details.supportsOtaa ? 'primary' : 'plain'}
+          kind={
+            !hasRootKeys && !details.hasJoinServer && details.supportsOtaa ? 'primary' : 'plain'
+          }
           onClick={() => setDialog('keys')}
         >
           {hasRootKeys ? 'Replace keys' : 'Set keys'}

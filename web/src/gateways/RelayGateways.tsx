@@ -111,6 +111,7 @@ export function RelayGateways() {
         columns={columns}
         rows={list.result}
         rowKey={(one) => one.tenantId + one.relayId}
+        empty={null}
       />
       {list.totalCount > LISTED_MAX && (
         <p class="gateway-note">These are the first {number(LISTED_MAX)}. Choose a tenant.</p>

@@ -1,10 +1,10 @@
-// The fields of a device profile for classes B and C, firmware updates and rejoins.
+// The fields of a device profile for classes B and C, firmware updates, rejoins and relays.
 import { usualDr } from '../app/regions.ts';
 import { count } from '../text/format.ts';
 import { pingSlotText, rejoinCount, rejoinTime } from '../text/radio.ts';
 import { CheckField, IndexField, NumberField, SelectField, type useValues } from '../ui/index.ts';
 import { PACKAGES, versionNumber } from './packages.ts';
-import { type Draft, LABELS, NO_CLASS_B, NO_REJOIN } from './profile.ts';
+import { type Draft, LABELS, NO_CLASS_B, NO_REJOIN, RELAY_MODES } from './profile.ts';
 
 type Props = { form: ReturnType<typeof useValues<Draft>> };
 
@@ -117,6 +117,42 @@ export function RejoinFields({ form: { values, set } }: Props) {
             onChange={(n) => set({ rejoin: { maxTimeN, maxCountN: n } })}
           />
         </div>
+      )}
+    </>
+  );
+}
+
+export function RelayFields({ form }: Props) {
+  const { values, set } = form;
+  const field = fieldsOf(form);
+  const limit = { min: 0, max: 127, hint: '0: eight. 127: no limit.' };
+  const modes = Object.entries(RELAY_MODES).map(
+    ([mode, [text]]) => [mode as Draft['relayEdActivationMode'], text] as const,
+  );
+  return (
+    <>
+      <CheckField
+        {...field('isRelay')}
+        onChange={(isRelay) => set({ isRelay, relayEnabled: isRelay })}
+      />
+      {values.isRelay && (
+        <>
+          <CheckField {...field('relayEnabled')} />
+          <div class="field-row">
+            <NumberField {...limit} {...field('relayGlobalUplinkLimitReloadRate')} />
+            <NumberField {...limit} {...field('relayOverallLimitReloadRate')} />
+          </div>
+        </>
+      )}
+      <CheckField {...field('isRelayEd')} />
+      {values.isRelayEd && (
+        <>
+          <SelectField options={modes} {...field('relayEdActivationMode')} />
+          <CheckField
+            hint="For devices that a gateway hears, but that do not hear the gateway."
+            {...field('relayEdRelayOnly')}
+          />
+        </>
       )}
     </>
   );

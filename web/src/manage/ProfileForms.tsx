@@ -21,7 +21,13 @@ import {
   useValues,
 } from '../ui/index.ts';
 import { asOperand, commandOf, option } from './commands.ts';
-import { ClassFields, fieldsOf, PackageFields, RejoinFields } from './FeatureFields.tsx';
+import {
+  ClassFields,
+  fieldsOf,
+  PackageFields,
+  RejoinFields,
+  RelayFields,
+} from './FeatureFields.tsx';
 import { packagesText } from './packages.ts';
 import { Fold, tenantName } from './parts.tsx';
 import { PlanField } from './plans.tsx';
@@ -201,6 +207,9 @@ function ProfileFields({ form, base }: Props) {
       </Fold>
       <Fold title="Classes B and C">
         <ClassFields form={form} base={base} />
+      </Fold>
+      <Fold title="Relays">
+        <RelayFields form={form} />
       </Fold>
       <Fold title="Firmware updates">
         <PackageFields form={form} />

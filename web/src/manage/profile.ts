@@ -79,6 +79,13 @@ export const LABELS = {
   abpRx2Freq: 'RX2 frequency (Hz)',
   appLayerParams: 'Packages',
   rejoin: 'Periodic rejoins',
+  isRelay: 'The devices are relays',
+  relayEnabled: 'They forward frames',
+  relayGlobalUplinkLimitReloadRate: 'Forwarded uplinks an hour',
+  relayOverallLimitReloadRate: 'All frames for others an hour',
+  isRelayEd: 'The devices can send through a relay',
+  relayEdActivationMode: 'They use a relay',
+  relayEdRelayOnly: 'Only through a relay',
   tags: 'Tags',
 } as const;
 
@@ -101,6 +108,14 @@ export const REVISIONS: Record<Profile['regParamsRevision'], string> = {
   RP002_1_0_4: 'RP002-1.0.4',
   RP002_1_0_5: 'RP002-1.0.5',
 };
+
+/** The words of the page, and those of `--relay-mode`. */
+export const RELAY_MODES = {
+  DISABLE_RELAY_MODE: ['Only if their firmware says so', 'off'],
+  ENABLE_RELAY_MODE: ['Always', 'always'],
+  DYNAMIC: ['After unanswered uplinks', 'dynamic'],
+  END_DEVICE_CONTROLLED: ['As they see fit', 'device'],
+} as const satisfies Record<Profile['relayEdActivationMode'], unknown>;
 
 export const activationName = (isOtaa: boolean) => (isOtaa ? 'OTAA' : 'ABP');
 
@@ -143,6 +158,13 @@ export const BLANK: Omit<Draft, 'region'> = {
   abpRx1DrOffset: 0,
   appLayerParams: NO_PACKAGES,
   rejoin: NO_REJOIN,
+  isRelay: false,
+  relayEnabled: false,
+  relayGlobalUplinkLimitReloadRate: 0,
+  relayOverallLimitReloadRate: 0,
+  isRelayEd: false,
+  relayEdActivationMode: 'DISABLE_RELAY_MODE',
+  relayEdRelayOnly: false,
   tags: {},
 };
 
@@ -172,6 +194,14 @@ export function spellingsOf(draft: Draft) {
       'rejoin-max-count': maxCountN,
       'no-rejoin': maxTimeN === null,
     }),
+    // Given alone, `--relay` also switches the forwarding on.
+    isRelay: (isOn) => ({ relay: String(isOn), 'relay-enabled': String(draft.relayEnabled) }),
+    relayEnabled: (isOn) => ({ 'relay-enabled': String(isOn) }),
+    relayGlobalUplinkLimitReloadRate: option('relay-uplinks-per-hour'),
+    relayOverallLimitReloadRate: option('relay-frames-per-hour'),
+    isRelayEd: (isOn) => ({ 'relay-end-device': String(isOn) }),
+    relayEdActivationMode: (mode) => ({ 'relay-mode': RELAY_MODES[mode][1] }),
+    relayEdRelayOnly: (isOn) => ({ 'relay-only': String(isOn) }),
     supportsClassC: (isOn) => ({ 'class-c': String(isOn) }),
     localDownlinks: (isOn) => ({ 'local-downlinks': String(isOn) }),
     classCTimeout: option('class-c-timeout'),

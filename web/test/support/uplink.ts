@@ -4,6 +4,7 @@ import { createCipheriv } from 'node:crypto';
 const BLOCK = 16;
 const PAYLOAD_BYTES = 12;
 const DEV_STATUS_ANS = 0x06;
+const NOTIFY_NEW_END_DEVICE = 0x46;
 
 /** Multiplies by x in GF(2^128). */
 function doubled(block: Buffer): Buffer {
@@ -34,8 +35,18 @@ interface Session {
 
 /** `battery` adds a DevStatusAns. The payload is whatever zeros decrypt to. */
 export function uplink(session: Session, fCnt: number, isConfirmed: boolean, battery?: number) {
-  const address = Buffer.from(session.devAddr, 'hex').reverse();
   const options = battery === undefined ? [] : [DEV_STATUS_ANS, battery, 10];
+  return withOptions(session, fCnt, isConfirmed, options);
+}
+
+/** The uplink in which a relay reports an address that it does not know. */
+export function relayReport(relay: Session, fCnt: number, devAddr: string) {
+  const address = Buffer.from(devAddr, 'hex').reverse();
+  return withOptions(relay, fCnt, false, [NOTIFY_NEW_END_DEVICE, ...address, 0xfd, 0x0b]);
+}
+
+function withOptions(session: Session, fCnt: number, isConfirmed: boolean, options: number[]) {
+  const address = Buffer.from(session.devAddr, 'hex').reverse();
   const message = Buffer.concat([
     Buffer.of(isConfirmed ? 0x80 : 0x40, ...address, options.length, fCnt, fCnt >> 8, ...options),
     Buffer.of(2),

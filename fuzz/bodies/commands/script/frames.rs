@@ -230,6 +230,7 @@ impl Script<'_> {
             uplink_f_cnt: 0,
             f_cnt_only: bit(flags, 5),
             class_b_c: false,
+            for_relay: false,
         })
     }
 

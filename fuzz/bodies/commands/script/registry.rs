@@ -261,6 +261,7 @@ impl Script<'_> {
             codec_failures: None,
             recent_uplinks: None,
             outside_nonces: None,
+            relay_devices: None,
         };
         Command::PutDevice(Box::new(put(flags, value)))
     }

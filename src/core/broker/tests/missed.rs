@@ -95,6 +95,7 @@ fn registry() -> Vec<Command> {
         codec_failures: None,
         recent_uplinks: None,
         outside_nonces: None,
+        relay_devices: None,
     };
     let activation = AbpActivation {
         dev_addr: DevAddr::default(),

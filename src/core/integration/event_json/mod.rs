@@ -172,6 +172,8 @@ struct EventJson {
     context: Option<Tags>,
     #[serde(skip_serializing_if = "Option::is_none")]
     join_server_context: Option<JoinServerJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    relay_rx_info: Option<RelayRxJson>,
     #[serde(skip_serializing_if = "unset")]
     region_config_id: String,
 }
@@ -190,6 +192,34 @@ struct JoinServerJson {
 struct EnvelopeJson {
     kek_label: String,
     aes_key: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RelayRxJson {
+    dev_eui: String,
+    frequency: u32,
+    #[serde(skip_serializing_if = "unset")]
+    dr: u8,
+    #[serde(skip_serializing_if = "unset")]
+    snr: i8,
+    rssi: i16,
+    #[serde(skip_serializing_if = "unset")]
+    wor_channel: u8,
+}
+
+impl RelayRxJson {
+    fn of(up: &UpEvent) -> Option<Self> {
+        let relay = up.receptions.first()?.relay()?;
+        Some(Self {
+            dev_eui: relay.dev_eui.to_string(),
+            frequency: up.frequency_hz,
+            dr: up.dr,
+            snr: relay.snr_db,
+            rssi: relay.rssi_dbm,
+            wor_channel: relay.wor_channel,
+        })
+    }
 }
 
 impl JoinServerJson {
@@ -365,6 +395,7 @@ impl EventJson {
                 modulation: ModulationJson::of(up.modulation, false),
                 timing: None,
             }),
+            relay_rx_info: RelayRxJson::of(up),
             join_server_context: up.join_server.as_deref().map(JoinServerJson::of),
             region_config_id: region.to_owned(),
             ..self

@@ -49,6 +49,7 @@ impl Mac {
             Stage::Forwarded { .. }
             | Stage::Collecting
             | Stage::Asking { .. }
+            | Stage::Wrapping { .. }
             | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting

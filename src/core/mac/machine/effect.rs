@@ -16,6 +16,13 @@ use crate::{AcceptJoin, AcceptUplink, NodeId, PlanDownlink, RecordTxAck, Request
 /// actions in the order in which they were emitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
+    /// Handle this frame, which was in a relay's uplink, as if a gateway had reported it.
+    Unwrapped {
+        /// The end device's frame.
+        uplink: Box<Uplink>,
+        /// When it was heard, if its receive windows are over.
+        late_since: Option<WallTime>,
+    },
     /// Propose this uplink to the Raft log, and pass the reply to `handle_uplink_reply`.
     Accept {
         /// Identifies the proposal.
@@ -379,7 +386,7 @@ pub enum NotSent {
     #[error("its gateways are private to another tenant, or have a plan of another region")]
     Barred,
     /// The device is in class B or C, and only relay gateways have heard its last uplink.
-    #[error("the device is behind the Gateway Mesh, which passes only answers to uplinks")]
+    #[error("the device is behind the Gateway Mesh or a relay, which pass only answers to uplinks")]
     BehindMesh,
     /// The downlink is too long for both receive windows.
     #[error("it is too long for both windows")]

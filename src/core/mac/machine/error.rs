@@ -227,6 +227,12 @@ pub enum UplinkError {
         /// DevNonce in the join-request.
         dev_nonce: DevNonce,
     },
+    /// A gateway has heard the device itself, and its profile counts only what relays forward.
+    #[error("device {dev_eui} counts only through a relay")]
+    RelayOnly {
+        /// The device.
+        dev_eui: DevEui,
+    },
     /// The device's root keys are at a join server, which has given it no session.
     #[error("join from {dev_eui}: {failure}")]
     JoinServer {
@@ -299,6 +305,7 @@ impl UplinkError {
             Self::RejoinReplayed { .. } => "rejoin_replayed",
             Self::RejoinTooSoon { .. } => "rejoin_too_soon",
             Self::Disabled { .. } => "disabled",
+            Self::RelayOnly { .. } => "relay_only",
             Self::Version { .. } => "version",
             Self::Gone { .. } => "gone",
             Self::KeysUnavailable { .. } => "keys_closed",
@@ -334,6 +341,7 @@ impl UplinkError {
                 | Self::JoinOutOfBand { .. }
                 | Self::LateCopy { .. }
                 | Self::MicBudget { .. }
+                | Self::RelayOnly { .. }
         )
     }
 
@@ -360,6 +368,7 @@ impl UplinkError {
                     .into()
             }
             Self::Disabled { dev_eui } => format!("tern device update {dev_eui} --disabled false"),
+            Self::RelayOnly { .. } => "nothing, as long as a relay forwards its frames".into(),
             Self::Version { .. } => "tern cluster upgrade finish".into(),
             Self::KeysUnavailable { .. } => {
                 "this node lacks the key file of the data folder".into()
@@ -405,6 +414,7 @@ impl UplinkError {
         match self {
             Self::Mic { dev_eui, .. } => *dev_eui,
             Self::Disabled { dev_eui }
+            | Self::RelayOnly { dev_eui }
             | Self::Version { dev_eui }
             | Self::MicContext { dev_eui }
             | Self::RejoinMic { dev_eui }
@@ -453,6 +463,7 @@ impl UplinkError {
             | Self::UnknownGateway { .. }
             | Self::PrivateGateway { .. }
             | Self::Disabled { .. }
+            | Self::RelayOnly { .. }
             | Self::Version { .. }
             | Self::MicContext { .. }
             | Self::Gone { .. }
@@ -521,6 +532,7 @@ impl UplinkError {
             // to any one device.
             | Self::Mic { .. }
             | Self::Disabled { .. }
+            | Self::RelayOnly { .. }
             | Self::Version { .. }
             | Self::MicContext { .. }
             | Self::Gone { .. }
@@ -540,6 +552,8 @@ impl UplinkError {
 /// through Raft. ChirpStack uses the same codes for its `log` events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogCode {
+    /// None of the other codes fits.
+    Unknown,
     /// A device could not activate over the air.
     Otaa,
     /// The MIC of an uplink is wrong.
@@ -561,6 +575,7 @@ impl LogCode {
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
+            Self::Unknown => "UNKNOWN",
             Self::Otaa => "OTAA",
             Self::UplinkMic => "UPLINK_MIC",
             Self::UplinkFCntReset => "UPLINK_F_CNT_RESET",

@@ -15,6 +15,7 @@ use super::activation::join::Offer;
 use super::answer::downlink::Window;
 use super::answer::obstacles::Withheld;
 use super::lookup_table::{LookupTable, Salt};
+use super::relay::wrap::Wrapping;
 use super::send::transmit::TransmissionId;
 use super::trace::FlowTrace;
 use crate::{
@@ -122,6 +123,7 @@ pub(crate) struct Flow {
     /// immediately.
     pub(super) deadline: Instant,
     pub(super) pending: Vec<Pending>,
+    pub(super) wrapping: Wrapping,
     pub(super) trace: FlowTrace,
 }
 
@@ -213,6 +215,8 @@ pub(crate) enum Stage {
     /// result. `again`: if true, the node resubmits its Raft proposal when `Flow::deadline` passes.
     /// `until`: the time at which the node stops waiting for the reply.
     Planning { request: RequestId, plan: PlanDownlink, again: bool, until: Instant },
+    /// The frame has come through a relay, and the node has asked for a counter of that relay.
+    Wrapping { request: RequestId, plan: PlanDownlink },
     /// The node is sending the downlink in response to the frame; see [`super::send::transmit`].
     Sending,
     /// The frame is fully handled. The node remembers the frame for a while in order to recognise
@@ -226,7 +230,7 @@ impl Stage {
             Self::Forwarded { .. } | Self::Standby { .. } => "another owner",
             Self::Collecting => "deduplication window",
             Self::Asking { .. } => "join server",
-            Self::Committing { .. } | Self::Planning { .. } => "proposal",
+            Self::Committing { .. } | Self::Planning { .. } | Self::Wrapping { .. } => "proposal",
             Self::Buffered { .. } => "response without a commit",
             Self::Waiting => "downlink wait",
             Self::Sending => "response",
@@ -358,6 +362,7 @@ impl Flows {
             Stage::Forwarded { owner } | Stage::Standby { owner } => owner == node,
             Stage::Collecting
             | Stage::Asking { .. }
+            | Stage::Wrapping { .. }
             | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting

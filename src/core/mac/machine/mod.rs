@@ -26,6 +26,7 @@ mod late;
 mod local;
 mod lookup_table;
 mod receive;
+mod relay;
 mod schedule;
 mod send;
 mod trace;
@@ -270,6 +271,7 @@ impl Mac {
                     self.done(now, &mut flow);
                 }
                 Stage::Asking { .. } => self.stop_asking(now, &mut flow),
+                Stage::Wrapping { .. } => self.resume_answer(now, devices, &mut flow),
                 Stage::Forwarded { .. } => {
                     if !self.take_back(now, &mut flow) {
                         self.close_window(now, devices, &mut flow);

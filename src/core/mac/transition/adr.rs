@@ -68,7 +68,7 @@ pub fn note_for_adr(
         let requests = session.pending.iter_mut().filter(|pending| pending.cid == CID_LINK_ADR);
         requests.for_each(|pending| pending.tries = 0);
     }
-    let snr = uplink.receptions.iter().filter_map(crate::Reception::known_snr_ddb).max();
+    let snr = uplink.receptions.iter().filter_map(crate::Reception::device_snr_ddb).max();
     let Some(snr_ddb) = snr.filter(|_| !uplink.late) else { return };
     if let Some((last, repeats)) = adr.history.last_mut().zip(uplink.repeats) {
         last.missed = session.nb_trans.saturating_sub(1).saturating_sub(repeats);

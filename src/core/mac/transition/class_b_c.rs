@@ -54,6 +54,10 @@ pub fn class_b_c_step(
         return ClassBCStep::Idle;
     }
     let in_flight = queue.iter().find(|item| item.state != ItemState::Queued);
+    // Such an item has left as an answer, and only the next uplink tells its outcome.
+    if in_flight.is_some() && session.is_behind_mesh() {
+        return ClassBCStep::Idle;
+    }
     let closed_at = after(session.uplink.ticks.unwrap_or(0), windows_last(session));
     let free_at = after(state.sent_until, in_flight.map_or(Duration::ZERO, |_| timeout));
     match (closed_at.max(free_at).saturating_sub(ticks), in_flight) {

@@ -61,7 +61,7 @@ pub fn confirm(
     // used. Assume that the item was sent with the most recently used downlink frame counter.
     let unreported = session.n_f_cnt_down.range.map_or(session.n_f_cnt_down.next, |g| g.lo);
     // An uplink can cross a class B or C downlink, so only its timeout tells that it is lost.
-    let is_class_b_c = session.class_b_c().is_some();
+    let is_class_b_c = session.class_b_c().is_some() && !session.is_behind_mesh();
     let mut settled = Vec::new();
     for item in queue {
         let (outcome, f_cnt_down) = match item.state {

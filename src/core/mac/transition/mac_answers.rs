@@ -12,6 +12,7 @@ use super::channel_plan::after;
 use super::class_b::{CID_PING_SLOT_CHANNEL, settle_ping_slot_channel};
 use super::link_adr::{learn, outcome_of};
 use super::rejoin::{CID_REJOIN_PARAM_SETUP, settle_rejoin_params};
+use super::relay;
 use super::requests::{
     CID_ADR_PARAM_SETUP, CID_DL_CHANNEL, CID_DUTY_CYCLE, CID_LINK_ADR, CID_NEW_CHANNEL,
     CID_RX_PARAM_SETUP, CID_RX_TIMING_SETUP, CID_TX_PARAM_SETUP,
@@ -107,7 +108,9 @@ pub fn apply_mac_answers(
         (CID_PING_SLOT_CHANNEL, settle_ping_slot_channel),
         (CID_REJOIN_PARAM_SETUP, settle_rejoin_params),
     ];
-    for (cid, settle) in settlers {
+    let of_relays = relay::CID_RELAY_CONF..=relay::CID_CONFIGURE_FWD_LIMIT;
+    let of_relays = of_relays.map(|cid| -> (u8, AnswerHandler) { (cid, relay::settle) });
+    for (cid, settle) in settlers.into_iter().chain(of_relays) {
         let Some(at) = session.pending.iter().position(|pending| pending.cid == cid) else {
             continue;
         };

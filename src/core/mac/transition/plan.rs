@@ -232,7 +232,7 @@ pub fn assign(
     if plan.item.is_some() {
         session.item_for = Some(proposal.uplink_f_cnt);
     }
-    let counts_apart = plan.item.is_some() && session.has_a_f_cnt_down();
+    let counts_apart = (plan.item.is_some() || proposal.for_relay) && session.has_a_f_cnt_down();
     let (counter, mut next_f_cnt) = if counts_apart {
         (&mut session.a_f_cnt_down, proposal.next_a_f_cnt)
     } else {

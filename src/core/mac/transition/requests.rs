@@ -19,6 +19,7 @@ use super::class_b::{CID_PING_SLOT_CHANNEL, ping_slot_channel};
 use super::rejoin::{
     CID_FORCE_REJOIN, CID_REJOIN_PARAM_SETUP, force_rejoin_request, rejoin_param_setup,
 };
+use super::relay::{self, lists, settings};
 use crate::region::{default_channels, extra_channels};
 use crate::{
     AdrBackOff, ChannelSet, DYNAMIC_CHANNELS_MAX, DeviceSession, EXTRA_CHANNELS_MAX, ExtraChannel,
@@ -52,7 +53,7 @@ pub(super) const PORT_0_LEN_MAX: usize = 51;
 const TRIES_IN_PLACE: u8 = 2;
 
 /// The requests in their usual order.
-const KINDS: [(u8, Builder); 12] = [
+const KINDS: [(u8, Builder); 18] = [
     (CID_TX_PARAM_SETUP, tx_param_setup),
     (CID_LINK_ADR, link_adr),
     (CID_NEW_CHANNEL, new_channels),
@@ -66,11 +67,25 @@ const KINDS: [(u8, Builder); 12] = [
     }),
     (CID_REJOIN_PARAM_SETUP, |of| Vec::from_iter(rejoin_param_setup(of.session, of.profile))),
     (CID_FORCE_REJOIN, |of| Vec::from_iter(force_rejoin_request(of.session))),
+    (relay::CID_RELAY_CONF, |of| Vec::from_iter(settings::relay_conf(of.session, of.profile))),
+    (relay::CID_CONFIGURE_FWD_LIMIT, |of| {
+        Vec::from_iter(settings::forward_limits(of.session, of.profile))
+    }),
+    (relay::CID_UPDATE_UPLINK_LIST, |of| {
+        Vec::from_iter(lists::update_uplink_list(of.session, of.profile))
+    }),
+    (relay::CID_CTRL_UPLINK_LIST, |of| {
+        Vec::from_iter(lists::ctrl_uplink_list(of.session, of.profile))
+    }),
+    (relay::CID_FILTER_LIST, |of| Vec::from_iter(lists::filter_list(of.session, of.profile))),
+    (relay::CID_END_DEVICE_CONF, |of| {
+        Vec::from_iter(settings::end_device_conf(of.session, of.profile))
+    }),
     // Last, because a device that does not know a command skips those behind it.
     (CID_ADR_PARAM_SETUP, adr_param_setup),
 ];
 
-/// Returns the name of a request that the server sends. Source: LoRaWAN 1.1 §5 and §14.
+/// Returns the name of a request that the server sends. Source: LoRaWAN 1.1 §5 and §14; TS011.
 #[must_use]
 pub const fn request_name(cid: u8) -> Option<&'static str> {
     Some(match cid {
@@ -86,6 +101,12 @@ pub const fn request_name(cid: u8) -> Option<&'static str> {
         CID_FORCE_REJOIN => "ForceRejoinReq",
         CID_REJOIN_PARAM_SETUP => "RejoinParamSetupReq",
         CID_PING_SLOT_CHANNEL => "PingSlotChannelReq",
+        relay::CID_RELAY_CONF => "RelayConfReq",
+        relay::CID_END_DEVICE_CONF => "EndDeviceConfReq",
+        relay::CID_FILTER_LIST => "FilterListReq",
+        relay::CID_UPDATE_UPLINK_LIST => "UpdateUplinkListReq",
+        relay::CID_CTRL_UPLINK_LIST => "CtrlUplinkListReq",
+        relay::CID_CONFIGURE_FWD_LIMIT => "ConfigureFwdLimitReq",
         _ => return None,
     })
 }
@@ -173,7 +194,7 @@ pub(super) fn awaits_tx_params(
 
 /// Orders the requests. A device reads nothing behind a command that it does not know. So requests
 /// that have gone unanswered move behind the others, and take turns at being the first of them.
-fn in_order(session: &DeviceSession) -> [(u8, Builder); 12] {
+fn in_order(session: &DeviceSession) -> [(u8, Builder); 18] {
     let mut kinds = KINDS;
     if session.dialogue.is_none() || session.pending.is_empty() {
         return kinds;

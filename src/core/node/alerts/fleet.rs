@@ -27,6 +27,10 @@ pub(super) const SINGLES_MAX: usize = 100;
 pub const PAUSE_PER_DEVICE: Duration = Duration::from_micros(60);
 /// About the longest time between a gateway's last message and the `since` of its alert.
 const NOTICED_WITHIN: Duration = Duration::from_secs(300);
+/// For so long, a relay's report of an unknown device is a problem.
+const RELAY_REPORT_KEPT: Duration = Duration::from_secs(7 * 86_400);
+/// A gateway may have heard the very frame that a relay reports so much later.
+const RELAY_REPORT_DELAY: Duration = Duration::from_secs(30);
 
 /// What the leader knows about gateways and devices.
 #[derive(Clone, Debug)]
@@ -138,6 +142,7 @@ impl Search<'_> {
             let is_low = battery_of(device) == BatteryState::Low;
             self.count_codec_failures(device);
             self.values(device);
+            self.unknown_to_relay(device);
             if !is_silent && !is_low {
                 continue;
             }
@@ -178,6 +183,22 @@ impl Search<'_> {
             self.findings.values.insert(key, passed.clone());
         }
         self.add(key, &device.name, || passed.detail);
+        Some(())
+    }
+
+    /// A device that has got a frame through in another way since the report needs no relay.
+    fn unknown_to_relay(&mut self, relay: &Device) -> Option<()> {
+        let (state, now) = (self.state, self.now);
+        let device = state.unknown_to_relay(relay).find_map(|(report, device)| {
+            let is_recent = now.since(report.at) < RELAY_REPORT_KEPT;
+            let before = report.at.saturating_sub(RELAY_REPORT_DELAY);
+            device.filter(|one| is_recent && !one.is_disabled && one.last_seen_at < Some(before))
+        })?;
+        let (tenant, kind) = (state.tenant_of(relay.application_id), AlertKind::RelayUnknownDevice);
+        let key = AlertKey { tenant, kind, subject: AlertSubject::Device(relay.dev_eui) };
+        self.add(key, &relay.name, || {
+            format!("It hears {}, which is not among its devices.", device.name)
+        });
         Some(())
     }
 

@@ -44,6 +44,14 @@ impl Node {
         }
     }
 
+    fn handle_unwrapped(&mut self, now: Now, uplink: Uplink, late_since: Option<clock::WallTime>) {
+        self.cx.metrics.uplinks.count("relayed");
+        match late_since {
+            Some(wall) => drop(self.handle_delayed_uplink(now, Now { wall, ..now }, &uplink)),
+            None => self.handle_uplink(now, uplink),
+        }
+    }
+
     fn queue_until_started(&mut self, now: Now, uplink: &Uplink) {
         if self.startup_queue.push(now, uplink) {
             self.cx.metrics.uplinks.count("queued_at_start");
@@ -265,6 +273,9 @@ impl Node {
             }
             mac::Effect::AnnounceBuffered(accept) => {
                 return provisional::publish(&mut self.cx, now, &accept);
+            }
+            mac::Effect::Unwrapped { uplink, late_since } => {
+                return self.handle_unwrapped(now, *uplink, late_since);
             }
             mac::Effect::Send(downlink) => return self.send(now, &downlink),
             mac::Effect::ShareAirtime(report) => {

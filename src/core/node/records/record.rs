@@ -112,7 +112,8 @@ const fn result_of(outcome: &FrameOutcome) -> FrameResult {
             FrameResult::Accepted
         }
         FrameOutcome::Buffered { .. } => FrameResult::Buffered,
-        FrameOutcome::Repeated { .. } | FrameOutcome::Refused(UplinkError::LateCopy { .. }) => {
+        FrameOutcome::Repeated { .. }
+        | FrameOutcome::Refused(UplinkError::LateCopy { .. } | UplinkError::RelayOnly { .. }) => {
             FrameResult::Repeated
         }
         FrameOutcome::Refused(

@@ -392,6 +392,8 @@ impl State {
             C::Settled { node, index } => self.settle(*node, *index),
             C::PutJoinServer(put) => self.put_join_server(put),
             C::DeleteJoinServer(name) => self.delete_join_server(name),
+            C::AddRelayDevice(relay, device) => self.add_relay_device(*relay, *device),
+            C::RemoveRelayDevice(relay, device) => self.remove_relay_device(*relay, *device),
             C::RelayGateway(command) => self.apply_relay_gateway(command),
             C::SetAlertRecipients(tenant, to) => self.set_alert_recipients(*tenant, to),
             C::RecordTenantDelivery(tenant, to) => self.record_tenant_delivery(*tenant, to),

@@ -145,6 +145,8 @@ impl State {
             C::DeleteJoinServer(name) => {
                 self.change("delete_join_server", S::JoinServer(name.clone()))
             }
+            C::AddRelayDevice(_, device) => self.change("add_to_relay", S::Device(*device)),
+            C::RemoveRelayDevice(_, device) => self.change("remove_from_relay", S::Device(*device)),
             C::RelayGateway(command) => self.relay_gateway_change(command)?,
             C::SetAlertRecipients(id, _) => self.change("set_alert_recipients", S::Tenant(*id)),
             C::StepDelivery(id, step) => self.change(delivery_action(step)?, S::Integration(*id)),

@@ -95,7 +95,7 @@ fields! {
         dev_eui, keys, session, pending_session, last_epoch, queue, status, last_seen_at,
         last_reply, earlier_replies, last_owner, last_join_eui, heard_by, ended_sessions,
         replaced_sessions, local_joins, local_queues, values, created_at, updated_at,
-        codec_failures, recent_uplinks, outside_nonces
+        codec_failures, recent_uplinks, outside_nonces, relay_devices
     }
     Gateway {
         name: "name", description: "description", location: "location", tags: "tags",

@@ -110,6 +110,9 @@ pub enum AlertKind {
     /// The heartbeats of some relay gateways of a tenant have stopped.
     #[n(28)]
     RelayGatewaySilent = 28,
+    /// A relay hears a device of its application that is not among its devices.
+    #[n(29)]
+    RelayUnknownDevice = 29,
 }
 
 impl AlertKind {
@@ -144,6 +147,7 @@ impl AlertKind {
             Self::AuditBehind => Feature::AuditLog,
             Self::QuotaReached => Feature::AccessControl,
             Self::RelayGatewaySilent => Feature::RelayGateways,
+            Self::RelayUnknownDevice => Feature::Relays,
         }
     }
 }

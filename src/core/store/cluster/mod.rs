@@ -12,5 +12,6 @@ pub mod join_servers;
 pub(super) mod member;
 pub(super) mod merge;
 pub mod relay_gateways;
+pub mod relays;
 pub(super) mod schema;
 pub(super) mod site;

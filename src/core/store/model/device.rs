@@ -116,6 +116,9 @@ pub struct Device {
     /// `None` until a join server has accepted a join. Needs [`crate::Feature::JoinServers`].
     #[n(31)]
     pub outside_nonces: Option<Box<super::OutsideNonces>>,
+    /// The end devices of a relay; `None` if it has none. Needs [`crate::Feature::Relays`].
+    #[n(32)]
+    pub relay_devices: Option<Box<crate::relays::RelayDevices>>,
 }
 
 /// A device's root keys, and the nonces that have been used with these keys.

@@ -23,7 +23,7 @@ pub enum Unreached {
     #[error("it is in another region than the group")]
     OtherRegion,
     /// Only relay gateways have heard its last uplink.
-    #[error("it is behind the Gateway Mesh, which passes no multicast")]
+    #[error("it is behind the Gateway Mesh or a relay, which pass no multicast")]
     BehindMesh,
 }
 

@@ -598,4 +598,10 @@ pub enum Command {
     /// Change the list of relay gateways.
     #[n(137)]
     RelayGateway(#[n(0)] Box<crate::relay_gateways::RelayGatewayCommand>),
+    /// Give a relay, the first of the two, an end device.
+    #[n(138)]
+    AddRelayDevice(#[n(0)] DevEui, #[n(1)] DevEui),
+    /// Take an end device from a relay, the first of the two.
+    #[n(139)]
+    RemoveRelayDevice(#[n(0)] DevEui, #[n(1)] DevEui),
 }

@@ -110,6 +110,8 @@ impl Command {
             Self::DeleteChannelPlan(_) => (Maintenance, Some(F::ChannelPlans), Single),
             Self::PutJoinServer(_) => (Write, Some(F::JoinServers), Single),
             Self::DeleteJoinServer(_) => (Maintenance, Some(F::JoinServers), Single),
+            Self::AddRelayDevice(..) => (Write, Some(F::Relays), Single),
+            Self::RemoveRelayDevice(..) => (Maintenance, Some(F::Relays), Single),
             Self::RelayGateway(_) => (Write, Some(F::RelayGateways), Single),
             Self::PutIntegration(_) => (Write, Some(F::Integrations), Single),
             Self::SetGatewayCredentials(..) => (Maintenance, Some(F::GatewayCredentials), Single),

@@ -198,6 +198,8 @@ pub(super) fn samples() -> Vec<Command> {
             TENANT,
             lorawan::RelayId::from_be_bytes([1, 2, 3, 4]),
         ))),
+        Command::AddRelayDevice(DevEui::from_be_bytes([1; 8]), DevEui::from_be_bytes([2; 8])),
+        Command::RemoveRelayDevice(DevEui::from_be_bytes([1; 8]), DevEui::from_be_bytes([2; 8])),
     ]
 }
 
@@ -453,6 +455,10 @@ const BYTES: &[&str] = &[
     "821888816161",
     // RelayGateway
     "8218898182028250010101010101010101010101010101014401020304",
+    // AddRelayDevice
+    "82188a82480101010101010101480202020202020202",
+    // RemoveRelayDevice
+    "82188b82480101010101010101480202020202020202",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

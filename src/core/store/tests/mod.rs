@@ -330,6 +330,7 @@ fn device(dev_eui: DevEui) -> Device {
         codec_failures: None,
         recent_uplinks: None,
         outside_nonces: None,
+        relay_devices: None,
     }
 }
 
@@ -436,6 +437,7 @@ fn plan_request(session_epoch: u32) -> PlanDownlink {
         uplink_f_cnt: 0,
         f_cnt_only: false,
         class_b_c: false,
+        for_relay: false,
     }
 }
 

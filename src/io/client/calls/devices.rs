@@ -17,6 +17,11 @@ calls! {
     UpdateChannelPlan(plan, version) =>
         request().at(&plan.name).query("ifUpdatedAt", version).field("channelPlan", plan);
     DeleteChannelPlan(name) => request().at(name);
+    ListRelays(list) => request().queries(list);
+    AddRelayDevice(relay, device) => request().at(relay).field("deviceDevEui", device);
+    RemoveRelayDevice(relay, device) => request().at(relay).at(device);
+    ListRelayDevices(relay, list) => request().at(relay).queries(list);
+    ListRelayReports(relay) => request().at(relay);
     CreateJoinServer(server) => request().field("joinServer", server);
     ListJoinServers(query) => request().queries(query);
     GetJoinServer(name) => request().at(name);

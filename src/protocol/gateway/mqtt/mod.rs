@@ -169,6 +169,7 @@ fn uplink(now: Instant, gateway: GatewayEui, frame: UplinkFrame) -> Result<Uplin
         location: rx.location.as_ref().and_then(location),
         metadata: rx.metadata,
         board: rx.board,
+        relay: None,
     };
     Ok(Uplink {
         phy_payload: frame.phy_payload.into(),

@@ -160,6 +160,7 @@ impl Rxpk {
             location: None,
             metadata: fields.pairs("meta"),
             board: fields.whole("brd").unwrap_or(0),
+            relay: None,
         };
         Ok(Self {
             phy_payload: received_payload(&data)?,

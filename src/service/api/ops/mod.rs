@@ -93,6 +93,8 @@ operations! {
     migration::object_import: ImportObject;
     migration::export: ExportDevices;
     migration::chirpstack: StartMigration, GetMigration;
+    devices::relays: ListRelays, AddRelayDevice, RemoveRelayDevice, ListRelayDevices,
+        ListRelayReports;
     gateways::registration: CreateGateway, ListGateways, GetGateway, UpdateGateway, DeleteGateway,
         ListUnknownGateways;
     gateways::relay_gateways: ListRelayGateways, GetRelayGateway, UpdateRelayGateway,
@@ -168,6 +170,9 @@ outcomes! {
         ChannelPlans(List<wire::ChannelPlan>),
         JoinServers(List<wire::JoinServerDetails>),
         JoinServerTest(wire::JoinServerTest),
+        Relays(List<wire::RelayListItem>),
+        RelayDevices(List<wire::RelayDeviceListItem>),
+        RelayReports(List<wire::RelayReport>),
         RelayGateways(List<wire::RelayGatewayListItem>),
         Devices(List<wire::DeviceListItem>),
         DeviceSummaries(List<wire::DeviceSummary>),

@@ -20,6 +20,7 @@ pub(super) fn operation(route: &Route, ids: &Ids) -> Operation {
         ("loginId", MODEL),
         ("devEui", "70b3d57ed0001234"),
         ("gatewayId", "0016c001ff10a235"),
+        ("deviceDevEui", "70b3d57ed0001234"),
         ("tenantId", "acme"),
         ("relayId", "aabbccdd"),
         ("name", "dashboard"),

@@ -71,6 +71,8 @@ pub struct DeviceStateDetails {
     pub has_root_keys: bool,
     /// Whether it has none, and a join server may answer its join-requests.
     pub has_join_server: bool,
+    /// Whether its profile makes it a relay.
+    pub is_relay: bool,
     /// Number of used DevNonces that the server remembers.
     pub dev_nonces: u32,
     /// The session in use, or null if the device is not activated.

@@ -33,9 +33,10 @@ mod link_metrics;
 mod login;
 mod migration;
 mod multicast;
-mod names;
+pub(crate) mod names;
 mod object_import;
 mod profile;
+mod relay;
 mod relay_gateway;
 mod rights;
 mod summary;
@@ -88,6 +89,7 @@ pub use self::migration::{
     MigrationCount, MigrationOrder, MigrationRemark, MigrationState, MigrationStatus,
 };
 pub use self::object_import::{ObjectImport, ObjectVerdict};
+pub use self::relay::{RelayDeviceChoice, RelayDeviceListItem, RelayListItem, RelayReport};
 pub use self::relay_gateway::{RelayGateway, RelayGatewayDetails, RelayGatewayListItem};
 pub use self::rights::{
     ApplicationGrant, Grants, Invitation, InvitationOffer, KeysOfUser, Link, MonthlyUsage,

@@ -8,7 +8,7 @@ use core::fmt;
 use serde::de::{Deserializer, Error, Visitor};
 
 /// The names and numbers of an enum's values.
-pub(super) type EnumValues = [(&'static str, u64)];
+pub(crate) type EnumValues = [(&'static str, u64)];
 
 const REGIONS: &EnumValues = &[
     ("EU868", 0),
@@ -44,12 +44,28 @@ pub(super) const REVISIONS: &EnumValues = &[
     ("RP002_1_0_4", 6),
     ("RP002_1_0_5", 7),
 ];
+pub(crate) const CAD_PERIODICITIES: &EnumValues =
+    &[("SEC_1", 0), ("MS_500", 1), ("MS_250", 2), ("MS_100", 3), ("MS_50", 4), ("MS_20", 5)];
+pub(crate) const ACK_OFFSETS: &EnumValues = &[
+    ("KHZ_0", 0),
+    ("KHZ_200", 1),
+    ("KHZ_400", 2),
+    ("KHZ_800", 3),
+    ("KHZ_1600", 4),
+    ("KHZ_3200", 5),
+];
+pub(crate) const RELAY_MODES: &EnumValues = &[
+    ("DISABLE_RELAY_MODE", 0),
+    ("ENABLE_RELAY_MODE", 1),
+    ("DYNAMIC", 2),
+    ("END_DEVICE_CONTROLLED", 3),
+];
 const CODECS: &EnumValues = &[("NONE", 0), ("CAYENNE_LPP", 1), ("JS", 2)];
 const MEASUREMENT_KINDS: &EnumValues =
     &[("UNKNOWN", 0), ("COUNTER", 1), ("ABSOLUTE", 2), ("GAUGE", 3), ("STRING", 4)];
 
 /// Returns the names of an enum's values without their numbers, for the schema of a field.
-pub(super) fn listed(names: &EnumValues) -> Vec<&'static str> {
+pub(crate) fn listed(names: &EnumValues) -> Vec<&'static str> {
     names.iter().map(|(name, _)| *name).collect()
 }
 
@@ -63,6 +79,18 @@ pub(super) fn mac_version<'de, D: Deserializer<'de>>(value: D) -> Result<String,
 
 pub(super) fn revision<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
     value.deserialize_any(NameVisitor(REVISIONS))
+}
+
+pub(super) fn cad_periodicity<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(CAD_PERIODICITIES))
+}
+
+pub(super) fn ack_offset<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(ACK_OFFSETS))
+}
+
+pub(super) fn relay_mode<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {
+    value.deserialize_any(NameVisitor(RELAY_MODES))
 }
 
 pub(super) fn codec<'de, D: Deserializer<'de>>(value: D) -> Result<String, D::Error> {

@@ -10,8 +10,8 @@ use super::schema::{Time, needs};
 use super::{AdrSettings, SavedDownlink, Tags, names};
 
 /// A device profile. Most fields come from ChirpStack's API, and Tern either uses them or just
-/// stores them. The server rejects a profile that requires an unsupported feature, such as relays.
-/// Any ChirpStack setting that is not listed here is ignored.
+/// stores them. The server rejects a profile that requires an unsupported feature, such as an ADR
+/// plug-in. Any ChirpStack setting that is not listed here is ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(transform = needs("name"))]
@@ -96,12 +96,64 @@ pub struct DeviceProfile {
     /// Name of a ChirpStack region configuration, such as `eu868`. For example, `us915_1` selects
     /// channels 8-15 and 65.
     pub region_config_id: String,
-    /// Whether the device is a relay. The server rejects `true`, because relays are not supported
-    /// yet.
+    /// Whether the devices are relays. The settings that begin with `relay` are kept only with this
+    /// one or with `isRelayEd`.
     pub is_relay: bool,
-    /// Whether the device can send through a relay. The server rejects `true`, because relays are
-    /// not supported yet.
+    /// Whether the devices can send through a relay.
     pub is_relay_ed: bool,
+    /// Whether their frames are ignored if a gateway has heard them without a relay.
+    pub relay_ed_relay_only: bool,
+    /// Whether the server tells the relays to forward frames.
+    pub relay_enabled: bool,
+    /// How often a relay listens for wake-on-radio frames.
+    #[serde(deserialize_with = "names::cad_periodicity")]
+    #[schemars(extend("enum" = names::listed(names::CAD_PERIODICITIES)))]
+    pub relay_cad_periodicity: String,
+    /// Which of the region's wake-on-radio channels a relay uses: 0 or 1.
+    pub relay_default_channel_index: u32,
+    /// The frequency of a second wake-on-radio channel in hertz; 0 for none.
+    pub relay_second_channel_freq: u32,
+    /// The data rate of that channel.
+    pub relay_second_channel_dr: u32,
+    /// How far above that channel a relay acknowledges.
+    #[serde(deserialize_with = "names::ack_offset")]
+    #[schemars(extend("enum" = names::listed(names::ACK_OFFSETS)))]
+    pub relay_second_channel_ack_offset: String,
+    /// When an end device uses a relay. With `DISABLE_RELAY_MODE` and no other setting, a new
+    /// session keeps the choice of its firmware.
+    #[serde(deserialize_with = "names::relay_mode")]
+    #[schemars(extend("enum" = names::listed(names::RELAY_MODES)))]
+    pub relay_ed_activation_mode: String,
+    /// With `DYNAMIC`, it turns to a relay after 8, 16, 32 or 64 unanswered uplinks, for 0 to 3.
+    pub relay_ed_smart_enable_level: u32,
+    /// After so many wake-on-radio frames without an answer, up to 63, it sends one uplink
+    /// directly. With 0 it never does.
+    pub relay_ed_back_off: u32,
+    /// How many uplinks of one such device a relay forwards in an hour, up to 62. 0 and 63 set no
+    /// limit.
+    pub relay_ed_uplink_limit_reload_rate: u32,
+    /// How many of them may come in a burst: 1, 2, 4 or 12 times that rate, for the values 0 to 3.
+    pub relay_ed_uplink_limit_bucket_size: u32,
+    /// How many join-requests a relay forwards in an hour, up to 126.
+    /// 127 sets no limit, and 0 selects 4.
+    pub relay_join_req_limit_reload_rate: u32,
+    /// How many of them may come in a burst: 1, 2, 4 or 12 times that rate, for the values 0 to 3.
+    pub relay_join_req_limit_bucket_size: u32,
+    /// How many unknown devices a relay reports in an hour, up to 126.
+    /// 127 sets no limit, and 0 selects 4.
+    pub relay_notify_limit_reload_rate: u32,
+    /// How many of them may come in a burst: 1, 2, 4 or 12 times that rate, for the values 0 to 3.
+    pub relay_notify_limit_bucket_size: u32,
+    /// How many uplinks of all its devices a relay forwards in an hour, up to 126.
+    /// 127 sets no limit, and 0 selects 8.
+    pub relay_global_uplink_limit_reload_rate: u32,
+    /// How many of them may come in a burst: 1, 2, 4 or 12 times that rate, for the values 0 to 3.
+    pub relay_global_uplink_limit_bucket_size: u32,
+    /// How many frames of these three kinds a relay sends in an hour, up to 126.
+    /// 127 sets no limit, and 0 selects 8.
+    pub relay_overall_limit_reload_rate: u32,
+    /// How many of them may come in a burst: 1, 2, 4 or 12 times that rate, for the values 0 to 3.
+    pub relay_overall_limit_bucket_size: u32,
     /// The RECEIVE_DELAY1 that the device should use, in seconds. The value 0 is treated as 1.
     pub rx1_delay: u32,
     /// The uplink channels to use if the region has a fixed channel plan. For example, `8-15+65`

@@ -6,6 +6,7 @@ mod import;
 pub(crate) mod join_server;
 pub(crate) mod parents;
 pub(crate) mod profile;
+pub(crate) mod relay;
 pub(crate) mod simulated;
 mod values;
 

@@ -8,6 +8,7 @@ mod lorawan_server;
 mod multicast;
 mod objects;
 mod plans;
+mod relays;
 mod remarks;
 mod report;
 mod source;

@@ -1,7 +1,6 @@
 //! Copies a tenant with its profiles, gateways, applications and integrations.
 
 use api::ops;
-use api::wire::RelayGateway;
 use client::{Call, CliError};
 use serde_json::{Value, json};
 
@@ -67,39 +66,8 @@ impl Migration<'_> {
                 let name = text(&application["application"]["name"]);
                 self.copy_integrations(id, name)?;
                 self.copy_devices(id)?;
+                self.copy_relay_devices(id)?;
                 self.copy_groups(text(&tenant["tenant"]["id"]), id)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Their heartbeats would list them here, too, but without their names.
-    fn copy_relay_gateways(&mut self, tenant: &str) -> Result<(), CliError> {
-        const WORD: &str = "relay gateway";
-        let (method, own) = ("GatewayService/ListRelayGateways", json!({"tenantId": tenant}));
-        if !self.source.implements(method, &own) {
-            return Ok(());
-        }
-        let listed: Vec<_> = self.source.list(method, own, "relayId")?.into_values().collect();
-        for read in self.source.get_each("GatewayService/GetRelayGateway", &listed)? {
-            let theirs = serde_json::from_value::<RelayGateway>(read["relayGateway"].clone());
-            let Ok(theirs) = theirs else { continue };
-            let get = ops::GetRelayGateway(tenant.into(), theirs.relay_id.clone());
-            let ours = self.json_here(get)?["relayGateway"].take();
-            let is_named_here = ours["name"] != ours["relayId"];
-            let (name, action) =
-                (theirs.name.clone(), if ours.is_null() { "CREATED" } else { "UPDATED" });
-            if ours == json!(theirs) {
-                self.report.count(WORD, "UNCHANGED");
-            } else if is_named_here && !self.args.overwrite {
-                self.report.keep(WORD, &name, CHANGED_HERE);
-            } else if self.args.dry_run {
-                self.report.count(WORD, action);
-            } else {
-                match refusal(self.here.call(ops::UpdateRelayGateway(theirs)))? {
-                    Ok(_) => self.report.count(WORD, action),
-                    Err(why) => self.report.refuse(WORD, &name, &why),
-                }
             }
         }
         Ok(())
@@ -210,11 +178,6 @@ impl Migration<'_> {
         // There 0 means one second, as on the air; here it means `rx1Delay`.
         if profile["supportsOtaa"] == false && profile["abpRx1Delay"] == 0 {
             profile["abpRx1Delay"] = 1.into();
-        }
-        for (field, what) in [("isRelay", "relaying"), ("isRelayEd", "the use of relays")] {
-            if std::mem::replace(&mut profile[field], false.into()) == true {
-                self.report.remark("profile", &name, &format!("{what} is switched off"));
-            }
         }
         if !["", "default"]
             .contains(&text(&std::mem::replace(&mut profile["adrAlgorithmId"], "default".into())))

@@ -9,13 +9,14 @@ use serde_json::json;
 
 use crate::print::{Printer, cells, clean};
 
-const KINDS: [&str; 12] = [
+const KINDS: [&str; 13] = [
     "tenant",
     "application",
     "profile",
     "gateway",
     "relay gateway",
     "device",
+    "relay device",
     "integration",
     "plan",
     "multicast group",

@@ -85,7 +85,10 @@ export function commandOf(
   const eui = parseHex(device.devEui, 8) ?? 'DEV_EUI';
   const shared = { name: device.name, ...names };
   if (device.activation !== 'abp') {
-    const keys = { 'app-key': fields.includes('appKey') && 'KEY', 'nwk-key': fields.includes('nwkKey') && 'KEY' };
+    const keys = {
+      'app-key': fields.includes('appKey') && 'KEY',
+      'nwk-key': fields.includes('nwkKey') && 'KEY',
+    };
     const joinEui = parseHex(device.joinEui, 8);
     return tern('device add', [eui], { ...shared, 'join-eui': joinEui, ...keys });
   }

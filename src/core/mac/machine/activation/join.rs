@@ -21,6 +21,7 @@ use crate::machine::effect::{Effect, FrameOutcome, NotSent};
 use crate::machine::error::UplinkError;
 use crate::machine::flow::{Body, Flow, FlowKey, Pending, Stage};
 use crate::machine::receive::verify::region_of;
+use crate::machine::relay::wrap::windows_through_relay;
 use crate::machine::schedule::airtime::Priority;
 use crate::machine::send::candidates::candidates;
 use crate::machine::send::outgoing::Outgoing;
@@ -275,7 +276,7 @@ impl Mac {
     }
 
     /// * `first_window`: with 2, RX1 is tried only if no gateway takes the frame for RX2.
-    pub(super) fn send_join_accept(
+    pub(crate) fn send_join_accept(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -285,6 +286,9 @@ impl Mac {
         let Body::Join(body) = &mut flow.body else { return };
         body.prefers_rx2 = first_window == 2;
         let Some(dev_addr) = body.join.as_ref().map(|join| join.dev_addr) else { return };
+        if self.await_relay_f_cnt(devices, flow) {
+            return;
+        }
         let Some(outgoing) = self.join_accept_frame(now, devices, flow, 0) else { return };
         let best = flow.copies.first().map(|copy| copy.reception.gateway);
         let joined = FrameOutcome::Joined { dev_addr };
@@ -293,7 +297,7 @@ impl Mac {
         self.report_frame(now, flow.key.dev_eui(), best, joined);
         self.effects.push_back(flow.accepted_after(now.instant));
         self.warn_of_missing_prefix(now, devices, flow);
-        self.send_response(now, flow, outgoing);
+        self.send_response(now, devices, flow, outgoing);
     }
 
     /// Adds the late copies to the others, and finds the gateways and windows for the join-accept.
@@ -309,6 +313,7 @@ impl Mac {
         let dev_eui = flow.key.dev_eui();
         let Body::Join(body) = &mut flow.body else { return None };
         flow.copies.append(&mut body.late_copies);
+        let Body::Join(body) = &flow.body else { return None };
         let join = body.join.as_ref()?;
         let windows = match devices.current_session(dev_eui).filter(|_| join.rejoin.is_some()) {
             // The device is still in its session. Only the delays are those of a join.
@@ -326,6 +331,7 @@ impl Mac {
             }
             None => join_windows(flow.region, flow.frequency_hz, body.dr),
         };
+        let windows = windows_through_relay(devices, flow, body.dr).unwrap_or(windows);
         let (delay, bytes) = (self.config.gateway_delay, body.join_accept.clone());
         let copies = flow.copies.get(tried..)?;
         let size = (bytes.len(), Some(now.instant));
@@ -340,6 +346,7 @@ impl Mac {
             counter: None,
             priority: Priority::JoinAccept,
             candidates,
+            carrier: None,
         }))
     }
 }

@@ -25,7 +25,10 @@ impl Flow {
         };
         let gateway = copy.reception.gateway;
         let mut known = self.copies.iter().chain(&body.late_copies);
-        let is_path = self.copies.first().is_some_and(|best| copy.is_on_channel_of(best))
+        let is_path = self
+            .copies
+            .first()
+            .is_some_and(|best| copy.is_on_channel_of(best) && copy.has_way_of(best))
             && devices.access(gateway, self.key.dev_eui()) == GatewayAccess::Both
             && known.all(|one| one.reception.gateway != gateway);
         if is_path && self.copies.len() + body.late_copies.len() < RECEPTIONS_MAX {
@@ -57,7 +60,7 @@ impl Mac {
         }
         let tried = flow.copies.len();
         match self.join_accept_frame(now, devices, flow, tried) {
-            Some(outgoing) => self.send_response(now, flow, outgoing),
+            Some(outgoing) => self.send_response(now, devices, flow, outgoing),
             None => self.done(now, flow),
         }
     }

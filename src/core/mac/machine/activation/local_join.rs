@@ -30,7 +30,8 @@ const NONCES_USED_UP: &str = "the device has joined 128 times while this node ha
 /// rejoin-request can wait, because its device still has a session.
 pub(super) fn local_join_time(devices: &impl Devices, flow: &Flow) -> Option<Instant> {
     let FlowKey::Join { dev_eui, rejoin: None, .. } = flow.key else { return None };
-    devices.local_join(dev_eui).filter(|_| !flow.is_outside_join())?;
+    // The windows of a relay are over before a node may answer by itself.
+    devices.local_join(dev_eui).filter(|_| !flow.is_outside_join() && flow.relay().is_none())?;
     let is_owner = devices.owner(dev_eui) == Owner::Local;
     Some(flow.opened_at + if is_owner { OWNER_WAITS } else { OTHERS_WAIT })
 }

@@ -35,6 +35,7 @@ pub(crate) fn can_follow_windows(view: &SessionView<'_>, len: usize) -> bool {
     let SessionView { session, profile, .. } = *view;
     let window = profile.region_table().ok().and_then(|one| class_c_window(one, session, profile));
     session.class() == DeviceClass::C
+        && !session.is_behind_mesh()
         && !is_channel_in_doubt(session)
         && window.is_some_and(|window| len <= usize::from(window.payload_max))
 }

@@ -15,12 +15,15 @@ use crate::{CLOCK_SET_AFTER, Reception};
 /// * `received`: when this node got the uplink, by its own clock.
 pub(super) fn end_of_uplink(copies: &[RxInfo], received: WallTime) -> Option<GpsTime> {
     let mut receptions = copies.iter().map(|copy| &copy.reception);
-    if received < CLOCK_SET_AFTER {
+    let relay = copies.first().and_then(|copy| copy.reception.relay());
+    let relayed_micros = relay.map_or(0, |relay| u64::from(relay.delay_ms) * 1_000);
+    let at_gateway = if received < CLOCK_SET_AFTER {
         let reported = receptions.filter_map(|one| one.gps_micros.map(GpsTime::from_micros));
         reported.max().filter(|time| time.to_wall() > received)
     } else {
         receptions.find_map(Reception::true_gps_time).or_else(|| Some(received.to_gps()))
-    }
+    };
+    at_gateway.map(|time| GpsTime::from_micros(time.as_micros().saturating_sub(relayed_micros)))
 }
 
 #[cfg(test)]

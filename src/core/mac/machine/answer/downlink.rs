@@ -213,7 +213,7 @@ fn confirmation(session: &DeviceSession, command: UplinkMacCommand) -> Option<Do
 
 fn link_check(copies: &[RxInfo], modulation: Modulation) -> DownlinkMacCommand {
     let best_ddb =
-        copies.iter().filter_map(|copy| copy.reception.known_snr_ddb()).max().unwrap_or(0);
+        copies.iter().filter_map(|copy| copy.reception.device_snr_ddb()).max().unwrap_or(0);
     let margin_db = (i32::from(best_ddb) - required_snr_ddb(modulation)) / 10;
     let gateways = gateway_count(copies);
     DownlinkMacCommand::LinkCheckAns {

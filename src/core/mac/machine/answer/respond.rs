@@ -28,6 +28,7 @@ use crate::machine::caches::{CachedDownlink, REPEATS_MAX, RepeatAction};
 use crate::machine::effect::{Effect, FrameOutcome, LogLevel, NotSent};
 use crate::machine::error::LogCode;
 use crate::machine::flow::{Body, DataBody, Flow, FlowKey, Pending, Stage};
+use crate::machine::relay::wrap::windows_through_relay;
 use crate::machine::schedule::airtime::Priority;
 use crate::machine::send::candidates::latest;
 use crate::machine::send::outgoing::{FCntDown, Outgoing};
@@ -36,6 +37,7 @@ use crate::machine::trace::AnswerTrace;
 use crate::machine::views::{Devices, SessionView};
 use crate::transition::{
     ItemState, Plan, QueueItem, holds_items_back, plan, with_requested_windows,
+    with_root_wor_s_keys,
 };
 use crate::{DeviceSession, PlanDownlink, PlanReply, RequestId};
 
@@ -88,6 +90,9 @@ impl Mac {
         let Some(context) = self.downlink_context(devices, flow) else {
             return self.done(now, flow);
         };
+        if self.yield_to_end_device(now, flow, &context) {
+            return;
+        }
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
         self.class_b_c.note_uplink(flow.opened_at, body.accept.dev_eui, context.session());
         if let Some(withheld) = body.withheld {
@@ -101,6 +106,10 @@ impl Mac {
         if planned.is_empty() && !context.due {
             return self.done(now, flow);
         }
+        if self.await_relay_f_cnt(devices, flow) {
+            return;
+        }
+        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
         if let Some(why) = self.cannot_send(now, devices, flow, &context)
             && (context.due || why != NotSent::DutyCycle)
         {
@@ -135,6 +144,9 @@ impl Mac {
     /// time that has passed, the node builds a new downlink without a payload.
     pub(crate) fn respond_to_repeat(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         let Some(context) = self.repeat_context(devices, flow) else { return self.done(now, flow) };
+        if context.due && self.await_relay_f_cnt(devices, flow) {
+            return;
+        }
         let Body::Data(body) = &mut flow.body else { return self.done(now, flow) };
         body.accepted_at = Some(now.instant);
         let accept = &body.accept;
@@ -247,6 +259,14 @@ impl Mac {
         self.requeue_overdue(now, request, &reply);
         self.handle_class_b_c_reply(now, devices, request, &reply);
         let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
+        if let Stage::Wrapping { request: asked, plan } = &flow.stage
+            && *asked == request
+        {
+            let plan = plan.clone();
+            self.adopt_relay_f_cnt(&mut flow, &plan, &reply);
+            self.resume_answer(now, devices, &mut flow);
+            return self.flows.put(id, flow);
+        }
         let proposed = match &flow.stage {
             Stage::Planning { request: proposed, plan, .. } if *proposed == request => {
                 Some(plan.next_f_cnt)
@@ -256,6 +276,7 @@ impl Mac {
             | Stage::Standby { .. }
             | Stage::Collecting
             | Stage::Asking { .. }
+            | Stage::Wrapping { .. }
             | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting
@@ -302,6 +323,12 @@ impl Mac {
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
         if content.mac_commands.is_empty() && content.item.is_none() && !context.due {
             return self.done(now, flow);
+        }
+        if context.view.profile.is_relay() {
+            content.mac_commands = with_root_wor_s_keys(&content.mac_commands, |dev_eui, epoch| {
+                let keys = devices.keys(dev_eui, devices.session(dev_eui, epoch)?.session)?;
+                Some(lorawan::derive_root_wor_s_key(&keys.nwk_s_enc))
+            });
         }
         content.mac_commands.splice(..0, context.answers.bytes.iter().copied());
         content.ack = body.accept.confirmed.then_some(body.accept.f_cnt);
@@ -367,8 +394,9 @@ impl Mac {
             counter: Some(counter),
             priority: context.priority(counter.item_id.is_some()),
             candidates,
+            carrier: None,
         });
-        self.send_response(now, flow, outgoing);
+        self.send_response(now, devices, flow, outgoing);
     }
 
     /// Sends the response to an uplink. Processing of the uplink ends when one gateway accepts the
@@ -378,10 +406,11 @@ impl Mac {
     pub(crate) fn send_response(
         &mut self,
         now: Now,
+        devices: &impl Devices,
         flow: &mut Flow,
         outgoing: Result<Outgoing, NotSent>,
     ) {
-        let outgoing = match outgoing {
+        let outgoing = match outgoing.and_then(|frame| self.wrap(devices, flow, frame)) {
             Ok(outgoing) => outgoing,
             Err(why) => return self.leave_unanswered(now, flow, why),
         };
@@ -513,7 +542,8 @@ impl Mac {
         });
         let moved = self.last_uplinks.with_sticky_answers(&view, accept.f_cnt).or(guess);
         let listener = (moved.as_ref().unwrap_or(view.session), view.profile);
-        let mut windows = data_windows(region, listener, accept.frequency_hz, accept.dr);
+        let mut windows = windows_through_relay(devices, flow, accept.dr)
+            .unwrap_or_else(|| data_windows(region, listener, accept.frequency_hz, accept.dr));
         // A bare answer must not drown out the item.
         if let Some(withheld) = body.withheld.filter(|one| one.may_have_sent_item) {
             windows.retain(|window| !window.carries(withheld.len));
@@ -573,6 +603,7 @@ impl Mac {
             uplink_f_cnt: accept.f_cnt,
             f_cnt_only: f_cnt_only || context.items_wait || self.local.has(accept.dev_eui),
             class_b_c: false,
+            for_relay: false,
         }
     }
 }

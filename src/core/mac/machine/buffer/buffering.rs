@@ -280,6 +280,7 @@ impl Mac {
             return self.done(now, flow);
         };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        context.due &= !self.carries_confirmed_frame(flow);
         let id = FrameId::of(&body.accept);
         let Some(entry) = self.buffer.get(&id) else { return self.done(now, flow) };
         let (dev_eui, on_disk) = (id.dev_eui, entry.on_disk);
@@ -538,6 +539,7 @@ impl Mac {
             | Stage::Buffered { .. } => matches!(flow.body, Body::Data(_)),
             Stage::Standby { .. }
             | Stage::Asking { .. }
+            | Stage::Wrapping { .. }
             | Stage::Waiting
             | Stage::Planning { .. }
             | Stage::Sending

@@ -204,6 +204,7 @@ impl Mac {
         accept.receptions = vec![self.rx_info(then, rx, None).reception];
         // The new record is written before the old ones are deleted.
         self.keep_late(now, &accept);
+        self.unwrap_late(now, devices, rx, &accept);
         let mut storage = Storage { effects: &mut self.effects, is_partitioned: false };
         self.unverified.remove(&mut storage, rx);
         true

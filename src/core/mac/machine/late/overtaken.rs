@@ -105,6 +105,7 @@ impl Mac {
         }
         self.recent.note_logged(now, &key(digest), dated.unwrap_or(now.wall), &accept.receptions);
         self.keep_late(now, &accept);
+        self.unwrap_late(now, devices, rx, &accept);
         Ok(true)
     }
 

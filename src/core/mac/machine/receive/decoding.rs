@@ -7,6 +7,7 @@ use crate::machine::Mac;
 use crate::machine::buffer::uplink_buffer::FrameId;
 use crate::machine::effect::Effect;
 use crate::machine::flow::{Body, Flow, FlowKey, Stage};
+use crate::machine::relay::unwrap::is_forwarding;
 use crate::machine::views::Devices;
 use crate::{AcceptUplink, Decoded};
 
@@ -18,7 +19,8 @@ const NOT_ASKED: &str = "not decoded, because the uplink had no deduplication wi
 
 /// Marks an uplink whose codec has yet to answer.
 pub(super) fn await_codec(devices: &impl Devices, accept: &mut AcceptUplink) {
-    let is_readable = accept.f_port.is_some() && accept.join_server.is_none();
+    let is_readable =
+        accept.f_port.is_some() && accept.join_server.is_none() && !is_forwarding(devices, accept);
     accept.awaits_codec = is_readable && devices.has_codec(accept.dev_eui);
     accept.decoded = accept.awaits_codec.then(|| Decoded::Failed(NOT_ASKED.to_owned()));
 }

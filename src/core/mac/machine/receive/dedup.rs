@@ -91,6 +91,7 @@ impl Flow {
             Stage::Forwarded { owner } | Stage::Standby { owner } => Some(owner),
             Stage::Collecting => None,
             Stage::Asking { .. }
+            | Stage::Wrapping { .. }
             | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting
@@ -147,6 +148,7 @@ impl Mac {
     /// Ranks the copies of a frame, and gives the frame the channel and data rate of the strongest.
     /// Reports each gateway whose frequency is foreign to the device's region.
     pub(super) fn rank_copies(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+        flow.keep_one_way(devices);
         let Some(strongest) = flow.rank() else { return };
         let (region, dev_eui) = (flow.region, flow.key.dev_eui());
         let dr = region.dr_of(strongest.modulation, Direction::Up);

@@ -52,6 +52,7 @@ impl Mac {
         self.note_local_uplink(then, devices, &mut accept);
         self.last_uplinks.note(&accept);
         self.keep_late(then, &accept);
+        self.unwrap_late(then, devices, rx, &accept);
         Ok(true)
     }
 }

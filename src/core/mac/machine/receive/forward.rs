@@ -52,6 +52,9 @@ impl Mac {
         let owner = match (via, flow.key) {
             // The node that forwarded the frame considers this node responsible for the device.
             (Some(_), _) => Owner::Local,
+            (None, _) if let Some(relay) = flow.relay() => {
+                devices.session_owner(relay.dev_eui, SessionEpoch(relay.session_epoch))
+            }
             (None, FlowKey::Data { dev_eui, epoch, .. }) => devices.session_owner(dev_eui, epoch),
             (None, FlowKey::Join { dev_eui, .. }) => devices.owner(dev_eui),
         };
@@ -195,6 +198,7 @@ impl Mac {
                 Stage::Standby { .. } => self.respond_for_owner(now, devices, &mut flow),
                 Stage::Collecting
                 | Stage::Asking { .. }
+                | Stage::Wrapping { .. }
                 | Stage::Committing { .. }
                 | Stage::Buffered { .. }
                 | Stage::Waiting

@@ -74,6 +74,7 @@ impl Mac {
             | Stage::Standby { .. }
             | Stage::Collecting
             | Stage::Asking { .. }
+            | Stage::Wrapping { .. }
             | Stage::Committing { .. }
             | Stage::Buffered { .. }
             | Stage::Waiting

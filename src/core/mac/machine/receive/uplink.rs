@@ -21,6 +21,8 @@ use crate::machine::flow::{
     Body, DataBody, FLOWS_MAX, Flow, FlowKey, JoinBody, Pending, RxInfo, Stage,
 };
 use crate::machine::late::overtaken::is_judged_by_time;
+use crate::machine::relay::unwrap::has_relay_port;
+use crate::machine::relay::wrap::Wrapping;
 use crate::machine::trace::FlowTrace;
 use crate::machine::views::Devices;
 use crate::machine::{Mac, PROPOSAL_TIMEOUT};
@@ -41,7 +43,12 @@ impl Mac {
         devices: &impl Devices,
         rx: Uplink,
     ) -> Result<(), UplinkError> {
-        self.handle_reception(now, devices, rx, None)
+        let outer = has_relay_port(&rx).then(|| rx.clone());
+        let taken = self.handle_reception(now, devices, rx, None);
+        if let Some(outer) = outer {
+            self.unwrap_live(now, devices, &outer, &taken);
+        }
+        taken
     }
 
     /// Handles an uplink that another node received from a gateway and forwarded to this node. The
@@ -199,6 +206,7 @@ impl Mac {
             stage: Stage::Collecting,
             deadline: now.instant + self.config.dedup,
             pending: Vec::new(),
+            wrapping: Wrapping::default(),
             trace: FlowTrace::default(),
         };
         self.route_frame(now, devices, &mut flow, rx, via);
@@ -580,6 +588,7 @@ impl Flow {
             | Stage::Standby { .. }
             | Stage::Collecting
             | Stage::Asking { .. }
+            | Stage::Wrapping { .. }
             | Stage::Waiting
             | Stage::Planning { .. }
             | Stage::Sending

@@ -15,6 +15,7 @@ use super::mic_1_1::low_half;
 use super::mic_budget::is_crowded;
 use crate::machine::error::{UplinkError, WrongPlan};
 use crate::machine::views::{Devices, GatewayAccess, JoinView, SessionView};
+use crate::relay::relay_of;
 use crate::transition::{FCntVerdict, classify};
 use crate::{DevAddrPrefix, Digest, JoinServerContext, SessionEpoch};
 
@@ -134,6 +135,7 @@ fn verify_with(
         return Err(UplinkError::Version { dev_eui });
     }
     let keys = devices.keys(dev_eui, session).ok_or(UplinkError::KeysUnavailable { dev_eui })?;
+    let keys = if is_forwarding(view, frame) { keys.for_relay_port() } else { keys };
     let ciphers = keys.ciphers(session.mac_version);
     let context = MicContext::default();
     let mut candidates = candidates(session.uplink.last, frame.fcnt);
@@ -174,6 +176,16 @@ fn verify_with(
     Ok(Some(Opened { f_cnt, ack, mac_commands: opened.f_opts.into(), data }))
 }
 
+fn is_forwarding(view: &SessionView<'_>, frame: &DataFrame<'_>) -> bool {
+    frame.f_port == Some(lorawan::RELAY_F_PORT) && view.profile.is_relay()
+}
+
+/// Refuses a frame that a gateway has heard itself, if its device counts only through relays.
+fn check_way(profile: &crate::MacProfile, dev_eui: DevEui, rx: &Uplink) -> Result<(), UplinkError> {
+    let is_ignored = profile.is_relay_only() && relay_of(rx).is_none();
+    if is_ignored { Err(UplinkError::RelayOnly { dev_eui }) } else { Ok(()) }
+}
+
 /// Returns the possible 32-bit values of the 16-bit frame counter, most likely first. A frame
 /// carries only the lower 16 bits, so the upper 16 bits must be guessed. The first guess is that
 /// the frame counter has the same upper 16 bits as the last accepted counter. The second guess is
@@ -206,6 +218,7 @@ fn check_f_cnt(
     if view.is_disabled {
         return Err(UplinkError::Disabled { dev_eui });
     }
+    check_way(view.profile, dev_eui, rx)?;
     let digest = Digest::of(frame.mtype(), frame.f_port, frame.frm_payload);
     // The session's last uplink may be a later occurrence of these bytes.
     let is_last =
@@ -248,7 +261,7 @@ fn check_f_cnt(
         ack,
         data,
         mac_commands,
-        join_server: session.join_server.clone(),
+        join_server: session.join_server.clone().filter(|_| !is_forwarding(view, frame)),
     })
 }
 
@@ -323,6 +336,7 @@ pub(crate) fn admit_join(
     if is_disabled {
         return Err(UplinkError::Disabled { dev_eui });
     }
+    check_way(profile, dev_eui, rx)?;
     if !profile.supports_otaa {
         return Err(UplinkError::JoinNotAllowed { dev_eui });
     }

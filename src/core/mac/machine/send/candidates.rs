@@ -254,7 +254,7 @@ pub(crate) fn reachable<'a>(devices: &impl Devices, copies: &'a [RxInfo]) -> Vec
         let gateway = one.reception.gateway;
         let known = gateways.iter().any(|other| {
             other.reception.gateway == gateway
-                && other.reception.is_direct() == one.reception.is_direct()
+                && other.reception.mesh_path().is_some() == one.reception.mesh_path().is_some()
         });
         // A downlink cannot be scheduled on a gateway that does not report its concentrator
         // timestamp (`tmst`).
@@ -318,7 +318,7 @@ pub(crate) fn candidates(
     // The mesh, and a gateway that acknowledges on the air, fail in silence. One that tells of a
     // refusal at once leaves time to ask it, so that one goes first if it hears the device well.
     let is_silent = |copy: &RxInfo| {
-        !copy.reception.is_direct()
+        copy.reception.mesh_path().is_some()
             || link_of(devices, copy.reception.gateway).is_some_and(|link| link.acks_on_air)
     };
     if gateways.first().is_some_and(|best| is_silent(best)) {

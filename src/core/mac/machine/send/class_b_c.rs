@@ -370,6 +370,7 @@ impl Mac {
             uplink_f_cnt: session.uplink.last?,
             f_cnt_only: false,
             class_b_c: true,
+            for_relay: false,
         };
         let request = self.draw_request();
         self.class_b_c.proposals.insert(request, (now, plan, next));
@@ -511,7 +512,15 @@ impl Mac {
         let bytes = build(&keys, session, counter.f_cnt_down, content)?;
         let (dev_addr, counter) = (Some(session.dev_addr), Some(counter));
         let priority = Priority::Item;
-        Ok(Outgoing { dev_eui, dev_addr, bytes, counter, priority, candidates: [].into() })
+        Ok(Outgoing {
+            dev_eui,
+            dev_addr,
+            bytes,
+            counter,
+            priority,
+            candidates: [].into(),
+            carrier: None,
+        })
     }
 }
 

@@ -10,8 +10,9 @@ use super::candidates::Candidate;
 use crate::machine::Mac;
 use crate::machine::answer::downlink::DownlinkContent;
 use crate::machine::effect::CounterKind;
+use crate::machine::relay::wrap::Carrier;
 use crate::machine::schedule::airtime::Priority;
-use crate::{DeviceSession, SessionEpoch};
+use crate::{DeviceSession, FCntRange, SessionEpoch};
 
 /// Identifies a data downlink by its session and frame counter, so that its outcome can be recorded
 /// in the Raft log.
@@ -47,9 +48,17 @@ pub(crate) struct Outgoing {
     pub(crate) priority: Priority,
     /// The gateways and receive windows that can carry the frame, best first.
     pub(crate) candidates: VecDeque<Candidate>,
+    /// Set if `dev_addr` and `bytes` are those of a downlink to the device's relay.
+    pub(crate) carrier: Option<Carrier>,
 }
 
 impl Outgoing {
+    /// Returns the counters that the frame uses, each with its device.
+    pub(super) fn counters(&self) -> impl Iterator<Item = (DevEui, FCntDown)> + use<> {
+        let of_relay = self.carrier.as_ref().map(|carrier| (carrier.relay, carrier.counter));
+        self.counter.map(|counter| (self.dev_eui, counter)).into_iter().chain(of_relay)
+    }
+
     /// The latest time at which this node can ask any gateway to send the downlink.
     pub(crate) fn latest(&self) -> Instant {
         self.candidates.iter().map(|one| one.latest).max().unwrap_or_default()
@@ -65,11 +74,26 @@ impl Mac {
         content: &DownlinkContent,
         uplink_f_cnt: Option<u32>,
     ) -> Option<FCntDown> {
-        let (epoch, item_id) = (session.epoch, content.item.as_ref().map(|item| item.item_id));
+        let item_id = content.item.as_ref().map(|item| item.item_id);
         let counts_apart = item_id.is_some() && session.has_a_f_cnt_down();
+        let counter = self.take_f_cnt_of_kind(dev_eui, session, counts_apart, content.a_range)?;
+        Some(FCntDown { item_id, requeue_for: item_id.and(uplink_f_cnt), ..counter })
+    }
+
+    /// Takes an AFCntDown if `counts_apart` is set, and else an NFCntDown.
+    ///
+    /// * `a_range`: the AFCntDown that the cluster has reserved for this downlink.
+    pub(crate) fn take_f_cnt_of_kind(
+        &mut self,
+        dev_eui: DevEui,
+        session: &DeviceSession,
+        counts_apart: bool,
+        a_range: Option<FCntRange>,
+    ) -> Option<FCntDown> {
+        let epoch = session.epoch;
         let (kind, (f_cnt_down, range)) = match counts_apart {
             true => {
-                let taken = match content.a_range {
+                let taken = match a_range {
                     Some(range) => self.a_f_cnts.take_assigned(dev_eui, epoch, range),
                     None => self.a_f_cnts.allocate(dev_eui, epoch),
                 };
@@ -82,8 +106,8 @@ impl Mac {
             kind,
             owner_epoch: range.owner_epoch,
             f_cnt_down,
-            item_id,
-            requeue_for: item_id.and(uplink_f_cnt),
+            item_id: None,
+            requeue_for: None,
             is_repeat: false,
             reported: false,
         })

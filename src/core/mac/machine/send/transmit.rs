@@ -44,7 +44,7 @@ pub(crate) enum Progress {
 struct Transmission {
     frame: Outgoing,
     /// The number of disk writes for which the frame still waits.
-    writes: u8,
+    writes: usize,
     /// The transmit requests sent to gateways so far, oldest first, each with its request ID.
     attempts: Vec<(u32, Candidate)>,
     /// RX2 with its request ID, if the last request offered both windows and RX1 is still pending.
@@ -211,27 +211,31 @@ impl Mac {
         let queue = self.note_local_frame(now.wall, &frame);
         let queue = queue.filter(|_| !planted_bugs::planted(Bug::LocalItemSentUnwritten));
         // An AFCntDown is in the log already, unless it was reserved ahead.
-        let is_ahead = |one: &FCntDown| self.a_f_cnts.next(frame.dev_eui, one.epoch).is_some();
-        let is_new =
-            |one: &FCntDown| !one.is_repeat && (one.kind == CounterKind::Network || is_ahead(one));
-        let write = frame.counter.filter(is_new).map(|counter| {
+        let is_new = |(dev_eui, one): &(DevEui, FCntDown)| {
+            let is_ahead = || self.a_f_cnts.next(*dev_eui, one.epoch).is_some();
+            !one.is_repeat && (one.kind == CounterKind::Network || is_ahead())
+        };
+        let write = |(dev_eui, counter): (DevEui, FCntDown)| {
             Effect::PersistFCnt(FCntWrite {
-                dev_eui: frame.dev_eui,
+                dev_eui,
                 session_epoch: counter.epoch,
                 counter: counter.kind,
                 owner_epoch: counter.owner_epoch,
                 next_unused: counter.f_cnt_down + 1,
                 token: id,
             })
-        });
+        };
+        let mut writes: Vec<_> = frame.counters().filter(is_new).map(write).collect();
+        let queue = queue.filter(|_| !writes.is_empty());
+        writes.extend(queue.map(|key| Effect::PersistQueue { key, token: Some(id) }));
         let trace = AnswerTrace {
-            phy_payload: frame.bytes.clone(),
+            phy_payload: frame.carrier.as_ref().map_or(&frame.bytes, |one| &one.inner).clone(),
             f_cnt_down: frame.counter.map(|counter| counter.f_cnt_down),
             ..AnswerTrace::default()
         };
         let sending = Transmission {
             frame,
-            writes: 1 + u8::from(queue.is_some()),
+            writes: writes.len(),
             attempts: Vec::new(),
             second: None,
             awaits_window: false,
@@ -239,11 +243,10 @@ impl Mac {
             deadline,
             trace,
         };
-        let Some(write) = write else {
+        if writes.is_empty() {
             return self.try_next(now, id, sending).map_or(Progress::Underway(id), Progress::Ended);
-        };
-        self.effects.push_back(write);
-        self.effects.extend(queue.map(|key| Effect::PersistQueue { key, token: Some(id) }));
+        }
+        self.effects.extend(writes);
         self.transmissions.put(id, sending);
         Progress::Underway(id)
     }
@@ -364,7 +367,7 @@ impl Mac {
     ) -> Option<AnswerTrace> {
         let (mut missed, mut busy, mut exhausted) = (None, Vec::new(), None);
         let frame = &mut sending.frame;
-        if frame.counter.is_some_and(|counter| !self.is_in_order(frame.dev_eui, counter)) {
+        if !frame.counters().all(|(dev_eui, counter)| self.is_in_order(dev_eui, counter)) {
             // This node has already sent a downlink with a higher frame counter, so the device
             // would reject this downlink.
             missed = frame.candidates.pop_front();

@@ -152,6 +152,7 @@ fn a_class_c_frame_goes_to_the_next_gateway_after_a_silent_station() {
     let candidates =
         [GATEWAY, SECOND].map(|it| Candidate::class_b_c(&world.state, it, window, latest));
     let frame = Outgoing {
+        carrier: None,
         dev_eui: *world.state.devices.keys().next().unwrap(),
         dev_addr: None,
         bytes: vec![0; 14].into(),

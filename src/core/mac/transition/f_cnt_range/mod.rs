@@ -171,8 +171,10 @@ pub(super) fn reserve_with_uplink(
     now: WallTime,
 ) -> Option<FCntRange> {
     let holder = session.n_f_cnt_down.range.map(|range| range.owner);
+    // The frame in a relay's uplink may want an answer, which takes a counter of the relay.
+    let is_forwarding = uplink.f_port == Some(lorawan::RELAY_F_PORT) && session.relay().is_some();
     let traffic = session.traffic.get_or_insert_default();
-    traffic.count(uplink.confirmed, now);
+    traffic.count(uplink.confirmed || is_forwarding, now);
     let received_by = uplink.received_by.filter(|node| *node != uplink.owner);
     let is_new_owner = holder.is_some_and(|holder| holder != uplink.owner);
     let is_first = holder.is_none() && traffic.eager_ranges;

@@ -11,6 +11,7 @@ mod local_join;
 mod local_queue;
 mod queue;
 mod ranges_ahead;
+mod relay;
 mod unchecked_f_cnt;
 mod uplink;
 mod values;

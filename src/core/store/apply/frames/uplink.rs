@@ -139,6 +139,9 @@ impl State {
                 let AcceptUplink { dev_eui, session_epoch, .. } = *uplink;
                 self.announce_local_join(dev_eui, session_epoch, accepted.dev_addr, applied);
                 self.write_uplink(uplink, &accepted, applied);
+                if profile.mac.is_relay() {
+                    self.follow_relay(uplink, applied);
+                }
                 self.fill_ranges(dev_eui, None);
                 self.follow_device_mode(uplink, session_epoch, applied);
                 self.keep_out_of_left_session(uplink);

@@ -424,6 +424,7 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
         local_joins: None,
         local_queues: None,
         outside_nonces: None,
+        relay_devices: None,
         values: None,
         ..value.clone()
     }

@@ -10,5 +10,6 @@ pub(super) mod list;
 pub(super) mod queue;
 pub(super) mod registration;
 pub(super) mod rejoin;
+pub(super) mod relays;
 pub(super) mod status;
 pub(super) mod values;

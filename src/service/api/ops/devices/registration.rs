@@ -149,6 +149,7 @@ impl RequestContext {
             codec_failures: None,
             recent_uplinks: None,
             outside_nonces: None,
+            relay_devices: None,
         })
     }
 }

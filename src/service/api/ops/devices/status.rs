@@ -118,6 +118,7 @@ async fn get_device_state(cx: RequestContext, id: String) -> ApiResult<wire::Dev
         status_at: one.status.map(|status| status.at),
         has_root_keys: one.keys.is_some(),
         has_join_server: state.may_join_outside(one),
+        is_relay: state.is_relay(one),
         dev_nonces: counted(nonces.map(|used| used.nonces.len()).sum()),
         session: one.session.as_ref().map(|session| mac_state(state, session, mac)),
         pending_session: one.unused_session().map(|session| mac_state(state, session, mac)),

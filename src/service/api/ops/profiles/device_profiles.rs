@@ -1,6 +1,6 @@
 //! Converts device profiles between ChirpStack's API format and Tern's internal format. The server
-//! rejects a profile that requires an unsupported feature, such as relays. The server ignores
-//! settings that are not in [`wire::DeviceProfile`].
+//! rejects a profile that requires an unsupported feature, such as an ADR plug-in. The server
+//! ignores settings that are not in [`wire::DeviceProfile`].
 
 use clock::WallTime;
 use lorawan::Region;
@@ -442,17 +442,10 @@ pub(super) fn check_extra_channels(
 }
 
 fn refuse_unsupported(one: &wire::DeviceProfile) -> ApiResult<()> {
-    let adr = one.adr_algorithm_id.as_str();
-    for (field, requested, what) in [
-        ("isRelay", one.is_relay, "relays"),
-        ("isRelayEd", one.is_relay_ed, "devices behind relays"),
-        ("adrAlgorithmId", !matches!(adr, "" | "default"), "ADR plug-ins"),
-    ] {
-        if requested {
-            return Err(ApiError::invalid(field, format!("this server has no {what} yet")));
-        }
+    match one.adr_algorithm_id.as_str() {
+        "" | "default" => Ok(()),
+        _ => Err(ApiError::invalid("adrAlgorithmId", "this server has no ADR plug-ins yet")),
     }
-    Ok(())
 }
 
 pub(crate) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
@@ -512,6 +505,6 @@ pub(crate) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         firmware_version: model_of(one).map(|it| it.firmware_version.clone()).unwrap_or_default(),
         model: model_of(one)
             .map(|it| wire::ProfileModel { name: it.name.clone(), vendor: vendor_of(it) }),
-        ..wire::DeviceProfile::default()
+        ..super::relay::relay_to_wire(&radio.relay.unwrap_or_default())
     }
 }

@@ -7,4 +7,5 @@ pub(super) mod device_profiles;
 mod measurements;
 mod packages;
 mod radio;
+mod relay;
 mod saved_downlinks;

@@ -40,6 +40,9 @@ impl RequestContext {
         if one.supports_class_b {
             self.need_feature(Feature::ClassB)?;
         }
+        if one.is_relay || one.is_relay_ed {
+            self.need_feature(Feature::Relays)?;
+        }
         if one.rejoin.is_some_and(|rejoin| rejoin != wire::RejoinSettings::default()) {
             self.need_feature(Feature::LoRaWan1_1)?;
         }
@@ -80,6 +83,7 @@ impl RequestContext {
         let region =
             mac.region_table().map_err(|why| ApiError::invalid("region", why.to_string()))?;
         mac.radio.get_or_insert_default().class_b = class_b_of_wire(one, region)?;
+        mac.radio.get_or_insert_default().relay = super::relay::relay_of_wire(one, region)?;
         let back_off = back_off_of_wire(adr, mac.mac_version)?;
         mac.radio.get_or_insert_default().adr =
             AdrSettings { back_off, ..adr_of_wire(adr, region)? };

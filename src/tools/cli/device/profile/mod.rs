@@ -4,6 +4,7 @@ mod downlink;
 mod features;
 mod import;
 mod measurement;
+mod relay;
 
 use api::ops;
 use api::wire::{DeviceProfile, ListQuery};
@@ -74,6 +75,8 @@ pub(crate) struct ProfileArgs {
     packages: features::PackageArgs,
     #[command(flatten)]
     rejoin: features::RejoinArgs,
+    #[command(flatten)]
+    relay: relay::RelayArgs,
 }
 
 impl ProfileArgs {
@@ -103,6 +106,7 @@ impl ProfileArgs {
         self.adr.add_to(profile);
         self.packages.add_to(profile);
         self.rejoin.add_to(profile);
+        self.relay.add_to(profile)?;
         if self.class_c_timeout.is_some() && !profile.supports_class_c {
             return Err(CliError::Usage("--class-c-timeout needs --class-c true".into()));
         }
