@@ -149,6 +149,8 @@ pub(crate) struct DataBody {
     pub(super) resets: bool,
     /// See [`super::Mac::follows_pause`].
     pub(super) follows_pause: bool,
+    /// Whether this node answers for a lost owner that may have answered already.
+    pub(super) may_be_answered: bool,
     pub(super) accepted_at: Option<Instant>,
     /// Whether an answer was due, and no gateway has taken it.
     pub(super) is_unanswered: bool,

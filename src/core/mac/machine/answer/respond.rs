@@ -62,7 +62,8 @@ pub(crate) struct DownlinkContext<'a> {
     /// send.
     pub(crate) due: bool,
     pub(crate) latest: Instant,
-    /// Whether the log's items wait: for the local queue of a peer, or for the end of the windows.
+    /// Whether the log's items wait: for the local queue of a peer, for the end of the windows, or
+    /// for an uplink that nobody else has answered.
     items_wait: bool,
 }
 
@@ -560,6 +561,7 @@ impl Mac {
                 && can_follow_windows(&view, item.data.len())
         };
         let items_wait = devices.awaits_local_queue(view.dev_eui)
+            || body.may_be_answered
             || body.follows_pause
                 && devices.queue(view.dev_eui).first().is_some_and(goes_in_class_c);
         Some(DownlinkContext { view, windows, answers, due, latest, items_wait })

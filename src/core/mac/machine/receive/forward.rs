@@ -216,6 +216,11 @@ impl Mac {
         // Receptions are normally sorted when the deduplication window closes. A forwarded frame
         // skips the deduplication window on this node, so its receptions have not been sorted yet.
         self.rank_copies(now, devices, flow);
+        // A device that has heard the owner in RX1 does not open RX2, and would miss an item there.
+        let due_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
+        if let Body::Data(body) = &mut flow.body {
+            body.may_be_answered = now.instant >= due_at;
+        }
         match &flow.body {
             Body::Data(body) if body.repeat => self.respond_to_repeat(now, devices, flow),
             Body::Data(_) => self.respond(now, devices, flow),

@@ -343,6 +343,7 @@ impl Mac {
             repeat,
             resets,
             follows_pause,
+            may_be_answered: false,
             accepted_at: None,
             is_unanswered: false,
             range: None,

@@ -113,6 +113,22 @@ fn an_owner_that_dies_between_commit_and_answer_is_answered_for() {
 }
 
 #[test]
+fn an_item_waits_if_the_lost_owner_may_have_answered() {
+    for (lost_at, has_item) in [(1_260, true), (1_400, false)] {
+        let mut world = committed_by_the_owner();
+        world.run_to(lost_at);
+        world.enqueue(1, false, b"open");
+        lose(&mut world);
+        world.run_to(6_000);
+        let [(_, response)] = &world.seen.sent[..] else { panic!("one answer") };
+        let Ok(lorawan::Frame::Data(frame)) = lorawan::Frame::parse(&response.phy_payload) else {
+            panic!("{response:?}")
+        };
+        assert_eq!((frame.f_port.is_some(), frame.fctrl.f_pending), (has_item, !has_item));
+    }
+}
+
+#[test]
 fn two_owners_at_once_are_one_commit_and_one_answer() {
     let mut world = World::new("EU868");
     world.state.within_reach.insert(OTHER);
