@@ -7,7 +7,7 @@ use gateway::{Admission, Failure, Gateways, Output, Proof, RadioPlan, Registry};
 use lorawan::{CONTEXT_LEN_MAX, EU868, GatewayEui};
 
 const GATEWAY: GatewayEui = GatewayEui::from_be_bytes([0, 0, 0, 0, 0, 0, 0, 1]);
-const KINDS: [&str; 4] = ["up", "stats", "ack", "conn"];
+const KINDS: [&str; 5] = ["up", "stats", "ack", "conn", "mesh"];
 
 struct Anybody;
 

@@ -2,7 +2,7 @@
 //! survive an encode/decode round trip unchanged.
 
 use lorawan::{
-    Aes, DataFrame, DataMessage, Direction, Frame, JoinReqType, Key, MicContext,
+    Aes, DataFrame, DataMessage, Direction, ForwardUplinkReq, Frame, JoinReqType, Key, MicContext,
     PHY_PAYLOAD_LEN_MAX, SessionCiphers, SessionKeys,
 };
 
@@ -10,6 +10,9 @@ use lorawan::{
 pub fn run(bytes: &[u8]) {
     let key = Key::from_bytes([0x2B; 16]);
     let cipher = Aes::new(&key);
+    if let Some(forwarded) = ForwardUplinkReq::parse(bytes) {
+        assert_eq!(ForwardUplinkReq::parse(&forwarded.encode()), Some(forwarded));
+    }
     match Frame::parse(bytes) {
         Err(_) => {}
         Ok(Frame::JoinRequest(request)) => {
