@@ -9,20 +9,21 @@ use serde_json::json;
 
 use crate::print::{Printer, cells, clean};
 
+/// New kinds go last, because programs read the rows of the JSON report by their position.
 const KINDS: [&str; 13] = [
     "tenant",
     "application",
     "profile",
     "gateway",
-    "relay gateway",
     "device",
-    "relay device",
     "integration",
     "plan",
     "multicast group",
     "group member",
     "user",
     "role",
+    "relay gateway",
+    "relay device",
 ];
 /// So many objects are named for each remark. JSON names all.
 const NAMED_MAX: usize = 5;
