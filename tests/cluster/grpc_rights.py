@@ -103,6 +103,7 @@ class Tenant:
         tenant = create("/api/tenants", name=name, canHaveGateways=True)
         packages = {"ts003Version": 1, "ts004Version": 1, "ts005Version": 1}
         more = {"tenantId": tenant, "uplinkInterval": 600, "appLayerParams": packages}
+        more["isRelayEd"] = True
         model = {"name": "a", "vendor": {"id": tenant, "name": "b"}}
         profile = create("/api/device-profiles", deviceId=tenant, model=model, **more)
         application = create("/api/applications", tenantId=tenant)
@@ -110,6 +111,10 @@ class Tenant:
         create("/api/devices", devEui=eui, **place)
         create(f"/api/devices/{eui}/keys", devEui=eui, genAppKey="44" * 16)
         create(f"/api/devices/{eui}/activate", devEui=eui)
+        relay = f"ee{number:014x}"
+        relays = create("/api/device-profiles", name="relays", tenantId=tenant, isRelay=True)
+        create("/api/devices", devEui=relay, name="relay", **{**place, "deviceProfileId": relays})
+        rest("POST", f"/api/relays/{relay}/devices", {"deviceDevEui": eui})
         create("/api/gateways", gatewayId=eui, tenantId=tenant)
         urls = {"http": "eventEndpointUrl", "influxdb": "endpoint", "thingsboard": "server"}
         for kind, field in urls.items():
@@ -129,6 +134,8 @@ class Tenant:
             "fuota_deployment_id": deployment,
             "dev_eui": eui,
             "dev_euis": [eui],
+            "relay_dev_eui": relay,
+            "device_dev_eui": eui,
             "gateway_id": eui,
             "gateway_ids": [eui],
             "user_id": user,
