@@ -72,6 +72,16 @@ fn set_kek(node: &Tern, byte: &str) {
     assert_eq!(status, 200, "{answer}");
 }
 
+#[test]
+fn the_label_of_a_kek_stays_as_it_is_written() {
+    let [node] = singles();
+    let server = json!({"name": "maker", "url": "https://js.example.org",
+        "joinEuiPrefixes": ["70b3d57ed0000000/36"], "keks": {"ns_one": "11".repeat(16)}});
+    let body = json!({"joinServer": server}).to_string();
+    assert_eq!(node.call("POST", "/api/v1/join-servers", &body).0, 200);
+    assert_eq!(node.call("GET", PATH, "").1["joinServer"]["keks"], json!({"ns_one": ""}));
+}
+
 fn bytes_of(base64: &Value) -> Vec<u8> {
     STANDARD.decode(base64.as_str().unwrap()).unwrap()
 }

@@ -8,8 +8,9 @@ use crate::ApiError;
 
 /// Fields that contain a map. Users choose the keys of these maps, so the keys must not be
 /// converted to camel case.
-const MAPS: [&str; 8] = [
+const MAPS: [&str; 9] = [
     "headers",
+    "keks",
     "tags",
     "variables",
     "metadata",
