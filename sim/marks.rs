@@ -160,6 +160,9 @@ marks! {
     DeliveredEarly "delivered-early": "a node without a quorum delivered an uplink at its site";
     DeliveryFinished "delivery-finished": "all integrations had delivered the whole event log";
     PayloadDecoded "payload-decoded": "an uplink with a decoded payload reached a target";
+    JoinedAbroad "joined-abroad": "a roaming partner's gateway sent a join-accept";
+    VisitorAnswered "visitor-answered": "a gateway took a downlink of a roaming partner";
+    AnsweredThroughRelay "answered-through-relay": "a relay repeated a downlink for an end device";
     RekeyConfirmed "rekey-confirmed": "a device got RekeyConf";
     ResetConfirmed "reset-confirmed": "a device got ResetConf";
     RejoinedType0 "rejoined-type-0": "a device got a session for a rejoin-request of type 0";

@@ -18,6 +18,7 @@ mod member;
 mod message;
 mod multicast;
 mod network;
+mod partner;
 mod radio;
 mod raft;
 mod setting;
@@ -49,6 +50,7 @@ pub use member::{ListedMember, MemberStep};
 pub use message::Message;
 pub use multicast::{MulticastFact, MulticastFrame};
 pub use network::NetworkFact;
+pub use partner::PartnerFact;
 pub use radio::{RadioFact, UplinkOnAir};
 pub use raft::RaftStep;
 pub use setting::{Permits, ResettingDevices, Setting};
@@ -336,6 +338,10 @@ pub enum Fact {
     Fuota(FuotaFact),
     /// Something has happened in a call to the join server.
     JoinServer(DevEui, JoinServerFact),
+    /// Something has happened between the cluster and its roaming partner.
+    Partner(PartnerFact),
+    /// A node has asked a gateway to send this frame to a device of the partner.
+    VisitorDownlinkSent(Transmission, Bytes),
     /// A node has sent a mail with these alerts and all-clears.
     Notified(Vec<api::wire::Alert>),
     /// The same to the recipients of the tenant.

@@ -20,6 +20,7 @@ pub mod payloads;
 pub mod peer_frames;
 pub mod peer_messages;
 pub mod phy_payload;
+pub mod roaming_message;
 pub mod scenario;
 pub mod semtech_udp;
 
@@ -28,7 +29,7 @@ pub mod semtech_udp;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 16] = [
     ("app_layer", app_layer::run),
     ("beacon", beacon::run),
     ("commands", commands::run),
@@ -42,6 +43,7 @@ pub const TARGETS: [Target; 15] = [
     ("peer_frames", peer_frames::run),
     ("peer_messages", peer_messages::run),
     ("phy_payload", phy_payload::run),
+    ("roaming_message", roaming_message::run),
     ("scenario", scenario::run),
     ("semtech_udp", semtech_udp::run),
 ];

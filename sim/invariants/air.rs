@@ -65,6 +65,7 @@ impl RadioTraffic {
             }
             Fact::DownlinkSent { how, .. }
             | Fact::JoinAcceptSent { how, .. }
+            | Fact::VisitorDownlinkSent(how, _)
             | Fact::MulticastSent(how, _) => {
                 let frames = self.frames.entry(how.gateway).or_default();
                 while frames.front().is_some_and(|(at, _)| *at + RETENTION < seen.at) {

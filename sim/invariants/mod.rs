@@ -58,6 +58,8 @@ mod s38_audit;
 mod s39_codes;
 mod s3_downlink_order;
 mod s40_join_server;
+mod s41_roaming;
+mod s42_relay;
 mod s4_dev_nonce;
 mod s5_join_nonce;
 mod s6_accept_once;
@@ -115,6 +117,8 @@ pub use s37_readings_arrive::ReadingsArrive;
 pub use s38_audit::AuditRecords;
 pub use s39_codes::Codes;
 pub use s40_join_server::JoinServerCalls;
+pub use s41_roaming::Roaming;
+pub use s42_relay::TrustedList;
 pub(crate) use tampering::Tampering;
 pub use v3_replicas::Replicas;
 pub use v4_buffered_uplinks::BufferedUplinksCommit;
@@ -218,6 +222,8 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(AuditRecords::default()),
         Box::new(Codes::default()),
         Box::new(JoinServerCalls::default()),
+        Box::new(Roaming::default()),
+        Box::new(TrustedList::default()),
         Box::new(NotStranded::default()),
         Box::new(DialogueEnds::default()),
         Box::new(BookedAirtime::default()),

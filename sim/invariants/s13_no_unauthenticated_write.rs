@@ -4,10 +4,11 @@
 //! The checker compares the radio frames in the Raft log with the frames that the simulated devices
 //! actually sent. Every frame in the Raft log must come from a simulated device, and every gateway
 //! listed as receiving the frame must be registered, or have pushed a frame from an address that
-//! was then a source of foreign gateways. If a log entry reports a downlink as sent, a node must
-//! have sent this downlink to a gateway. The checker does not verify who sent a TX_ACK, because the
-//! gateway protocol authenticates a TX_ACK only by its token. After forged or corrupted datagrams,
-//! the simulator may be unable to tell whom a downlink is for, and excuses its report.
+//! was then a source of foreign gateways, or belong to a roaming partner. If a log entry reports a
+//! downlink as sent, a node must have sent this downlink to a gateway. The checker does not verify
+//! who sent a TX_ACK, because the gateway protocol authenticates a TX_ACK only by its token. After
+//! forged or corrupted datagrams, the simulator may be unable to tell whom a downlink is for, and
+//! excuses its report.
 //!
 //! Source: LoRaWAN 1.0.3 §4.4, §6.2.4.
 
@@ -149,7 +150,9 @@ impl Invariant for NoUnauthenticatedWrite {
                 let kind = rejoin.map_or(JoinReqType::Join, |one| one.kind);
                 self.join_requests.insert((*join_eui, *dev_eui, *dev_nonce, kind));
             }
-            Fact::Pushed { gateway, from, .. } if self.is_foreign_source(*from) => {
+            Fact::Pushed { gateway, from, .. }
+                if self.is_foreign_source(*from) || mac::partner_of_gateway(*gateway).is_some() =>
+            {
                 self.gateways.insert(*gateway);
             }
             Fact::DownlinkSent { device, f_cnt, .. } => {

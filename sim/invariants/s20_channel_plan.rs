@@ -67,6 +67,10 @@ pub struct ChannelPlan {
     /// When the counter of each gateway has last begun at 0.
     restarts: BTreeMap<GatewayEui, Duration>,
     class_c_devices: BTreeSet<DevEui>,
+    /// The devices behind a relay.
+    end_devices: BTreeSet<DevEui>,
+    /// The RX1 delays that a device has had, beside the default.
+    rx1_delays: BTreeMap<DevEui, BTreeSet<Duration>>,
     uplinks: BTreeMap<(GatewayEui, u32), Vec<Uplink>>,
     order: VecDeque<(Duration, GatewayEui, u32)>,
     handed: BTreeMap<PullRespId, Transmission>,
@@ -89,13 +93,8 @@ impl ChannelPlan {
         self.order.push_back((at, gateway, tmst));
     }
 
-    /// * `delay1`: the delay of RX1; `None` for a frame that needs no uplink.
-    fn handed(
-        &mut self,
-        at: Duration,
-        how: &Transmission,
-        delay1: Option<Duration>,
-    ) -> Vec<String> {
+    /// * `delays`: the delays that RX1 may have; none for a frame that needs no uplink.
+    fn handed(&mut self, at: Duration, how: &Transmission, delays: &[Duration]) -> Vec<String> {
         self.transmissions += 1;
         self.handed.insert(how.id(), how.clone());
         self.cases.judge(Rule::Transmissions);
@@ -104,8 +103,9 @@ impl ChannelPlan {
             return vec![format!("longer than the dwell time: {how:?}")];
         }
         let tampered = self.tampering.during(at, at, &[FaultKind::Malformed]);
-        let delay1 = delay1.filter(|_| self.cases.applies(Rule::Timing, tampered));
-        let wrong = outside(region, how).or_else(|| self.no_window(region, how, delay1?));
+        let is_timed = !delays.is_empty() && self.cases.applies(Rule::Timing, tampered);
+        let misses = delays.iter().filter(|_| is_timed).map(|it| self.no_window(region, how, *it));
+        let wrong = outside(region, how).or_else(|| misses.min().flatten());
         wrong.into_iter().collect()
     }
 
@@ -240,17 +240,31 @@ impl Invariant for ChannelPlan {
                 self.class_c_devices.insert(*device);
                 Vec::new()
             }
+            Fact::Device(device, DeviceFact::Registered(can)) if can.behind_relay => {
+                self.end_devices.insert(*device);
+                Vec::new()
+            }
+            Fact::Device(device, DeviceFact::Rx1Delay(delay)) => {
+                self.rx1_delays.entry(*device).or_default().insert(*delay);
+                Vec::new()
+            }
+            // What goes on the air is the downlink to their relay.
+            Fact::DownlinkSent { device, .. } | Fact::JoinAcceptSent { dev_eui: device, .. }
+                if self.end_devices.contains(device) =>
+            {
+                Vec::new()
+            }
             Fact::DownlinkSent { how, device, .. } => {
                 let is_class_c = (self.class_c || self.class_c_devices.contains(device))
                     && self.region.is_some_and(|region| is_rx2(region, how));
-                self.handed(
-                    seen.at,
-                    how,
-                    (!is_class_c && how.gps.is_none()).then_some(RECEIVE_DELAY1),
-                )
+                let mut delays = vec![RECEIVE_DELAY1];
+                delays.extend(self.rx1_delays.get(device).into_iter().flatten());
+                delays.retain(|_| !is_class_c && how.gps.is_none());
+                self.handed(seen.at, how, &delays)
             }
-            Fact::MulticastSent(how, _) => self.handed(seen.at, how, None),
-            Fact::JoinAcceptSent { how, .. } => self.handed(seen.at, how, Some(JOIN_ACCEPT_DELAY1)),
+            Fact::MulticastSent(how, _) => self.handed(seen.at, how, &[]),
+            Fact::VisitorDownlinkSent(how, _) => self.handed(seen.at, how, &[RECEIVE_DELAY1]),
+            Fact::JoinAcceptSent { how, .. } => self.handed(seen.at, how, &[JOIN_ACCEPT_DELAY1]),
             Fact::TxAcked { pull_resp: order, status } => match (self.handed.remove(order), status)
             {
                 (Some(how), TxStatus::Ok) => {

@@ -33,7 +33,8 @@ const TAKEN_MAX: usize = 64;
 enum Frame {
     Data(DevEui, DevAddr, FCntKind, u32),
     Multicast(DevAddr, u32),
-    JoinAccept(Bytes),
+    /// A join-accept, or a frame of a roaming partner.
+    Other(Bytes),
 }
 
 #[derive(Clone, Debug)]
@@ -126,8 +127,8 @@ impl Invariant for OneRadio {
             Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, .. } => {
                 self.handed(seen.at, how, Frame::Data(*device, *dev_addr, *counter, *f_cnt));
             }
-            Fact::JoinAcceptSent { how, bytes, .. } => {
-                self.handed(seen.at, how, Frame::JoinAccept(bytes.clone()));
+            Fact::JoinAcceptSent { how, bytes, .. } | Fact::VisitorDownlinkSent(how, bytes) => {
+                self.handed(seen.at, how, Frame::Other(bytes.clone()));
             }
             Fact::MulticastSent(how, frame) => {
                 self.handed(seen.at, how, Frame::Multicast(frame.mc_addr, frame.f_cnt));

@@ -2,9 +2,9 @@
 //! to that very request makes a session.
 //!
 //! A join server refuses a second call as a replay. Nodes can agree on who asks only while they
-//! hear each other, because no frame may reach the log before its MIC is checked (S13). So a second
-//! call is excused during a fault of a node, of a disk or of the links between nodes. A copy of a
-//! refused request counts as a new one after 30 s.
+//! hear each other, because no frame may reach the log before its MIC is checked (S13). So one more
+//! call is excused for each node that has failed. While disks or links fail, any node may have lost
+//! touch, and each may call once. A copy of a refused request counts as a new one after 30 s.
 //!
 //! Source: LoRaWAN Backend Interfaces 1.0, "Activation at Home".
 
@@ -24,8 +24,10 @@ const COPIES_WITHIN: Duration = Duration::from_secs(30);
 /// Checks the calls to a join server, and the sessions that follow (invariant S40).
 #[derive(Debug, Default)]
 pub struct JoinServerCalls {
-    /// For each join-request, the latest call and its node.
-    asked: BTreeMap<Bytes, (Duration, String)>,
+    /// For each join-request, its recent calls and their nodes.
+    asked: BTreeMap<Bytes, Vec<(Duration, String)>>,
+    /// When nodes have ended, or have been paused.
+    changes: Vec<Duration>,
     agreed: BTreeSet<(DevEui, DevNonce, DevAddr)>,
     disturbances: Disturbances,
     cases: Cases,
@@ -33,11 +35,21 @@ pub struct JoinServerCalls {
 
 impl JoinServerCalls {
     fn asked(&mut self, at: Duration, node: &str, frame: &Bytes) -> Option<String> {
-        let before = self.asked.insert(frame.clone(), (at, node.to_owned()));
-        let before = before.filter(|(then, _)| at < *then + COPIES_WITHIN);
-        let exemption = before.as_ref().and_then(|(then, _)| self.disturbances.of_nodes(*then, at));
+        let calls = self.asked.entry(frame.clone()).or_default();
+        calls.retain(|(then, _)| at < *then + COPIES_WITHIN);
+        let first = calls.first().cloned();
+        let is_again = calls.iter().any(|(_, other)| other == node);
+        calls.push((at, node.to_owned()));
+        let exemption = first.as_ref().and_then(|(then, _)| {
+            let since = then.saturating_sub(COPIES_WITHIN);
+            let failures = self.changes.iter().filter(|change| **change >= since).count();
+            let of_nodes = self.disturbances.of_nodes(*then, at)?;
+            let is_explained = calls.len() <= 1 + failures
+                || !is_again && self.disturbances.of_links_or_disks(*then, at);
+            is_explained.then_some(of_nodes)
+        });
         let applies = self.cases.applies(Rule::JoinServerCalls, exemption);
-        let (then, first) = before.filter(|_| applies)?;
+        let (then, first) = first.filter(|_| applies)?;
         Some(format!("{node} asks about {frame:02x?}, as {first} did at {then:?}"))
     }
 
@@ -62,6 +74,12 @@ impl Invariant for JoinServerCalls {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.disturbances.observe(seen);
+        if matches!(
+            seen.fact,
+            Fact::Down { .. } | Fact::Fault { kind: scenario::FaultKind::Pause, begins: true, .. }
+        ) {
+            self.changes.push(seen.at);
+        }
         #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         let wrong = match &seen.fact {
             Fact::JoinServer(_, JoinServerFact::Asked { node, frame }) => {

@@ -127,6 +127,7 @@ impl Invariant for BookedAirtime {
             Fact::Hopped { gateway } => *self.moves.entry(*gateway).or_default() += 1,
             Fact::DownlinkSent { how, .. }
             | Fact::JoinAcceptSent { how, .. }
+            | Fact::VisitorDownlinkSent(how, _)
             | Fact::MulticastSent(how, _) => {
                 self.on_udp.extend((!how.over_tcp()).then_some(how.gateway));
                 self.open.push((how.id(), how.clone()));

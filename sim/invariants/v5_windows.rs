@@ -6,7 +6,8 @@
 //! or a device excuses only their own frames, and one of a client or of the history excuses none.
 //!
 //! * An answer may be lost if the server has sent it through a gateway whose path was disturbed.
-//! * A join-request may go unanswered if the join server fails in the call about it.
+//! * A join-request may go unanswered if the join server fails in the call about it, or if a
+//!   roaming partner takes the join-accept and does not send it.
 //! * A late copy of an uplink can get the answer that its retransmission should have had.
 //! * A gateway's TOO_LATE or TOO_EARLY is a violation in itself, also with a slow disk. Where the
 //!   scenario loses packets, it is none if the frame is answered after all.
@@ -14,7 +15,8 @@
 //!   gateway has another downlink then, or has refused the answer for it. So a refusal in RX1 does
 //!   not excuse RX2, unless that lies in the time that gateways keep free for a beacon.
 //! * RX1 counts as busy if the frame has also reached a gateway whose link is cut, because the
-//!   answer that goes there vanishes. A frame that is to be sent at once may begin 1.4 s later.
+//!   answer that goes there vanishes. So it does if a roaming partner has heard the frame, whose
+//!   refusal can come late. A frame that is to be sent at once may begin 1.4 s later.
 //! * After TX_POWER, RX2 counts as busy. With more than 20 ms of latency, RX1 does. Where the duty
 //!   cycle is enforced, a sub-band that is more than half used counts as busy.
 //! * A lossy network can delay the acknowledgement of a gateway on TCP, so the RX2 that came with
@@ -48,7 +50,8 @@ use super::deleted::DeletedDevices;
 use super::s34_ping_slots::{BEACON_PERIOD_US, BEACON_RESERVED_US};
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{
-    Fact, JoinServerFact, Observation, PullRespId, Reading, Transmission, UplinkId,
+    DeviceFact, Fact, JoinServerFact, Observation, PartnerFact, PullRespId, Reading, Transmission,
+    UplinkId,
 };
 
 /// The maximum length in bytes of a response to an uplink or join-request. The checker uses this
@@ -79,9 +82,11 @@ impl Key {
     }
 
     /// Returns the delays of RX1 and RX2.
-    fn delays(&self) -> [Duration; 2] {
+    ///
+    /// * `rx1_delays`: those of the devices that have another than the default.
+    fn delays(&self, rx1_delays: &BTreeMap<DevEui, Duration>) -> [Duration; 2] {
         let rx1 = match self {
-            Self::Data(_) => RECEIVE_DELAY1,
+            Self::Data(one) => rx1_delays.get(&one.device).copied().unwrap_or(RECEIVE_DELAY1),
             Self::Join(..) => JOIN_ACCEPT_DELAY1,
         };
         [rx1, rx1 + RX2_AFTER_RX1]
@@ -111,8 +116,10 @@ struct Frame {
     dead: Vec<GatewayEui>,
     /// True if the device's session may have been wiped with the disks.
     is_unknown: bool,
-    /// True if a call to the join server about it has failed.
-    is_failed_outside: bool,
+    /// The delays of RX1 and RX2.
+    delays: [Duration; 2],
+    /// Set if the join server or a roaming partner has failed it.
+    failed_outside: Option<Exemption>,
     answers: Vec<Answer>,
 }
 
@@ -145,6 +152,7 @@ pub struct Windows {
     /// the Raft log proves that a session exists.
     unknown: BTreeSet<DevEui>,
     deleted: DeletedDevices,
+    rx1_delays: BTreeMap<DevEui, Duration>,
     /// The join-requests that each device has sent.
     joins: JoinRequests,
     region: Option<&'static Region>,
@@ -186,11 +194,13 @@ impl Windows {
             frame.live.extend(live);
             return;
         }
+        let delays = key.delays(&self.rx1_delays);
         self.frames.push_back(Frame {
+            delays,
             is_unknown: self.unknown.contains(&key.device()),
-            is_failed_outside: false,
+            failed_outside: None,
             at,
-            until: at + key.delays()[1],
+            until: at + delays[1],
             key,
             dead: dead.into_iter().collect(),
             live: live.into_iter().collect(),
@@ -238,9 +248,10 @@ impl Windows {
         let dr = uplink.and_then(|(_, modulation)| region.dr_of(modulation, Direction::Up));
         let rx1_hz = uplink.and_then(|(hz, _)| region.rx1_frequency(hz)).unwrap_or(0);
         let rx1_dr = dr.and_then(|dr| region.rx1_dr(dr, 0, false));
-        let [rx1, rx2] = frame.key.delays();
+        let [rx1, rx2] = frame.delays;
         let lacks_rx2 = said(TxStatus::TxPower).next().is_some();
         let lacks_rx1 = self.slow_network
+            || frame.dead.iter().any(|one| mac::partner_of_gateway(*one).is_some())
             || frame.dead.iter().any(|one| self.disturbances.is_cut(*one, frame.at, frame.until));
         (lacks_rx1 || is_taken(rx1, rx1_hz, rx1_dr))
             && (lacks_rx2 || is_taken(rx2, region.rx2_frequency_hz, Some(region.rx2_dr)))
@@ -268,8 +279,8 @@ impl Windows {
             (frame.live.is_empty(), Exemption::NoPath),
             (self.deleted.contains(device), Exemption::Deleted),
             (frame.is_unknown, Exemption::WipedCluster),
-            (frame.is_failed_outside, Exemption::JoinServer),
         ])
+        .or(frame.failed_outside)
         .or_else(|| self.disturbances.of_frame(device, frame.at, frame.until))
         .or_else(|| of_path(frame.live[0].0).filter(|_| undisturbed().next().is_none()));
         let mut untimely = frame.said(TxStatus::TooLate).chain(frame.said(TxStatus::TooEarly));
@@ -371,7 +382,16 @@ impl Invariant for Windows {
             Fact::JoinServer(device, JoinServerFact::Failed(nonce)) => {
                 let key = Key::Join(*device, *nonce);
                 let own = self.frames.iter_mut().filter(|frame| frame.key == key);
-                own.for_each(|frame| frame.is_failed_outside = true);
+                own.for_each(|frame| frame.failed_outside = Some(Exemption::JoinServer));
+            }
+            Fact::Partner(PartnerFact::DropsJoinAccept(device)) => {
+                let is_own = |key: &Key| matches!(key, Key::Join(other, _) if other == device);
+                if let Some(frame) = self.frames.iter_mut().rfind(|frame| is_own(&frame.key)) {
+                    frame.failed_outside = Some(Exemption::Partner);
+                }
+            }
+            Fact::Device(device, DeviceFact::Rx1Delay(delay)) => {
+                self.rx1_delays.insert(*device, *delay);
             }
             Fact::ForwardsAgain(uplink) => drop(self.forwarded_again.insert(uplink.clone())),
             Fact::Calm => self.at_rest_since = Some(at),

@@ -1,4 +1,4 @@
-//! Observations of local joins, and of devices with LoRaWAN 1.1 or class B.
+//! Observations of local joins, of relays, and of devices with LoRaWAN 1.1 or class B.
 
 use lorawan::{DevAddr, GatewayEui, JoinReqType};
 use scenario::Capabilities;
@@ -31,4 +31,17 @@ pub enum DeviceFact {
     ClassBUplink(UplinkId),
     /// A gateway with true GPS time has received its uplink.
     HeardWithGps(UplinkId, GatewayEui),
+    /// From this uplink on, it opens RX1 after so long.
+    Rx1Delay(std::time::Duration),
+    /// Its relay has heard a data frame of this session, and trusts it or reports it.
+    WakesRelay {
+        /// The session.
+        dev_addr: DevAddr,
+        /// Whether the trusted list has it.
+        is_trusted: bool,
+    },
+    /// It is a relay, and has received a downlink that is for itself.
+    RelayAddressed,
+    /// It is a relay, and has got a new session.
+    RelayJoins,
 }

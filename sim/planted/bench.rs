@@ -360,7 +360,7 @@ impl Bench {
             Effect::CheckPassword { token, .. } => {
                 self.node.handle(self.now(), Input::PasswordChecked { token, is_correct: true });
             }
-            Effect::AskJoinServer { .. } => unreachable!("the bench has no join server"),
+            Effect::PostMessage { .. } => unreachable!("the bench has no join server"),
             Effect::PauseReading { .. } | Effect::Withdraw(_) | Effect::Close { .. } => {}
         }
     }

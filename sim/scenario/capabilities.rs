@@ -134,6 +134,10 @@ pub struct Capabilities {
     pub class_c: bool,
     /// It has the packages for firmware updates.
     pub fuota: bool,
+    /// It is a relay.
+    pub relay: bool,
+    /// Only that relay hears it.
+    pub behind_relay: bool,
 }
 
 /// Returns whether `numbers`, which count from 1, name the device or gateway with this index.
@@ -144,15 +148,27 @@ pub fn selects(numbers: &Option<NumberRange>, place: u32) -> bool {
 impl Scenario {
     /// Returns what the device with this index can do.
     pub fn capabilities(&self, place: u32) -> Capabilities {
+        let lorawan_1_1 = selects(&self.lorawan_1_1.devices, place);
+        let (count, end_devices) = (self.devices.count, self.devices.behind_relay);
+        if end_devices > 0 && (count.saturating_sub(end_devices + 1)..count).contains(&place) {
+            let behind_relay = place + end_devices >= count;
+            return Capabilities {
+                lorawan_1_1,
+                relay: !behind_relay,
+                behind_relay,
+                ..Default::default()
+            };
+        }
         let class_b = selects(&self.class_b.devices, place);
         let class_c = self.devices.class_c
             || selects(&self.multicast.devices, place)
             || selects(&self.lorawan_1_1.switching, place);
         Capabilities {
-            lorawan_1_1: selects(&self.lorawan_1_1.devices, place),
+            lorawan_1_1,
             class_b,
             class_c: class_c && !class_b,
             fuota: selects(&self.fuota.devices, place),
+            ..Default::default()
         }
     }
 }

@@ -35,6 +35,13 @@ pub struct Draw {
     pub admin: Share,
     /// Gives the root keys of two devices in three to a join server.
     pub join_server: Share,
+    /// Adds a roaming partner. Only its gateway hears the last device.
+    pub partner: Share,
+    /// Adds a relay with two end devices.
+    pub relay: Share,
+    /// Seeds that draw neither of these two, because they were pinned without them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub direct_seeds: Vec<u64>,
     /// Adds a node that has `schema` in RAM.
     pub in_ram: Share,
     /// The nodes stand at two sites, with local downlinks and an integration of the smaller site.
@@ -114,6 +121,14 @@ impl Scenario {
                 *every = every.start * 3..every.end * 3;
             }
             self.workload.uplink_every = SpanRange::ms(100, 2_000);
+        }
+        let is_direct = draw.direct_seeds.contains(&seed);
+        if has("partner", draw.partner) && !is_direct {
+            self.partner.enabled = true;
+            self.partner.abroad = Some(NumberRange::fixed(self.devices.count.into()));
+        }
+        if has("relay", draw.relay) && !is_direct {
+            (self.devices.count, self.devices.behind_relay) = (self.devices.count + 3, 2);
         }
         if has("quiet", draw.quiet) {
             self.calm_down();

@@ -43,6 +43,7 @@ mod integrations;
 mod join_server;
 pub mod page;
 mod partition;
+mod partner;
 mod tables;
 mod value;
 
@@ -60,6 +61,7 @@ pub use fault_key::Key;
 pub use history::History;
 pub use integrations::Integrations;
 pub use join_server::JoinServer;
+pub use partner::Partner;
 pub use tables::{
     Admins, Bounds, Callers, Clients, DeviceVersion, Devices, Disk, Expect, GatewayProtocol,
     Gateways, Link, Network, Nodes, Workload,
@@ -142,6 +144,9 @@ pub struct Scenario {
     /// An outside join server, which has the root keys of some devices (invariant S40).
     #[serde(default, skip_serializing_if = "is_default")]
     pub join_server: JoinServer,
+    /// A roaming partner, with a gateway and devices of its own (invariant S41).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub partner: Partner,
     /// Specifies which messages the devices and applications send, and how often.
     #[serde(default, skip_serializing_if = "is_default")]
     pub workload: Workload,

@@ -335,6 +335,9 @@ pub struct Devices {
     pub old_firmware: Option<NumberRange>,
     /// The devices that know neither TxParamSetupReq, DlChannelReq nor NewChannelReq.
     pub incomplete_firmware: Option<NumberRange>,
+    /// The last so many devices are heard only by a relay, which is the device before them. All of
+    /// these have class A (invariant S42).
+    pub behind_relay: u32,
     /// Whether the devices listen all the time, and acknowledge a downlink with an uplink at once.
     pub class_c: bool,
     /// The SNR of the farthest and the nearest device at full power, in dB. The devices then begin
@@ -366,6 +369,7 @@ impl Default for Devices {
             local_downlinks: false,
             old_firmware: None,
             incomplete_firmware: None,
+            behind_relay: 0,
             class_c: false,
             snr_db: None,
             min_data_rate: 0,

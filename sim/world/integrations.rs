@@ -233,6 +233,8 @@ impl Client {
         );
         if let Event::Up(up) = &event.event
             && up.f_port > Some(0)
+            // A relay's own frames on this port are not for a codec.
+            && up.f_port != Some(lorawan::RELAY_F_PORT)
             && is_taken
         {
             let object = up.object.as_ref().and_then(|it| serde_json::from_str(it).ok());

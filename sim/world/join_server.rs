@@ -25,11 +25,12 @@ use serde_json::{Value, json};
 use super::observers::decoder::RegisteredKeys;
 use super::record::Record;
 use crate::clocks::virtual_now;
-use crate::node_world::JoinServerLink;
+use crate::node_world::BackendLink;
 use crate::oracle::{Fact, JoinServerFact};
 use crate::rng::{Rng, Seed};
 use crate::runtime::{MadsimRuntime, locked};
 
+const URL: &str = "https://js.example.org";
 const LABEL: &str = "000000";
 
 /// The one join server of a run. All clones share its state.
@@ -79,7 +80,7 @@ impl JoinServer {
         self.record.guard("the key encryption key", &self.kek);
         let server = wire::JoinServer {
             name: "maker".into(),
-            url: "https://js.example.org".into(),
+            url: URL.into(),
             join_eui_prefixes: vec!["70b3d57ed0000000/36".into()],
             keks: [(LABEL.into(), hex::encode(self.kek))].into(),
             ..wire::JoinServer::default()
@@ -88,8 +89,8 @@ impl JoinServer {
     }
 
     /// Returns the way from a node to it.
-    pub(crate) fn link(&self, node: &str) -> Arc<dyn JoinServerLink> {
-        Arc::new(Link { server: self.clone(), node: node.to_owned() })
+    pub(crate) fn link(&self, node: &str) -> (&'static str, Arc<dyn BackendLink>) {
+        (URL, Arc::new(Link { server: self.clone(), node: node.to_owned() }))
     }
 
     fn draw(&self) -> (Duration, Option<Failure>) {
@@ -233,7 +234,7 @@ impl Link {
     }
 }
 
-impl JoinServerLink for Link {
+impl BackendLink for Link {
     fn post(
         &self,
         body: Vec<u8>,

@@ -35,6 +35,7 @@ mod multicast;
 mod notes;
 mod observers;
 mod operator;
+mod partner;
 mod record;
 mod report;
 mod setting;
@@ -82,6 +83,7 @@ use mqtt_client::{AppClient, ClientHandle, ClientRole, NodePicker};
 use observers::log_lines::LogScanner;
 use observers::{event_log, resources};
 use operator::Operator;
+use partner::Partner;
 
 /// Time limit for the setup phase of a run.
 const SETUP_MAX: Duration = Duration::from_secs(60);
@@ -154,6 +156,7 @@ struct World {
     machines: Vec<Machine>,
     operator: Operator,
     join_server: JoinServer,
+    partner: Partner,
     fleet: Fleet,
     adversary: Adversary,
     stranger: Stranger,
@@ -223,7 +226,9 @@ impl World {
         let count = u8::try_from(scenario.nodes.count).unwrap_or(u8::MAX);
         let places = Addresses::new(count);
         let join_server = JoinServer::new(&scenario, seed, record);
-        let machine = |place| Machine::new(&scenario, seed, (place, &places), &join_server, record);
+        let partner = Partner::new(&scenario, seed, record);
+        let outside = (&join_server, &partner);
+        let machine = |place| Machine::new(&scenario, seed, (place, &places), outside, record);
         let machines: Vec<Machine> = (0..count).map(machine).collect();
         let sim_devices: Vec<SimDevice> = (0..scenario.devices.count)
             .map(|place| SimDevice::new(&scenario, seed, place, record))
@@ -245,6 +250,7 @@ impl World {
             machines,
             operator,
             join_server,
+            partner,
             fleet,
             adversary,
             stranger: Stranger::new(),
@@ -283,7 +289,8 @@ impl World {
     }
 
     async fn provision(&self) -> Result<(), String> {
-        if let Some(creation) = self.join_server.creation() {
+        for creation in [self.join_server.creation(), self.partner.creation()].into_iter().flatten()
+        {
             self.operator.make(&creation).await?;
         }
         self.operator.provision(&self.gateways, &self.devices, &self.scenario).await
@@ -326,6 +333,7 @@ impl World {
         for (place, gateway) in (0..).zip(self.gateways.clone()) {
             self.switch_on(place, gateway).await?;
         }
+        self.bring_in_partner().await?;
         for place in 0..self.scenario.clients.total() {
             self.bring_in_client(place).await?;
         }
@@ -485,6 +493,9 @@ impl World {
         self.start_lorawan_1_1(end);
         self.start_multicast(end);
         self.start_fuota(end);
+        if self.scenario.partner.enabled {
+            madsim::task::spawn(self.partner.clone().send_visitors(end));
+        }
         self.let_call(end);
         self.start_admins(end);
         self.start_history_operators(end);

@@ -296,6 +296,13 @@ impl Operator {
                 one.await.map_err(|error| error.to_string())??;
             }
         }
+        if let Some((_, relay, _)) = devices.iter().find(|(.., root)| root.capabilities.relay) {
+            for (_, device, _) in devices.iter().filter(|(.., root)| root.capabilities.behind_relay)
+            {
+                self.make(&ops::AddRelayDevice(relay.to_string(), device.to_string()).into())
+                    .await?;
+            }
+        }
         Ok(())
     }
 

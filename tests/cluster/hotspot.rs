@@ -27,6 +27,10 @@ impl Hotspot {
         Self { eui: (0x4E11 << 48 | u64::from(number)).to_be_bytes(), socket }
     }
 
+    pub(super) fn eui(&self) -> String {
+        hex::encode(self.eui)
+    }
+
     fn send(&self, token: [u8; 2], kind: u8, body: &str) {
         self.socket
             .send(&[&[2][..], &token, &[kind], &self.eui, body.as_bytes()].concat())

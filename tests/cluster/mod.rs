@@ -42,6 +42,7 @@ mod relay_device;
 mod relays;
 mod restart;
 mod retention;
+mod roaming;
 mod routes;
 mod scheduled_backups;
 mod schema;

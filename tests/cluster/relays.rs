@@ -104,6 +104,10 @@ fn the_lists_follow_the_joins_of_device_and_relay() {
     let info = json!({"devEui": traffic::dev_eui(RELAY).to_string(), "frequency": 868_300_000,
         "dr": 3, "snr": -7, "rssi": -118});
     assert_eq!([&reading["data"], &reading["relayRxInfo"]], [&json!("MjEuNQ=="), &info]);
+    let cellar = traffic::dev_eui(CELLAR);
+    let (_, joins) =
+        node.call("GET", &format!("/api/v1/events?event=join&devEui={cellar}&after=0"), "");
+    assert_eq!(joins["events"][0]["body"]["relayRxInfo"], info);
 
     relay.settle();
     assert!(relay.admits(CELLAR) && !relay.admits(STRANGER));

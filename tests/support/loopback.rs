@@ -114,6 +114,14 @@ impl Loopback {
         self.datagram(&pull);
     }
 
+    /// Makes every device a relay.
+    pub fn allow_relays(&mut self) {
+        let read = self.call(ops::GetDeviceProfile(self.profile.clone()).into());
+        let Ok(Outcome::DeviceProfile(read)) = read else { panic!("{read:?}") };
+        let profile = DeviceProfile { is_relay: true, ..read.device_profile };
+        self.done(ops::UpdateDeviceProfile(Box::new(profile), None).into());
+    }
+
     /// Registers and activates an ABP device whose keys are derived from the argument `number`.
     pub fn add_device(&mut self, number: u32) -> Abp {
         let abp = Abp::new(number);
@@ -247,7 +255,7 @@ impl Loopback {
                 | Effect::PauseReading { .. }
                 | Effect::ReadEvents { .. }
                 | Effect::RunScript { .. }
-                | Effect::AskJoinServer { .. }
+                | Effect::PostMessage { .. }
                 | Effect::CheckPassword { .. } => {}
             }
         }
@@ -285,6 +293,17 @@ impl Abp {
 
     /// Returns an uplink with 20 bytes of payload on FPort 10.
     pub fn uplink(&self, f_cnt: u32, confirmed: bool) -> Vec<u8> {
+        self.seal(f_cnt, confirmed, (10, &[0xA5; 20]), &self.app)
+    }
+
+    /// Returns the uplink in which this device, as a relay, forwards a frame.
+    pub fn forward(&self, f_cnt: u32, frame: &[u8]) -> Vec<u8> {
+        // DR5 and a good signal, on 868.3 MHz.
+        let payload = [&[0x95, 0xAB, 0x00, 0xF8, 0x7D, 0x84], frame].concat();
+        self.seal(f_cnt, false, (lorawan::RELAY_F_PORT, &payload), &self.nwk)
+    }
+
+    fn seal(&self, f_cnt: u32, confirmed: bool, data: (u8, &[u8]), key: &Key) -> Vec<u8> {
         let message = DataMessage {
             direction: Direction::Up,
             confirmed,
@@ -292,11 +311,11 @@ impl Abp {
             fctrl: FCtrl::default(),
             fcnt: f_cnt,
             f_opts: &[],
-            f_port: Some(10),
-            payload: &[0xA5; 20],
+            f_port: Some(data.0),
+            payload: data.1,
         };
-        let (nwk, app) = (lorawan::Aes::new(&self.nwk), lorawan::Aes::new(&self.app));
-        message.encode_1_0(&nwk, &app).expect("a legal frame")
+        let (nwk, key) = (lorawan::Aes::new(&self.nwk), lorawan::Aes::new(key));
+        message.encode_1_0(&nwk, &key).expect("a legal frame")
     }
 
     /// Builds an uplink, and returns it wrapped in a PUSH_DATA datagram. `tmst` is the value of the

@@ -159,12 +159,20 @@ impl Tern {
         path: &str,
         body: &str,
     ) -> (u16, serde_json::Value) {
+        self.call_as(&format!("Bearer {token}"), method, path, body)
+    }
+
+    /// Makes the same request with any value of the header `Authorization`.
+    pub fn call_as(
+        &self,
+        authorization: &str,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> (u16, serde_json::Value) {
         let stream = TcpStream::connect(self.http()).expect("the HTTP port");
-        exchange(
-            stream,
-            &format!("{method} {path} HTTP/1.1\r\nAuthorization: Bearer {token}"),
-            body,
-        )
+        let head = format!("{method} {path} HTTP/1.1\r\nAuthorization: {authorization}");
+        exchange(stream, &head, body)
     }
 
     /// Starts the process with the same data folder and ports, and waits until it is ready.

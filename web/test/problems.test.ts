@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Page } from 'playwright-core';
 import type { Schema } from '../src/api/client.ts';
+import { button, field, finish, openDialog } from './shown.ts';
 import { WEB } from './support/env.ts';
 import {
   assertAccessible,
@@ -54,6 +55,7 @@ const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
   quota_reached: /Tenant .* has used up a quota/,
   relay_gateway_silent: /1 relay gateway of .* is silent/,
   relay_unknown_device: /Relay .* does not forward a device/,
+  roaming_failing: /1 roaming partner takes no frames/,
   split_brain: /Node .* has found a second cluster/,
   uplinks_refused: /The uplinks of .* are refused/,
   value_out_of_range: /A value of .* is out of range/,
@@ -147,6 +149,30 @@ test('a device that a relay reports appears, and is added with a button', async 
   await assertAccessible(page);
   await page.getByRole('button', { name: `Remove ${device.name}` }).click();
   await page.getByText('This relay forwards no device yet').waitFor();
+});
+
+test('a roaming partner is added, does not answer, and appears', async (world) => {
+  const { node, gateway, page } = await serve(world, { 'alerts.delay': '1s' });
+  const list = await world.open('/roaming', { node });
+  const dialog = await openDialog(list, 'Add partner');
+  await field(dialog, 'NetID').fill('00003C');
+  // The node itself answers, and is no partner.
+  await field(dialog, 'URL').fill(`${new URL(list.url()).origin}/api/nothing`);
+  await assertAccessible(list);
+  await button(dialog, 'Save').click();
+  await list.getByText('Token of 00003C').waitFor();
+
+  await pushFrame(node, gateway, '40010000780001000100aabbccdd');
+  await appears(page, 'roaming_failing');
+  await page.getByRole('link', { name: 'See the partners' }).click();
+  await page.getByText('The partner answers with HTTP status 40').waitFor();
+  await assertAccessible(page);
+  const edit = await openDialog(page, 'Edit');
+  await field(edit, 'Name').fill('harbour');
+  await finish(edit, 'Save');
+  await page.getByText('The partner answers').waitFor({ state: 'detached' });
+  await finish(await openDialog(page, 'Delete'), 'Delete partner');
+  await page.getByText('No roaming partners').waitFor();
 });
 
 test('a quota that is used up and an audit target that refuses appear', async (world) => {

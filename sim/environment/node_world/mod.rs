@@ -20,7 +20,7 @@ use backend_interfaces::HttpAnswer;
 use clock::{Instant, Now};
 use host::alerts::{self, Notification};
 use host::env::world::{HistoryStep, StateFile, World};
-use integration::target::Target;
+use integration::backend_post::Post;
 use madsim::task::NodeId;
 use zeroize::Zeroizing;
 
@@ -68,9 +68,9 @@ pub trait Applications: Connector + std::fmt::Debug {
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>);
 }
 
-/// The way from one node to the simulated join server.
-pub trait JoinServerLink: Send + Sync + std::fmt::Debug {
-    /// Called with the body of [`World::ask_join_server`].
+/// The way from one node to the simulated join server, or to the roaming partner.
+pub trait BackendLink: Send + Sync + std::fmt::Debug {
+    /// Called with the body of [`World::post_message`].
     fn post(
         &self,
         body: Vec<u8>,
@@ -96,7 +96,8 @@ pub struct NodeWorld {
     history_disk: Option<Disk>,
     has_alerts: bool,
     applications: Option<Arc<dyn Applications>>,
-    join_server: Option<Arc<dyn JoinServerLink>>,
+    /// Each with the beginning of its URL.
+    backend_links: Vec<(&'static str, Arc<dyn BackendLink>)>,
 }
 
 impl NodeWorld {
@@ -114,7 +115,7 @@ impl NodeWorld {
             history_disk: None,
             has_alerts: false,
             applications: None,
-            join_server: None,
+            backend_links: Vec::new(),
         }
     }
 
@@ -142,10 +143,10 @@ impl NodeWorld {
         Self { applications, ..self }
     }
 
-    /// Lets the node reach the join server.
+    /// Lets the node reach a join server or a roaming partner.
     #[must_use]
-    pub fn with_join_server(self, link: Arc<dyn JoinServerLink>) -> Self {
-        Self { join_server: Some(link), ..self }
+    pub fn with_backends(self, links: Vec<(&'static str, Arc<dyn BackendLink>)>) -> Self {
+        Self { backend_links: links, ..self }
     }
 
     /// Adds an [`ApplyObserver`], which observes the log entries that the node applies.
@@ -273,8 +274,10 @@ impl World for NodeWorld {
         Some(self.applications.clone()?)
     }
 
-    async fn ask_join_server(&self, _: &Target, body: Vec<u8>) -> Result<HttpAnswer, String> {
-        self.join_server.as_ref().ok_or("there is no route")?.post(body).await
+    async fn post_message(&self, post: Post) -> Result<HttpAnswer, String> {
+        let mut links = self.backend_links.iter();
+        let link = links.find(|(url, _)| post.target.url.starts_with(url));
+        link.ok_or("there is no route")?.1.post(post.body).await
     }
 
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {

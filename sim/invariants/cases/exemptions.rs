@@ -108,11 +108,14 @@ exemptions! {
         "A user has deleted the device, its keys or its DevNonces.";
     OldConnection "old-connection" "one message, until 5 s after a fault"
         "Its publisher has moved to a new connection, and the old node passes it on late.";
+    RetainedWaits "retained-waits" "one message, until 5 s after a fault"
+        "It is retained and waits for a quorum. A later one at QoS 0 need not, and overtakes it.";
     OtherNode "other-node" "two downlinks" "They come from different nodes.";
     Overtaken "overtaken" "one uplink"
         "The device has sent in a newer session meanwhile, or anything newer if `late_max` is 0.";
     Partition "partition" "all frames, until 5 s after the fault"
         "Nodes cannot reach each other.";
+    Partner "partner" "one join-request" "A roaming partner has dropped the join-accept.";
     PausedNode "paused-node" "the frames of the pause, and ping slots for 30 s after it"
         "A node that resumes cannot tell how long the frames in its sockets have waited.";
     SentLate "sent-late" "one downlink"

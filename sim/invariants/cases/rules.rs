@@ -105,6 +105,10 @@ rules! {
     JoinServerCalls "S40 calls" 90 "a call to a join server"
         [NodeFault, Partition, SlowLink, DiskError, SlowDisk];
     OutsideSessions "S40 sessions" 100 "a join by a join server in a node's log" [];
+    Visits "S41 visits" 70 "a frame of a partner's device"
+        [NoPath, WipedCluster, NodeFault, Partition, SlowLink, DiskError, SlowDisk, Tampered];
+    PartnerMessages "S41 messages" 100 "a downlink to or from a partner, or a false name" [];
+    TrustedEntries "S42" 90 "a data frame that a relay hears" [NoAirtime, WipedCluster];
     Starts "V1" 90 "the start of the nodes at rest" [DamagedNode];
     Routes "V2" 90 "a comparison of the route tables" [DamagedNode];
     Failures "V3" 100 "a look at a member's history" [];
@@ -114,11 +118,11 @@ rules! {
     WindowsInFaults "V5 fault phase" 25 "a frame that wants an answer, while faults are injected"
         [NoPath, Deleted, WipedCluster, DeviceRestart, NodeFault, Partition, SlowLink, DiskError,
          SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy,
-         JoinServer];
+         JoinServer, Partner];
     WindowsAtRest "V5 at rest" 55 "a frame that wants an answer, after the last fault has begun"
         [NoPath, Deleted, WipedCluster, DeviceRestart, NodeFault, Partition, SlowLink, DiskError,
          SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy,
-         JoinServer];
+         JoinServer, Partner];
     Voters "V6" 90 "a member that must be up at the end" [DamagedLog];
     Probes "V7" 90 "a new device at rest" [DamagedNode, NoAirtime];
     Reach "V8 uplinks" 100 "an uplink after 320 on a steady link" [];

@@ -120,13 +120,26 @@ impl Disturbances {
         all.find(|(_, periods)| periods.touch(from, until)).map(|(one, _)| *one)
     }
 
+    /// Returns whether a disk or a link between nodes is at fault between two times.
+    pub(crate) fn of_links_or_disks(&self, from: Duration, until: Duration) -> bool {
+        let is_meant = |one: &Exemption| !matches!(one, Exemption::Tampered | Exemption::NodeFault);
+        self.general.iter().any(|(one, periods)| is_meant(one) && periods.touch(from, until))
+    }
+
+    /// Returns whether frames may have been forged, replayed or corrupted between two times.
+    pub(crate) fn of_attacks(&self, from: Duration, until: Duration) -> Option<Exemption> {
+        let attacks = self.general.get(&Exemption::Tampered);
+        let is_attacked = attacks.is_some_and(|periods| periods.touch(from, until));
+        Exemption::Tampered.when(is_attacked).or(self.tampering.during(from, until, &ATTACKS))
+    }
+
     /// Returns whether the link to a gateway is cut between two times.
     pub(super) fn is_cut(&self, gateway: GatewayEui, from: Duration, until: Duration) -> bool {
         self.queues.is_cut(gateway, from, until)
     }
 
     /// Returns why a gateway may be of no use between two times.
-    pub(super) fn of_path(
+    pub(crate) fn of_path(
         &self,
         gateway: GatewayEui,
         from: Duration,

@@ -8,6 +8,7 @@ use api::Outcome;
 use super::*;
 use crate::linearizability::{CallLog, ClientFact, ClientOracle, Verdict};
 use crate::trace::{Format, Trace};
+use crate::world::partner::Partner;
 use crate::world::*;
 
 const STORY: &str = "title = \"callers\"\nduration = \"1m\"";
@@ -30,8 +31,10 @@ fn lived(seed: u64, crashes: bool, api: fn(ApiHandle) -> ApiHandle) -> Vec<CallE
             let scenario = Scenario::parse("t.toml", STORY).unwrap();
             let record = Record::new(Trace::new(Format::Silent, Box::new(std::io::sink())));
             let join_server = JoinServer::new(&scenario, Seed(seed), &record);
+            let partner = Partner::new(&scenario, Seed(seed), &record);
             let place = (0, &Addresses::new(1));
-            let machine = Machine::new(&scenario, Seed(seed), place, &join_server, &record);
+            let machine =
+                Machine::new(&scenario, Seed(seed), place, (&join_server, &partner), &record);
             machine.start();
             assert!(
                 Operator::new(std::slice::from_ref(&machine), &record).ready_within(MINUTE).await

@@ -10,6 +10,7 @@
 //! uplinks and receiving downlinks.
 
 mod effects;
+mod relay;
 
 use std::time::Duration;
 
@@ -122,6 +123,11 @@ pub(crate) struct SimDevice {
     requests_heard: u32,
     /// Share of the frames outside its receive windows that it misses, besides the usual loss.
     misses: f64,
+    /// Whether only the roaming partner hears it, if that hears it at all.
+    pub(super) is_abroad: bool,
+    /// The RX1 delay of its last data frame.
+    rx1_delay: Duration,
+    relaying: relay::Relaying,
 }
 
 impl SimDevice {
@@ -201,8 +207,16 @@ impl SimDevice {
             last_sent: None,
             requests_heard: 0,
             misses: if is_first { scenario.fuota.first_misses.0 } else { 0.0 },
+            is_abroad: scenario.partner.is_abroad(place),
+            rx1_delay: lorawan::RECEIVE_DELAY1,
+            relaying: relay::Relaying::default(),
             name,
         }
+    }
+
+    /// Returns whether the partner's gateway hears it. A partner passes only answers to uplinks.
+    pub(super) const fn roams(&self) -> bool {
+        !self.can_listen() && !self.is_probe
     }
 
     pub(crate) fn dev_eui(&self) -> DevEui {

@@ -3,7 +3,7 @@
 
 use emulator::{
     Activation, AppLayerConfig, ClassBConfig, DeviceConfig, DeviceVersion, MulticastChannel,
-    MulticastClass, MulticastGroup, PackageVersion,
+    MulticastClass, MulticastGroup, PackageVersion, RelayRole,
 };
 use lorawan::{DevAddr, DevEui, JoinEui, Key, Region, SessionKeys};
 use scenario::{Scenario, selects};
@@ -124,6 +124,14 @@ impl DeviceSetup {
             if root.personal.is_none() {
                 config.activation = Activation::Otaa1_1 { nwk_key, app_key: root.app_key.clone() };
             }
+        }
+        if root.capabilities.relay || root.capabilities.behind_relay {
+            // A wrapped frame needs room, which the slowest data rates lack.
+            let fastest = config.region.uplink_channels().next().map_or(0, |one| one.max_dr);
+            (config.data_rate, config.adr) = (fastest, false);
+            let is_relay = root.capabilities.relay;
+            config.relay = Some(if is_relay { RelayRole::Relay } else { RelayRole::EndDevice });
+            config.confirmed_tries = config.confirmed_tries.min(2);
         }
         config.class_b = root.capabilities.class_b.then_some(ClassBConfig {
             periodicity: scenario.class_b.periodicity,

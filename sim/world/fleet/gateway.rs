@@ -28,6 +28,7 @@ use super::backhaul::{Backhaul, Moved};
 use super::backlog::Backlog;
 use super::client::SimClient;
 use super::device_setup::region;
+use super::roaming::PartnerLine;
 use crate::clocks::virtual_now;
 use crate::marks::Mark;
 use crate::net::UdpSocket;
@@ -106,7 +107,11 @@ pub(crate) struct SimGateway {
     pub(crate) forwarder: Forwarder,
     /// The program of a gateway that has a connection.
     pub(super) client: Option<SimClient>,
-    backhaul: Backhaul,
+    /// Set if it belongs to the roaming partner.
+    pub(super) partner: Option<PartnerLine>,
+    /// Whether the operator has registered it.
+    pub(super) is_registered: bool,
+    pub(super) backhaul: Backhaul,
     radiated: Vec<(Instant, Instant)>,
     usual: Defects,
     trouble: Defects,
@@ -164,6 +169,8 @@ impl SimGateway {
         Self {
             forwarder,
             client,
+            partner: None,
+            is_registered: !gateways.foreign && place < gateways.count,
             backhaul,
             radiated: Vec::new(),
             trouble: usual.clone(),
@@ -192,7 +199,8 @@ impl SimGateway {
 
     /// Returns the name of the node from which the gateway accepts downlinks.
     pub(crate) fn node_name(&self) -> &str {
-        self.client.as_ref().map_or(self.backhaul.node_name(), SimClient::node_name)
+        let own = self.client.as_ref().map_or(self.backhaul.node_name(), SimClient::node_name);
+        self.partner.as_ref().map_or(own, |line| &line.node)
     }
 
     fn address(&self) -> IpAddr {
@@ -250,9 +258,10 @@ impl SimGateway {
     /// Sends a datagram on the gateway's uplink socket or downlink socket. The datagram goes to
     /// whichever node currently handles that socket's traffic.
     pub(crate) fn send(&mut self, now: Instant, socket: Socket, bytes: &[u8], record: &Record) {
-        match &mut self.client {
-            Some(client) => client.handle_datagram(now, bytes, &self.backhaul, record),
-            None => self.backhaul.send(socket, bytes),
+        match (&mut self.client, &self.partner) {
+            (Some(client), _) => client.handle_datagram(now, bytes, &self.backhaul, record),
+            (None, Some(line)) => drop(line.datagrams.unbounded_send(bytes.to_vec())),
+            (None, None) => self.backhaul.send(socket, bytes),
         }
     }
 
@@ -371,7 +380,7 @@ impl SimGateway {
         }
     }
 
-    fn was_sending(&self, frame: &OnAir) -> bool {
+    pub(super) fn was_sending(&self, frame: &OnAir) -> bool {
         let overlaps =
             |(from, to): &(Instant, Instant)| *from < frame.ends_at() && frame.starts_at < *to;
         self.radiated.iter().any(overlaps)
@@ -380,7 +389,7 @@ impl SimGateway {
     /// Returns whether a node can currently send a downlink through this gateway. A downlink is
     /// possible only if a running node knows the gateway's address and can reach it over the
     /// network.
-    fn is_live(&self, now: Instant) -> bool {
+    pub(super) fn is_live(&self, now: Instant) -> bool {
         if let Some(client) = &self.client {
             return client.is_live(now, &self.backhaul);
         }

@@ -14,6 +14,7 @@ pub(super) mod device_setup;
 pub(super) mod gateway;
 pub(super) mod gps;
 mod paths;
+mod roaming;
 pub(super) mod state;
 mod timers;
 

@@ -24,7 +24,7 @@ use emulator::{ForwarderEffect, OnAir, Socket, WINDOW_TOLERANCE};
 use madsim::task::NodeId;
 use scenario::{GatewayProtocol, SpanRange};
 
-use super::air::Air;
+use super::air::{Air, AirFrame};
 use super::connection::News;
 use super::device::{DeviceAction, Outcomes, SimDevice};
 use super::gateway::{Defects, SimGateway};
@@ -57,7 +57,7 @@ enum TimerOwner {
 /// All simulated devices and gateways, and the frames that they send.
 pub(crate) struct FleetState {
     devices: Vec<SimDevice>,
-    gateways: Vec<SimGateway>,
+    pub(super) gateways: Vec<SimGateway>,
     air: Air,
     timers: Timers<TimerOwner>,
     /// The receive windows of all devices. Each entry holds the time at which a window opens, and
@@ -65,7 +65,7 @@ pub(crate) struct FleetState {
     windows: BTreeSet<(Instant, usize)>,
     /// The opening times of the two receive windows of each device.
     own_windows: Vec<[Option<Instant>; 2]>,
-    record: Record,
+    pub(super) record: Record,
     gateways_hear: f64,
     devices_hear: f64,
     /// True if each device is within range of only one gateway.
@@ -130,12 +130,23 @@ impl FleetState {
     }
 
     fn is_in_range(&self, device: usize, gateway: usize) -> bool {
-        !self.is_sparse || device % self.gateways.len() == gateway
+        let (one, own) =
+            (&self.devices[device], self.gateways.iter().filter(|it| it.partner.is_none()));
+        if one.is_behind_relay() {
+            false
+        } else if self.gateways[gateway].partner.is_some() {
+            one.roams()
+        } else {
+            !(one.is_abroad && one.roams()) && (!self.is_sparse || device % own.count() == gateway)
+        }
     }
 
     /// Gives each gateway a chance to receive the uplinks whose transmission has just ended.
     fn land(&mut self, now: Instant) {
         while let Some(flying) = self.air.land(now) {
+            if self.devices[flying.sender].is_behind_relay() && !flying.broken {
+                self.wake_relay(now, &flying);
+            }
             for place in 0..self.gateways.len() {
                 let chance =
                     if self.is_in_range(flying.sender, place) { self.gateways_hear } else { 0.0 };
@@ -147,9 +158,18 @@ impl FleetState {
         self.timers.arm(TimerOwner::Air, self.air.next());
     }
 
+    /// Lets the relay hear one of its end devices. They follow it in the list of devices.
+    fn wake_relay(&mut self, now: Instant, flying: &AirFrame) {
+        let (before, rest) = self.devices.split_at_mut(flying.sender);
+        if let Some(place) = before.iter().rposition(SimDevice::is_relay) {
+            before[place].forward(now, (flying.sender, &rest[0]), flying);
+            self.settle_device(now, place);
+        }
+    }
+
     /// Carries out the actions that a gateway's packet forwarder has requested, such as
     /// transmitting a frame.
-    fn settle_gateway(&mut self, now: Instant, place: usize) {
+    pub(super) fn settle_gateway(&mut self, now: Instant, place: usize) {
         while let Some(effect) = self.gateways[place].poll_effect(now, &self.record) {
             let gateway = &mut self.gateways[place];
             match effect {
@@ -211,6 +231,7 @@ impl FleetState {
         let listening = self.windows.range((from, 0)..=(to, usize::MAX));
         let mut class_a: Vec<usize> = listening.map(|(_, device)| *device).collect();
         class_a.retain(|device| !self.devices[*device].can_listen());
+        class_a.retain(|device| !self.devices[*device].is_behind_relay());
         for device in class_a {
             self.devices[device].hear(frame, self.devices_hear);
             self.settle_device(now, device);
@@ -226,6 +247,10 @@ impl FleetState {
             self.air.lift(place, frame, carried);
             self.timers.arm(TimerOwner::Air, self.air.next());
         }
+        if let Some((end_device, answer)) = self.devices[place].take_repeat() {
+            self.devices[end_device].expect_repeat(&answer, self.devices_hear);
+            self.settle_device(now, end_device);
+        }
         let device = &self.devices[place];
         let windows = device.windows_open_at();
         let before = std::mem::replace(&mut self.own_windows[place], windows);
@@ -240,7 +265,10 @@ impl FleetState {
 
     /// Records the chances of a data frame, if this is its first transmission.
     fn note_uplink(&mut self, place: usize, frame: &OnAir) {
-        let Some(is_in_dialogue) = self.devices[place].take_dialogue() else { return };
+        let device = &mut self.devices[place];
+        // Each join of an end device begins the dialogue with its relay anew.
+        let is_judged = !device.is_relay() && !device.is_behind_relay();
+        let Some(is_in_dialogue) = device.take_dialogue().filter(|_| is_judged) else { return };
         let near = (0..self.gateways.len()).filter(|gateway| self.is_in_range(place, *gateway));
         let mut on = near.map(|one| &self.gateways[one].forwarder).filter(|one| one.is_on());
         self.record.observe(Fact::Radio(RadioFact::Uplink(UplinkOnAir {

@@ -144,7 +144,7 @@ impl Machine {
         scenario: &Scenario,
         seed: Seed,
         (place, places): (u8, &Addresses),
-        join_server: &super::join_server::JoinServer,
+        (join_server, partner): (&super::join_server::JoinServer, &super::partner::Partner),
         record: &Record,
     ) -> Self {
         let name = format!("n{}", place + 1);
@@ -160,7 +160,7 @@ impl Machine {
                 .overseen_by(Arc::new(ApplyRecorder::new(&name, record)))
                 .watched_by(onlooker.clone())
                 .with_history_on((u32::from(place) < scenario.nodes.on_disk()).then_some(&disk))
-                .with_join_server(join_server.link(&name))
+                .with_backends(vec![join_server.link(&name), partner.link(&name)])
                 .with_alerts(scenario.nodes.alerts)
                 .with_applications(super::integrations::of_node(scenario, seed, &name, record)),
             disk,

@@ -22,6 +22,7 @@
 
 mod groups;
 mod keys;
+mod relay;
 mod session;
 
 use std::cmp::Reverse;
@@ -108,6 +109,10 @@ pub struct Decoder {
     frames: BTreeMap<Bytes, Arc<FrameContent>>,
     overheard: VecDeque<Bytes>,
     sessions: BTreeMap<DevAddr, Vec<Session>>,
+    /// The end device's frame in each payload that a relay has forwarded.
+    relayed: BTreeMap<Bytes, Arc<FrameContent>>,
+    /// The end device's downlink in the last one to a relay, until it is taken.
+    unwrapped: Option<TracedFact>,
     /// New session keys that [`Decoder::take_new_keys`] has not returned yet.
     new_keys: Vec<Key>,
 }
@@ -304,8 +309,13 @@ impl Decoder {
         }
         let frame = Frame::parse(&txpk.phy_payload);
         match frame.map_err(|error| format!("no frame for gateway {gateway}: {error}"))? {
-            Frame::JoinAccept(accept) => self.join_accept(how, &asked, accept, txpk),
-            Frame::Data(data) => self.data(how, &asked, &data, txpk),
+            Frame::JoinAccept(accept) => self.join_accept(how, &asked, accept, &txpk.phy_payload),
+            Frame::Data(data) if crate::world::partner::is_visitor(data.dev_addr) => {
+                let text =
+                    format!("down {} for visitor {} through {gateway}", data.fcnt, data.dev_addr);
+                Ok((text, Fact::VisitorDownlinkSent(how, txpk.phy_payload.clone())))
+            }
+            Frame::Data(data) => self.data(how, &asked, &data, &txpk.phy_payload),
             other @ (Frame::JoinRequest(_) | Frame::Rejoin(_) | Frame::Proprietary(_)) => {
                 Err(format!("a {:?} sent downwards to gateway {gateway}", other.mtype()))
             }
@@ -339,7 +349,7 @@ impl Decoder {
         how: Transmission,
         asked: &[Arc<FrameContent>],
         accept: EncryptedJoinAccept<'_>,
-        txpk: &Txpk,
+        bytes: &Bytes,
     ) -> Result<TracedFact, String> {
         let gateway = how.gateway;
         let mut requests = asked.iter().filter_map(|carried| match carried.as_ref() {
@@ -368,7 +378,7 @@ impl Decoder {
             dev_nonce,
             rejoin,
             join_nonce: fields.join_nonce,
-            bytes: txpk.phy_payload.clone(),
+            bytes: bytes.clone(),
         };
         Ok((text, fact))
     }
@@ -378,7 +388,7 @@ impl Decoder {
         how: Transmission,
         asked: &[Arc<FrameContent>],
         data: &DataFrame<'_>,
-        txpk: &Txpk,
+        bytes: &Bytes,
     ) -> Result<TracedFact, String> {
         let (dev_addr, gateway) = (data.dev_addr, how.gateway);
         let sessions = self.sessions.get_mut(&dev_addr).into_iter().flatten();
@@ -390,8 +400,11 @@ impl Decoder {
         };
 
         let device = session.device;
-        let ciphertexts = session.ciphertexts(data, &txpk.phy_payload);
+        let ciphertexts = session.ciphertexts(data, bytes);
         let payload = session.payload(data, f_cnt);
+        if let Some(inner) = session.wrapped_frame(data, f_cnt) {
+            self.unwrapped = Some(self.unwrap(how.clone(), asked, &inner)?);
+        }
         if let Some(payload) = &payload {
             self.learn_group(device, payload);
         }

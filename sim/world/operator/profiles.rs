@@ -23,6 +23,8 @@ pub(crate) fn name(can: Capabilities, is_abp: bool) -> String {
         (true, class),
         (can.lorawan_1_1, ", 1.1"),
         (can.fuota, ", updated"),
+        (can.relay, ", relay"),
+        (can.behind_relay, ", behind a relay"),
         (is_abp, ", personalised"),
     ];
     parts.into_iter().filter_map(|(applies, part)| applies.then_some(part)).collect()
@@ -94,6 +96,10 @@ fn profile(scenario: &Scenario, can: Capabilities, is_abp: bool) -> DeviceProfil
         supports_class_c: can.class_c,
         adr: Some(AdrSettings { enabled: scenario.devices.adr, ..Default::default() }),
         supports_otaa: !is_abp,
+        allow_roaming: scenario.partner.enabled,
+        is_relay: can.relay,
+        relay_enabled: can.relay,
+        is_relay_ed: can.behind_relay,
         local_downlinks: scenario.devices.local_downlinks.then_some(true),
         payload_codec_runtime: codec.to_owned(),
         payload_codec_script: codec.to_owned(),

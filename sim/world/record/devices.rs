@@ -11,7 +11,7 @@ use store::Id;
 use super::Record;
 use crate::oracle::{DeviceFact, Fact, MulticastFact, RadioFact};
 use crate::runtime::locked;
-use crate::world::observers::decoder::RegisteredKeys;
+use crate::world::observers::decoder::{FrameContent, RegisteredKeys};
 
 impl Record {
     /// Registers the keys of a device, so that the simulator can decrypt its frames.
@@ -26,6 +26,11 @@ impl Record {
     /// Returns the keys of a device that has been introduced.
     pub(crate) fn root_keys(&self, dev_eui: DevEui) -> Option<RegisteredKeys> {
         locked(&self.0).decoder.root_keys(dev_eui).cloned()
+    }
+
+    /// Records what a relay forwards in an uplink with this payload.
+    pub(crate) fn relayed(&self, payload: &bytes::Bytes, carried: &std::sync::Arc<FrameContent>) {
+        locked(&self.0).decoder.relayed(payload, carried);
     }
 
     /// Registers the keys of a multicast group.

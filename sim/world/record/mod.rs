@@ -408,6 +408,7 @@ impl Record {
         inner.look(sent.at, lane, "datagram", sent.payload);
         inner.acknowledged(lane, sent);
         let decoded = inner.decoder.datagram(lane, sent.to.ip(), sent.payload);
+        let unwrapped = inner.decoder.take_unwrapped();
         for key in inner.decoder.take_new_keys() {
             inner.secrets.guard("a session key", key.expose());
         }
@@ -418,14 +419,17 @@ impl Record {
         let applies = !matches!(decoded, Ok(None)) && inner.cases.applies(Rule::Witness, exemption);
         match decoded {
             Ok(None) => {}
-            Ok(Some((text, mut fact))) => {
-                if let Fact::DownlinkSent { how, .. }
-                | Fact::JoinAcceptSent { how, .. }
-                | Fact::MulticastSent(how, _) = &mut fact
-                {
-                    how.written_at = written_at;
+            // The checkers of the radio keep the last frame of a request, which is the relay's.
+            Ok(Some(outer)) => {
+                for (text, mut fact) in unwrapped.into_iter().chain([outer]) {
+                    if let Fact::DownlinkSent { how, .. }
+                    | Fact::JoinAcceptSent { how, .. }
+                    | Fact::MulticastSent(how, _) = &mut fact
+                    {
+                        how.written_at = written_at;
+                    }
+                    inner.traced_fact(sent.at, lane, &text, fact);
                 }
-                inner.traced_fact(sent.at, lane, &text, fact);
             }
             Err(text) if !applies => inner.note(sent.at, lane, &text),
             Err(text) => {

@@ -38,10 +38,13 @@ impl Record {
             let Some(tmst) = rxpk.tmst else { continue };
             inner.decoder.overheard(head.gateway, tmst, &rxpk.phy_payload);
             if let Some(reading) = inner.decoder.reading_of(&rxpk.phy_payload).cloned() {
-                if inner.awaited.len() >= AWAITED_MAX {
+                while inner.awaited.len() >= AWAITED_MAX {
                     inner.awaited.pop_front();
                 }
-                inner.awaited.push_back(((sent.from, head.token), reading));
+                let within = inner.decoder.reading_in(&reading).cloned();
+                for reading in [reading].into_iter().chain(within) {
+                    inner.awaited.push_back(((sent.from, head.token), reading));
+                }
             }
             let fact = Fact::Pushed {
                 gateway: head.gateway,

@@ -154,6 +154,18 @@ bugs! {
     JoinServerAskedTwice: "join-server-asked-twice", ["S40"], "join_server";
     /// A node takes any JoinAns for the answer to its request.
     JoinAnsUnmatched: "join-ans-unmatched", ["S40"], "join_server";
+    /// A relay's trusted entry is not renewed when its device joins again.
+    RelayEntryKept: "relay-entry-kept", ["S42"], "relay";
+    /// A downlink to a relay takes the counter of the end device's frame in it.
+    RelayUnderDeviceCounter: "relay-under-device-counter", ["S1", "S2"], "relay";
+    /// Each node forwards the copies that it has received of a visitor's frame.
+    RoamingFromEachNode: "roaming-from-each-node", ["S41"], "roaming";
+    /// A partner's asynchronous answer is dropped unless it reaches the node that asked.
+    RoamingAnswerStaysLocal: "roaming-answer-stays-local", ["S41"], "roaming";
+    /// A partner can have any number of downlinks sent with the token of one uplink.
+    RoamingTokenReused: "roaming-token-reused", ["S41"], "roaming";
+    /// A partner's token is cut to the length of a gateway's context.
+    RoamingTokenCut: "roaming-token-cut", ["S41"], "roaming";
     /// A node without a quorum takes the next JoinNonce, as the other side does.
     JoinLanesShared: "join-lanes-shared", ["S5"], "local_join_both_sides";
     /// The log reserves the frame counters that a node has used after a local join.

@@ -88,7 +88,7 @@ impl Request {
         Self::signed(target, (id, now), with_event(url, "audit"), "application/json", body)
     }
 
-    /// Returns the request that gives a join server a message of the Backend Interfaces.
+    /// Returns the request that carries a message of the Backend Interfaces.
     pub fn backend(target: &Target, url: &Url, body: Vec<u8>) -> Self {
         let mut headers = BTreeMap::from([("content-type".into(), "application/json".into())]);
         headers.extend(target.headers.iter().map(|(name, it)| (name.to_lowercase(), it.clone())));

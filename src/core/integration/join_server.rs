@@ -3,21 +3,17 @@
 use std::collections::BTreeMap;
 
 use backend_interfaces::{Kek, Keks, LABEL_BYTES_MAX};
-use clock::Duration;
 use lorawan::NsId;
 use mac::Sealed;
 use secrets::Vault;
 use serde::{Deserialize, Serialize};
 use store::join_servers::JoinServer;
 
+use crate::backend_post::check_calls_per_second;
 use crate::target::Target;
 
-/// The longest call. RX2 of a join-request opens after six seconds.
-pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit on calls of a join server for which none is given.
 pub const CALLS_PER_SECOND_DEFAULT: u32 = 50;
-/// A join server that hangs holds this many connections for each second of [`CALL_TIMEOUT`].
-const CALLS_PER_SECOND_MAX: u32 = 500;
 const KEKS_MAX: usize = 32;
 
 /// How a join server is asked.
@@ -44,9 +40,7 @@ impl Settings {
     /// Errors: the name of a field in the API, and what is wrong with it. No secret is quoted.
     pub fn check(&self) -> Result<(), (&'static str, String)> {
         self.target.check()?;
-        if !(1..=CALLS_PER_SECOND_MAX).contains(&self.calls_per_second) {
-            return Err(("callsPerSecond", format!("1 to {CALLS_PER_SECOND_MAX}")));
-        }
+        check_calls_per_second(self.calls_per_second)?;
         if self.keks.len() > KEKS_MAX {
             return Err(("keks", format!("at most {KEKS_MAX}")));
         }

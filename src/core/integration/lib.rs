@@ -1,6 +1,7 @@
 //! The JSON that applications exchange with the server: events out, downlink commands in. The forms
 //! are those of ChirpStack's `integration.proto`, whether MQTT or the API carries them.
 
+pub mod backend_post;
 pub mod command_down;
 pub mod delivery;
 pub mod event_json;
@@ -10,6 +11,7 @@ pub mod influxdb;
 pub mod join_server;
 mod line_protocol;
 pub mod payload_codec;
+pub mod roaming;
 pub mod target;
 pub mod test_event;
 mod thingsboard;

@@ -41,6 +41,7 @@ mod proposal_window;
 mod radio_settings;
 mod region;
 mod relay;
+mod roaming;
 mod sealed;
 mod session;
 pub mod transition;
@@ -65,8 +66,8 @@ pub use machine::{
     Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
     GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinServerFailure, JoinView, LinkView,
     LocalJoinView, LocalQueues, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone,
-    MulticastRequest, MulticastTurn, NotSent, Owner, PersistedFCnt, ReceptionTrace, SessionView,
-    TurnGateway, UplinkContent, UplinkError, WaitingUplink, WrongPlan,
+    MulticastRequest, MulticastTurn, NotSent, Owner, PartnerDownlink, PersistedFCnt,
+    ReceptionTrace, SessionView, TurnGateway, UplinkContent, UplinkError, WaitingUplink, WrongPlan,
 };
 pub use mesh::MeshState;
 pub use plans::ChannelPlan;
@@ -84,6 +85,7 @@ pub use relay::{
     ListedDevice, RELAY_DEVICES_MAX, RelayLimit, RelaySettings, RelayState, TrustedSession,
     UnknownEndDevice,
 };
+pub use roaming::{partner_gateway, partner_of_gateway};
 pub use sealed::Sealed;
 pub use session::{
     ChannelSet, DeviceSession, Digest, DownlinkCounter, ExtraChannel, FCntRange, Gap, MacVersion,

@@ -43,7 +43,7 @@ pub struct LinkState {
     /// `None` until something concerns rejoins.
     #[n(9)]
     pub rejoin: Option<RejoinState>,
-    /// `None` until an uplink comes through the Gateway Mesh or a relay alone.
+    /// `None` until an uplink comes through the Gateway Mesh, a relay or a roaming partner alone.
     #[n(10)]
     pub mesh: Option<MeshState>,
     /// `None` until something concerns relays.

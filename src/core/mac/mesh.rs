@@ -52,9 +52,9 @@ impl Reception {
         MeshPath::of(self.extras.as_deref())
     }
 
-    /// Returns whether the gateway has heard the device itself.
+    /// Returns whether a gateway of this network has heard the device itself.
     pub(crate) fn is_direct(&self) -> bool {
-        self.mesh_path().is_none() && self.relay().is_none()
+        self.mesh_path().is_none() && self.relay().is_none() && self.partner().is_none()
     }
 }
 
@@ -63,12 +63,13 @@ pub(crate) fn rx1_delay_s<'a>(receptions: impl Iterator<Item = &'a Reception>) -
     // Behind a relay, the answer leaves in the relay's windows, and the device's delay is unused.
     let needed = |one: &Reception| match one.relay() {
         Some(_) => Some(1),
+        None if one.partner().is_some() => Some(crate::roaming::RX1_DELAY_S),
         None => one.mesh_path().map(MeshPath::rx1_delay_s),
     };
     receptions.map(needed).min().flatten()
 }
 
-/// What is kept of a session that has had an uplink through the mesh or a relay alone.
+/// What is kept of a session that has had an uplink through the mesh, a relay or a partner alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MeshState {
     /// The longest RX1 delay that an uplink has needed, in seconds. It never falls, or a device at

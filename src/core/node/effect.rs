@@ -113,14 +113,12 @@ pub enum Effect {
         /// The script and its input.
         job: Box<codec::Job>,
     },
-    /// Post a message to a join server, once. Always send [`crate::Input::JoinServerAnswered`].
-    AskJoinServer {
+    /// Post a message of the Backend Interfaces, once. Always send [`crate::Input::MessagePosted`].
+    PostMessage {
         /// A request ID, which the I/O layer passes back.
         request: RequestId,
-        /// Where the join server is.
-        target: Box<integration::target::Target>,
-        /// The message.
-        body: Vec<u8>,
+        /// The message, and where it goes.
+        post: Box<integration::backend_post::Post>,
     },
     /// Verify a password against a hash in PHC string format. Password verification is deliberately
     /// slow.

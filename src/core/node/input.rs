@@ -42,9 +42,9 @@ pub enum Input {
         /// What became of it.
         report: Box<codec::Report>,
     },
-    /// A call to a join server has ended.
-    JoinServerAnswered {
-        /// The request ID that the node passed in [`crate::Effect::AskJoinServer`].
+    /// A call to a join server or to a roaming partner has ended.
+    MessagePosted {
+        /// The request ID that the node passed in [`crate::Effect::PostMessage`].
         request: RequestId,
         /// The response, or why there is none.
         response: Result<backend_interfaces::HttpAnswer, String>,

@@ -22,7 +22,9 @@ mod membership;
 mod metrics;
 mod network_settings;
 mod peers;
+mod rate;
 mod records;
+mod roaming;
 mod status;
 mod views;
 
@@ -41,3 +43,4 @@ pub use machine::Node;
 pub use membership::rules::{HealMode, MemberSettings};
 pub use network_settings::{NetworkSettings, radio_plan, station_trust, uses_class_b};
 pub use records::{Answers, QUESTIONS_MAX, decrypt_f_opts};
+pub use roaming::RoamingResponse;

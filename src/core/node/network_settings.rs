@@ -50,7 +50,7 @@ impl NetworkSettings {
         let port = self.udp_ports.get(usize::from(listener)).copied();
         if state.gateway(gateway).is_some() {
             GatewayKind::Registered
-        } else if state.is_foreign_source(port, from.ip()) {
+        } else if state.is_foreign_source(port, from.ip()) && !state.is_partner_gateway(gateway) {
             GatewayKind::Foreign
         } else {
             GatewayKind::Unregistered
@@ -58,14 +58,14 @@ impl NetworkSettings {
     }
 }
 
-/// Returns the channels of a gateway: those of its plan, or else those of the default region.
-pub fn radio_plan(
+/// Returns the plan of a gateway: its own, or else that of the default region.
+pub(crate) fn channel_plan_of(
     state: &State,
     settings: &NetworkSettings,
     gateway: &Gateway,
-) -> Result<RadioPlan, String> {
+) -> Option<ChannelPlan> {
     let built_in = |name: &str| ChannelPlan::built_in().into_iter().find(|one| one.name == name);
-    let plan = match &gateway.channel_plan {
+    match &gateway.channel_plan {
         Some(of) if of.plan.is_built_in => built_in(&of.plan.name),
         Some(of) => state.channel_plans().find(|one| one.name == of.plan.name).cloned(),
         None => {
@@ -75,8 +75,16 @@ pub fn radio_plan(
                 Some(ChannelPlan { region, channels: Some(channels?), ..Default::default() })
             })
         }
-    };
-    let plan = plan.ok_or(NO_PLAN)?;
+    }
+}
+
+/// Returns the channels of a gateway.
+pub fn radio_plan(
+    state: &State,
+    settings: &NetworkSettings,
+    gateway: &Gateway,
+) -> Result<RadioPlan, String> {
+    let plan = channel_plan_of(state, settings, gateway).ok_or(NO_PLAN)?;
     Ok(RadioPlan {
         region: Region::from_name(&plan.region).map_err(|error| error.to_string())?,
         uplink_hz: plan.uplink_frequencies_hz(),

@@ -245,6 +245,7 @@ impl Devices for StateView<'_> {
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView> {
         let is_exempt = match self.state.gateway(gateway) {
             Some(registered) => registered.enforce_duty_cycle == Some(false),
+            None if self.is_of_partner(gateway) => return Some(GatewayView::OF_PARTNER),
             None if self.is_foreign(gateway) => false,
             None => return None,
         };
@@ -256,6 +257,11 @@ impl Devices for StateView<'_> {
 
     fn is_foreign(&self, gateway: GatewayEui) -> bool {
         !self.state.foreign_sources().is_empty() && self.state.gateway(gateway).is_none()
+            || self.is_of_partner(gateway)
+    }
+
+    fn is_of_partner(&self, gateway: GatewayEui) -> bool {
+        self.state.is_partner_gateway(gateway)
     }
 
     fn blocked_until(&self, gateway: GatewayEui, frequency_hz: u32) -> Option<clock::Instant> {

@@ -73,6 +73,8 @@ pub enum AlertKind {
     RelayGatewaySilent,
     /// A relay hears a device of its application that is not among its devices.
     RelayUnknownDevice,
+    /// Calls to some roaming partners fail.
+    RoamingFailing,
 }
 
 /// How urgent an alert is.

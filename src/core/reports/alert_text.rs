@@ -6,7 +6,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::AlertSeverity;
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, crate::AlertKind); 30] = [
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 31] = [
     (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", crate::AlertKind::Disk),
@@ -45,6 +45,7 @@ pub const KINDS: [(AlertKind, &str, crate::AlertKind); 30] = [
     (AlertKind::QuotaReached, "quota_reached", crate::AlertKind::QuotaReached),
     (AlertKind::RelayGatewaySilent, "relay_gateway_silent", crate::AlertKind::RelayGatewaySilent),
     (AlertKind::RelayUnknownDevice, "relay_unknown_device", crate::AlertKind::RelayUnknownDevice),
+    (AlertKind::RoamingFailing, "roaming_failing", crate::AlertKind::RoamingFailing),
 ];
 
 /// Returns the name of a kind, like `gateway_silent`.
@@ -140,6 +141,10 @@ fn title_of(alert: &Alert) -> String {
             "1 gateway sends without being registered".to_owned()
         }
         (AlertKind::GatewayUnknown, _) => format!("{count} gateways send without being registered"),
+        (AlertKind::RoamingFailing, _) if count == 1 => {
+            "1 roaming partner takes no frames".to_owned()
+        }
+        (AlertKind::RoamingFailing, _) => format!("{count} roaming partners take no frames"),
         (AlertKind::GatewayNotConnected, _) => {
             some("gateway", ["has not connected", "have not connected"])
         }

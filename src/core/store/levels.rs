@@ -222,6 +222,8 @@ features! {
         RelayGateways: "the list of relay gateways",
         /// [`crate::relays`], [`mac::RelaySettings`] and all that follows from them.
         Relays: "relays",
+        /// [`crate::roaming`], and [`lorawan::RxExtras::partner`].
+        Roaming: "passive roaming",
     }
 }
 

@@ -68,10 +68,10 @@ pub use cluster::member::{ClusterSettings, Member, MemberStatus, NodeIdentity};
 pub use cluster::merge::MergedDevice;
 pub use cluster::schema::{RAM_MEMBERS_MAX, SchemaCopy};
 pub use cluster::site::{ParseSiteError, SiteName};
-pub use cluster::{alert_recipients, alerts, join_servers, relay_gateways, relays};
+pub use cluster::{alert_recipients, alerts, join_servers, relay_gateways, relays, roaming};
 pub use delivery::{integrations, redecode, set_aside};
 pub use events::event::{
-    DeviceInfo, Event, EventHistory, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent,
+    DeviceInfo, Event, EventHistory, EventRecord, LogCode, LogLevel, Relayed, TxAckEvent, UpEvent,
 };
 pub use events::held_events;
 pub use events::history_registry::HistoryRegistry;

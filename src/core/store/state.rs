@@ -29,6 +29,7 @@ use crate::model::{
 };
 use crate::multicast::{MulticastGroup, MulticastItem};
 use crate::relay_gateways::RelayGateway;
+use crate::roaming::Partner;
 use crate::snapshot::format::{Format as _, Pairs, Replies, Sessions, SharedPairs, Values};
 use crate::table::Contents::{Counted, CountedUnless, Nothing, Uncounted};
 use crate::table::Restore::{Adjust, Clear, Keep};
@@ -215,6 +216,7 @@ pub struct State {
     pub(crate) held_events: OrdMap<HeldKey, Arc<HeldEvent>>,
     pub(crate) gateways: OrdMap<GatewayEui, Arc<Gateway>>,
     /// By tenant and id.
+    pub(crate) partners: OrdMap<lorawan::NetId, Arc<Partner>>,
     pub(crate) relay_gateways: OrdMap<(Id, lorawan::RelayId), Arc<RelayGateway>>,
     /// A recent reading at which each clock was right. Needs [`crate::Feature::GatewayBacklogs`].
     pub(crate) gateway_clocks: OrdMap<GatewayEui, mac::ClockReading>,
@@ -247,6 +249,7 @@ tables! {
     gateways: 10, Values(|one: &Gateway| one.gateway_id), Counted("gateway"), Keep;
     relay_gateways: 50, Values(|one: &RelayGateway| (one.tenant_id, one.relay_id)),
         Counted("relay gateway"), Keep;
+    partners: 51, Values(|one: &Partner| one.net_id), Counted("roaming partner"), Keep;
     applications: 7, Values(|one: &Application| one.id), Counted("application"), Keep;
     device_profiles: 8, Values(|one: &DeviceProfile| one.id), Counted("device profile"), Keep;
     channel_plans: 19, Values(|one: &ChannelPlan| one.name.clone()), Counted("channel plan"), Keep;

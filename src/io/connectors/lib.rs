@@ -3,8 +3,8 @@
 //! whatever its name resolves to.
 
 mod amqp;
+mod backend_post;
 mod http;
-mod join_server;
 mod kafka;
 mod mqtt;
 mod postgres;
@@ -25,6 +25,8 @@ use store::integrations::Integration;
 use tokio::task::JoinHandle;
 use tokio_rustls::rustls::ClientConfig;
 
+pub use self::backend_post::SharedClients;
+
 const ADMINISTRATOR: &str =
     "a global administrator must name it, or switch on integrations.private_targets";
 
@@ -35,6 +37,8 @@ pub struct Connectors {
     pub allows_private: bool,
     /// The way to the targets that speak HTTP.
     pub proxies: client::proxy::Proxies,
+    /// The open connections to roaming partners.
+    pub shared_clients: SharedClients,
 }
 
 impl Connector for Connectors {

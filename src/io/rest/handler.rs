@@ -209,6 +209,9 @@ async fn translate(
     if let Operation::FinishSignOn(call) = &mut operation {
         call.flow = cookie::flow(&parts.headers);
     }
+    if let Operation::TakeRoamingMessage(call) = &mut operation {
+        call.token = partner_token(&parts.headers);
+    }
     let upgrade = match route.form == ResponseFormat::Events
         && parts.headers.contains_key(header::UPGRADE)
     {
@@ -227,6 +230,16 @@ async fn translate(
         CookieNames::default()
     };
     Ok(ApiRequest { credentials, operation, is_sse, cookies, upgrade })
+}
+
+/// Returns the token of a roaming partner. Its server may be able to send it only as the password
+/// of a Basic login, or without a scheme.
+fn partner_token(headers: &HeaderMap) -> Secret {
+    let given = headers.get(header::AUTHORIZATION).and_then(|given| given.to_str().ok());
+    let given = given.unwrap_or_default().trim();
+    let (scheme, token) = given.split_once(' ').unwrap_or(("", given));
+    let login = secrets::basic_login(token.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"));
+    login.map_or_else(|| Secret::new(token.trim().to_owned()), |(_, password)| password)
 }
 
 /// Returns how long the body of a request may be. Only a known caller gets room for firmware.
@@ -346,6 +359,7 @@ async fn execute(app: &Arc<App>, route: &Route, request: ApiRequest) -> Response
         | ResponseFormat::ClearCookie
         | ResponseFormat::Health
         | ResponseFormat::Servers
+        | ResponseFormat::BackendInterfaces
         | ResponseFormat::Metrics => {}
     }
     let next = request.operation.timeout_response();
@@ -384,6 +398,9 @@ async fn response_to(
             error_response(&error)
         }
         Ok(Outcome::Login(login)) if route.form == ResponseFormat::SetCookie => cookies.set(&login),
+        Ok(Outcome::BackendMessage(message)) if message.0.is_empty() => {
+            with_type(StatusCode::OK, "application/json", Body::empty())
+        }
         Ok(Outcome::Metrics(metrics)) => {
             let text = app.counts.text(&metrics);
             with_type(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", Body::from(text))

@@ -272,9 +272,10 @@ fn operation(route: &Route, responses: &mut Schemas, requests: &mut Schemas) -> 
 /// Returns the content type and the schema of the body that the HTTP server sends for a route.
 fn response_body(route: &Route) -> (&'static str, SchemaFn) {
     match route.form {
-        ResponseFormat::Json | ResponseFormat::Events | ResponseFormat::Health => {
-            ("application/json", route.response)
-        }
+        ResponseFormat::Json
+        | ResponseFormat::Events
+        | ResponseFormat::Health
+        | ResponseFormat::BackendInterfaces => ("application/json", route.response),
         ResponseFormat::SetCookie => ("application/json", schema::<WebSession>),
         ResponseFormat::ClearCookie => ("application/json", route.response),
         ResponseFormat::WebSettings => ("application/json", schema::<WebSettings>),

@@ -364,6 +364,7 @@ async fn responses_of_a_node_fit_their_schemas() {
         | ResponseFormat::Health
         | ResponseFormat::Servers => route.verb == HttpMethod::Get,
         ResponseFormat::Metrics
+        | ResponseFormat::BackendInterfaces
         | ResponseFormat::EventStream
         | ResponseFormat::WatchStream
         | ResponseFormat::FrameStream

@@ -435,12 +435,11 @@ impl World for RealWorld {
         Some(Arc::<connectors::Connectors>::clone(&self.connectors))
     }
 
-    async fn ask_join_server(
+    async fn post_message(
         &self,
-        target: &integration::target::Target,
-        body: Vec<u8>,
+        post: integration::backend_post::Post,
     ) -> Result<backend_interfaces::HttpAnswer, String> {
-        self.connectors.ask_join_server(target, body).await
+        self.connectors.post_message(post).await
     }
 
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {

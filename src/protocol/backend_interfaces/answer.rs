@@ -13,8 +13,8 @@ use serde_json::Value;
 use crate::envelope::from_hex;
 use crate::{JoinReq, Keks, KeyEnvelope, LABEL_BYTES_MAX, UnwrapError};
 
-/// Size limit of a response, in bytes. A JoinAns has about 700.
-pub const ANSWER_BYTES_MAX: usize = 16 << 10;
+/// Size limit of a response, in bytes. A JoinAns has about 700, and a PRStartAns has all tokens.
+pub const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// How many characters of a join server's own text are passed on.
 const TEXT_CHARS_MAX: usize = 200;
 
@@ -25,6 +25,15 @@ pub struct HttpAnswer {
     pub status: u16,
     /// The body.
     pub body: Vec<u8>,
+}
+
+impl HttpAnswer {
+    /// Returns `null` for a body that is too long, or is no JSON.
+    pub(crate) fn json(&self) -> Value {
+        let json = self.body.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(&self.body);
+        let json = if json.len() <= ANSWER_BYTES_MAX { json } else { b"null" };
+        serde_json::from_slice(json).unwrap_or_default()
+    }
 }
 
 impl fmt::Debug for HttpAnswer {
@@ -61,7 +70,7 @@ pub struct JoinAns {
     pub app_s_key: Result<Key, JoinServerContext>,
 }
 
-/// Why a response gives no session. Each text continues "the join server ...".
+/// Why a response is of no use. Each text continues "the join server ..." or "the partner ...".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AnswerError {
     /// The result code is not `Success`.
@@ -142,10 +151,8 @@ impl JoinReq {
 }
 
 /// A refusal can come with any status. One of brocaar/lorawan can be a bare result.
-fn successful_message(HttpAnswer { status, body }: &HttpAnswer) -> Result<Value, AnswerError> {
-    let json = body.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(body);
-    let json = if json.len() <= ANSWER_BYTES_MAX { json } else { b"null" };
-    let message: Value = serde_json::from_slice(json).unwrap_or_default();
+fn successful_message(response: &HttpAnswer) -> Result<Value, AnswerError> {
+    let (HttpAnswer { status, body }, message) = (response, response.json());
     let result = message.get("Result").unwrap_or(&message);
     match (result["ResultCode"].as_str(), status) {
         (Some("Success"), 200..300) => Ok(message),
@@ -159,13 +166,13 @@ fn successful_message(HttpAnswer { status, body }: &HttpAnswer) -> Result<Value,
     }
 }
 
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let spaced = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
     spaced.take(TEXT_CHARS_MAX).collect()
 }
 
 /// An absent field has no bytes. Returns `None` for one that is not hexadecimal.
-fn bytes_of(field: &Value) -> Option<Vec<u8>> {
+pub(crate) fn bytes_of(field: &Value) -> Option<Vec<u8>> {
     if field.is_null() { Some(Vec::new()) } else { from_hex(field.as_str()?) }
 }
 

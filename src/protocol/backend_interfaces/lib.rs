@@ -1,5 +1,5 @@
 //! The LoRaWAN Backend Interfaces (TS002), versions 1.0 and 1.1, as far as a network server needs
-//! them to ask a join server. A message is JSON in an HTTP POST, and its answer is the response.
+//! them to ask a join server, and for passive [`roaming`]. A message is JSON in an HTTP POST.
 //!
 //! Sources: `pkg/interop` and `pkg/joinserver/http_interop.go` of TheThingsNetwork/lorawan-stack,
 //! `backend/joinserver` of brocaar/lorawan, and `backend/src/lib.rs` of chirpstack/chirpstack.
@@ -7,6 +7,7 @@
 mod answer;
 mod envelope;
 mod request;
+pub mod roaming;
 #[cfg(test)]
 mod tests;
 

@@ -57,6 +57,9 @@ pub struct RxExtras {
     /// Set by the server, for a frame that it has taken out of a relay's uplink.
     #[n(4)]
     pub relay: Option<crate::RelayRx>,
+    /// Set by the server, for a frame that a gateway of this roaming partner has heard.
+    #[n(5)]
+    pub partner: Option<crate::NetId>,
 }
 
 impl RxExtras {

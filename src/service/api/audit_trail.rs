@@ -50,6 +50,7 @@ impl Action {
         let is_harmless = matches!(
             operation,
             O::TryCodec(_)
+                | O::TakeRoamingMessage(_)
                 | O::GetRandomDevAddr(_)
                 | O::GetNextFCntDown(_)
                 | O::PingNode(_)

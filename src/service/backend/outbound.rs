@@ -1,7 +1,7 @@
 //! Tries the targets of alerts and integrations, and join servers.
 
 use backend_interfaces::HttpAnswer;
-use integration::target::Target;
+use integration::backend_post::Post;
 use integration::test_event::IntegrationTest;
 use node::alerts::{Notification, Settings};
 use reports::IntegrationTestResult;
@@ -22,11 +22,7 @@ pub trait Outbound: Send + Sync {
     ) -> Pending<'_, Result<(), String>>;
 
     /// Posts one message to a join server. The inner error says why no response has come.
-    fn ask_join_server(
-        &self,
-        target: Target,
-        body: Vec<u8>,
-    ) -> Pending<'_, Result<HttpAnswer, String>>;
+    fn post_message(&self, post: Post) -> Pending<'_, Result<HttpAnswer, String>>;
 
     /// Sends a test event from the node that delivers the integration.
     fn test_integration(&self, test: IntegrationTest) -> Pending<'_, IntegrationTestResult>;

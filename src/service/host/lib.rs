@@ -20,13 +20,13 @@
 
 pub mod alerts;
 mod audit;
+mod backend_post;
 mod calls;
 pub mod env;
 pub mod event_loop;
 pub mod health;
 pub mod history;
 pub mod integrations;
-mod join_servers;
 pub mod membership;
 pub mod password;
 pub mod peer;

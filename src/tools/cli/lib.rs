@@ -173,6 +173,9 @@ enum Command {
     /// Manage outside join servers, which have the root keys of some devices.
     #[command(subcommand)]
     JoinServer(device::join_server::JoinServerCommand),
+    /// Manage roaming partners: networks that lend you their gateways, or use yours.
+    #[command(subcommand)]
+    Roaming(device::roaming::RoamingCommand),
     /// Deliver the events of an application to a webhook, a database or a broker.
     #[command(subcommand)]
     Integration(integration::IntegrationCommand),
@@ -347,6 +350,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
         | Command::Profile(_)
         | Command::ChannelPlan(_)
         | Command::JoinServer(_)
+        | Command::Roaming(_)
         | Command::Relay(_)
         | Command::Codec(_)
         | Command::Threshold(_)
@@ -406,6 +410,7 @@ fn run_at_server(command: Command, client: Client, out: Printer) -> Result<ExitC
         Command::Application(command) => application::run(command, &client, &out),
         Command::Profile(command) => profile::profile(command, &client, &out),
         Command::Relay(command) => device::relay::run(command, &client, &out),
+        Command::Roaming(command) => device::roaming::run(command, &client, &out),
         Command::JoinServer(command) => device::join_server::run(command, &client, &out),
         Command::ChannelPlan(command) => channel_plan::run(command, &client, &out),
         Command::Threshold(command) => threshold::run(command, &client, &out),

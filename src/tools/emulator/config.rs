@@ -201,6 +201,8 @@ pub struct DeviceConfig {
     pub omits_rekey_ind: bool,
     /// The CIDs that its firmware lacks. It reads nothing behind such a command.
     pub unknown_cids: Vec<u8>,
+    /// `None` for a device that knows nothing of relays.
+    pub relay: Option<crate::RelayRole>,
     /// Whether it treats confirmed uplinks as LoRaMac-node 4.4 does: it lowers the data rate with
     /// every second retransmission, and enables all channels after the last.
     pub slows_retransmissions: bool,
@@ -241,6 +243,7 @@ impl DeviceConfig {
             app_layer: None,
             omits_rekey_ind: false,
             unknown_cids: Vec::new(),
+            relay: None,
             slows_retransmissions: false,
             first_fcnt: 0,
             confirmed_tries: 8,

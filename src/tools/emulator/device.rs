@@ -28,12 +28,13 @@ use lorawan::{
 use crate::air::{OnAir, Signal, airtime};
 use crate::app_layer::AppLayer;
 use crate::beacon_timing::BeaconState;
-use crate::channel_plan::{ChannelPlan, TxChannel};
+use crate::channel_plan::{ChannelPlan, Tuning, TxChannel};
 use crate::config::{AppUplink, DeviceConfig, MulticastGroup, SendError};
 use crate::effect::{DeviceClass, DeviceEffect, DeviceStatus, Missed, Sent};
 use crate::exchange::{Exchange, Message, PendingFrame, Phase, Reception, Window};
 use crate::gps_clock::GpsClock;
 use crate::multicast::Groups;
+use crate::relay::{RXR_DELAY, RelayRole};
 use crate::rng::Rng;
 use crate::session::{BackOff, Session};
 
@@ -230,6 +231,11 @@ impl Device {
     /// expects no downlink, the function returns `None` for both windows.
     pub fn windows_open_at(&self) -> [Option<Instant>; 2] {
         self.exchange.as_ref().map_or([None; 2], Exchange::windows_open_at)
+    }
+
+    /// The region whose parameters it follows.
+    pub const fn region(&self) -> &'static lorawan::Region {
+        self.config.region
     }
 
     /// DevEUI.
@@ -452,7 +458,13 @@ impl Device {
         };
         let max = usize::from(u8::MAX) - MAC_HEADER_LEN;
         let too_long = SendError::TooLong { len: message.payload.len(), max };
-        session.ciphers.seal(&data, context).map(Bytes::from).map_err(|_| too_long)
+        let of_relay = self.relay_ciphers(message.f_port);
+        of_relay
+            .as_ref()
+            .unwrap_or(&session.ciphers)
+            .seal(&data, context)
+            .map(Bytes::from)
+            .map_err(|_| too_long)
     }
 
     /// Computes the two receive windows that follow a transmission. The `ended` argument is the
@@ -473,6 +485,12 @@ impl Device {
         let delay = if matches!(sent, Sent::Rejoin { .. }) { JOIN_ACCEPT_DELAY1 } else { delay };
         let params = self.session.as_ref().filter(|_| !joining).and_then(|one| one.tx_params);
         let rx1 = self.plan.rx1(choice, offset, params.is_some_and(|one| one.downlink_dwell_time));
+        if self.config.relay == Some(RelayRole::EndDevice) {
+            // The wake-on-radio channel is taken to be that of the uplink.
+            let rxr = self.plan.rx1(choice, 0, false);
+            let rxr = rxr.map(|tuning| Tuning { frequency_hz: choice.uplink_hz, ..tuning });
+            return [rxr.map(|tuning| Window { opens: ended + RXR_DELAY, tuning }), None];
+        }
         let rx2 = self.plan.rx2(rx2_hz, rx2_dr);
         [
             rx1.map(|tuning| Window { opens: ended + delay, tuning }),

@@ -38,6 +38,7 @@ mod own_uplink;
 mod reboot;
 mod receive;
 mod rejoin_schedule;
+mod relay;
 mod rng;
 mod session;
 
@@ -58,3 +59,4 @@ pub use forwarder::{
     BeaconConf, Forwarder, ForwarderConfig, ForwarderCounts, ForwarderEffect, GpsConfig, Socket,
 };
 pub use global_conf::{Concentrator, FskConf, GlobalConf, LoraStdConf, MultiSfConf, RadioConf};
+pub use relay::{RXR_DELAY, RelayRole};

@@ -115,15 +115,14 @@ impl Device {
             }
             Down::BeaconFreqReq { freq_hz } => self.execute_beacon_freq(freq_hz),
             // `execute_link_adr` executes LinkADRReq in blocks. The device never sends
-            // BeaconTimingReq, and does not support relays.
-            Down::LinkAdrReq(_)
-            | Down::BeaconTimingAns { .. }
-            | Down::RelayConfReq(_)
+            // BeaconTimingReq.
+            Down::LinkAdrReq(_) | Down::BeaconTimingAns { .. } => {}
+            Down::RelayConfReq(_)
             | Down::EndDeviceConfReq(_)
             | Down::FilterListReq(_)
             | Down::UpdateUplinkListReq(_)
             | Down::CtrlUplinkListReq { .. }
-            | Down::ConfigureFwdLimitReq(_) => {}
+            | Down::ConfigureFwdLimitReq(_) => self.execute_relay_command(&command),
         }
     }
 

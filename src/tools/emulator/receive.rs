@@ -89,8 +89,9 @@ impl Device {
 
     fn take_unicast(&mut self, reception: &Reception, data: &DataFrame<'_>, fcnt: u32) {
         let (now, slot) = (reception.frame.ends_at(), reception.slot);
+        let of_relay = self.relay_ciphers(data.f_port);
         let Some(session) = self.session.as_mut() else { return };
-        let opened = session.ciphers.open(data, fcnt);
+        let opened = of_relay.as_ref().unwrap_or(&session.ciphers).open(data, fcnt);
         *session.fcnt_down_of(data.f_port) = Some(fcnt);
         // A class B or C downlink does not show that the network has heard an uplink.
         if slot == RxSlot::Window {

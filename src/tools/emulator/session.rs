@@ -67,6 +67,7 @@ pub(crate) struct Session {
     pub(crate) rj_count0: u16,
     pub(crate) rejoins: RejoinSchedule,
     pub(crate) class_b: ClassBParams,
+    pub(crate) relay: crate::relay::RelayLists,
 }
 
 /// What the network has set for class B. A frequency of 0 and `None` stand for the region's.
@@ -142,6 +143,7 @@ impl Session {
             rj_count0: 0,
             rejoins: RejoinSchedule::default(),
             class_b: ClassBParams::default(),
+            relay: crate::relay::RelayLists::default(),
         }
     }
 

@@ -9,6 +9,7 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
   gateway_silent: link(['gateways'], { state: 'OFFLINE' }),
   gateway_not_connected: link(['gateways'], { state: 'NEVER_SEEN' }),
   relay_gateway_silent: link(['gateways']),
+  roaming_failing: link(['roaming']),
   relay_unknown_device: link(['devices']),
   device_without_keys: link(['devices'], { state: 'NO_KEYS' }),
   downlinks_failing: link(['frames'], { problems: true }),
@@ -27,6 +28,7 @@ const GROUPS: Partial<Record<Alert['kind'], string>> = {
 const REMEDIES: Partial<Record<Alert['kind'], string>> = {
   gateway_unknown: 'See the gateways',
   gateway_not_connected: 'Check the gateways',
+  roaming_failing: 'See the partners',
   relay_gateway_silent: 'See the relay gateways',
   relay_unknown_device: 'Add the device',
   device_without_keys: 'Enter the keys',

@@ -9,6 +9,7 @@ import {
   ClipboardList,
   Cpu,
   Gauge,
+  Globe,
   HardDriveDownload,
   KeyRound,
   KeySquare,
@@ -61,6 +62,7 @@ function sections(): [string, Entry[]][] {
     ['/integrations', 'Integrations', Webhook],
     ['/channel-plans', 'Channel plans', Waves],
     ['/join-servers', 'Join servers', KeySquare, isAdmin.value],
+    ['/roaming', 'Roaming', Globe, isAdmin.value],
     ['/mqtt', 'MQTT', MessagesSquare, may('devices')],
   ];
   const access: Entry[] = [

@@ -36,6 +36,7 @@ const SECTIONS: [view: string, section: string, tab?: string][] = [
   ['/integrations*', 'guides/integrations.md'],
   ['/channel-plans*', 'guides/regions.md#channel-plans'],
   ['/join-servers', 'guides/join-servers.md'],
+  ['/roaming', 'guides/roaming.md'],
   ['/mqtt', 'reference/mqtt.md#accounts-and-rights'],
   ['/mqtt/routes', 'guides/broker.md#check-routes-between-nodes'],
   ['/mqtt*', 'guides/broker.md#find-slow-clients-and-dropped-messages'],

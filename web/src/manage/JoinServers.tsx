@@ -14,14 +14,14 @@ import {
   Empty,
   Form,
   Name,
-  NumberField,
   Page,
   TagsField,
   TextField,
   toast,
   useValues,
 } from '../ui/index.ts';
-import { Fold, ListCard, listQuery, type Open, useDialog } from './parts.tsx';
+import { BackendFields, keptHint, NO_CREDENTIALS } from './BackendFields.tsx';
+import { ListCard, listQuery, type Open, useDialog } from './parts.tsx';
 
 type Details = Schema<'JoinServerDetails'>;
 
@@ -32,10 +32,7 @@ const BLANK: Schema<'JoinServer'> = {
   nsId: '',
   callsPerSecond: 50,
   keks: {},
-  headers: {},
-  caCertificate: '',
-  clientCertificate: '',
-  clientKey: '',
+  ...NO_CREDENTIALS,
 };
 
 function JoinServerDialog({ stored, onClose }: { stored?: Details; onClose: () => void }) {
@@ -61,7 +58,7 @@ function JoinServerDialog({ stored, onClose }: { stored?: Details; onClose: () =
   const command = stored
     ? tern('join-server update', [name], { address, ...options })
     : tern('join-server add', [name, address], options);
-  const kept = stored ? ' An empty value is kept.' : '';
+  const kept = keptHint(!!stored);
   return (
     <Dialog title={stored ? `Edit ${first.name}` : 'Add a join server'} onClose={onClose}>
       <Form submit="Save" command={command} onSubmit={save} onCancel={onClose}>
@@ -86,18 +83,7 @@ function JoinServerDialog({ stored, onClose }: { stored?: Details; onClose: () =
           hint={`A label, and its key in hexadecimal.${kept}`}
           {...bind('keks')}
         />
-        <TagsField label="Headers" hint={`Like Authorization.${kept}`} {...bind('headers')} />
-        <Fold title="Certificates and limit">
-          <TextField label="CA certificate" rows={3} isCode {...bind('caCertificate')} />
-          <TextField label="Client certificate" rows={3} isCode {...bind('clientCertificate')} />
-          <TextField label="Client key" hint={kept} rows={3} isCode {...bind('clientKey')} />
-          <NumberField
-            label="Calls a second, for each node"
-            min={1}
-            max={500}
-            {...bind('callsPerSecond')}
-          />
-        </Fold>
+        <BackendFields bind={bind} isStored={!!stored} />
       </Form>
     </Dialog>
   );

@@ -230,6 +230,10 @@ function ProfileFields({ form, base }: Props) {
         </div>
         <CheckField {...field('flushQueueOnActivate')} />
         <CheckField hint="A node that is cut off still sends them." {...field('localDownlinks')} />
+        <CheckField
+          hint="Its devices may use the gateways of partners."
+          {...field('allowRoaming')}
+        />
         <TextField rows={2} {...field('description')} />
         <TagsField hint="Every event of its devices carries them." {...field('tags')} />
       </Fold>

@@ -217,6 +217,7 @@ function Settings({ profile }: { profile: Profile }) {
           [LABELS.deviceStatusReqInterval, or(profile.deviceStatusReqInterval, 'none')],
           [LABELS.confirmedTimeout, or(profile.confirmedTimeout, 'until the next uplink')],
           [LABELS.flushQueueOnActivate, profile.flushQueueOnActivate ? 'yes' : 'no'],
+          [LABELS.allowRoaming, profile.allowRoaming && 'allowed'],
           [LABELS.localDownlinks, profile.localDownlinks && 'yes'],
           ['Payload codec', runtimeName(profile.payloadCodecRuntime)],
         ]}

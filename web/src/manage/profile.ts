@@ -72,6 +72,7 @@ export const LABELS = {
   deviceStatusReqInterval: 'Status requests a day',
   confirmedTimeout: 'ACK timeout (s)',
   flushQueueOnActivate: 'Activation empties the queue',
+  allowRoaming: 'Roaming',
   localDownlinks: 'Downlinks without a quorum',
   abpRx1Delay: 'Initial RX1 delay (s)',
   abpRx1DrOffset: 'RX1 data rate offset',
@@ -154,6 +155,7 @@ export const BLANK: Omit<Draft, 'region'> = {
   classCTimeout: 0,
   flushQueueOnActivate: false,
   localDownlinks: false,
+  allowRoaming: false,
   abpRx1Delay: 0,
   abpRx1DrOffset: 0,
   appLayerParams: NO_PACKAGES,
@@ -203,6 +205,7 @@ export function spellingsOf(draft: Draft) {
     relayEdActivationMode: (mode) => ({ 'relay-mode': RELAY_MODES[mode][1] }),
     relayEdRelayOnly: (isOn) => ({ 'relay-only': String(isOn) }),
     supportsClassC: (isOn) => ({ 'class-c': String(isOn) }),
+    allowRoaming: (isOn) => ({ roaming: String(isOn) }),
     localDownlinks: (isOn) => ({ 'local-downlinks': String(isOn) }),
     classCTimeout: option('class-c-timeout'),
     adr: (adr = ADR_DEFAULTS, old = ADR_DEFAULTS) =>

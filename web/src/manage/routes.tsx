@@ -6,6 +6,7 @@ import { ApplicationList, ApplicationPage } from './Applications.tsx';
 import { ChannelPlanList, ChannelPlanPage } from './ChannelPlans.tsx';
 import { JoinServerList } from './JoinServers.tsx';
 import { ProfileList, ProfilePage } from './Profiles.tsx';
+import { RoamingPartnerList } from './RoamingPartners.tsx';
 import { TenantList, TenantPage } from './Tenants.tsx';
 import { UserList, UserPage } from './Users.tsx';
 
@@ -22,5 +23,6 @@ export const routes: Route[] = [
   { path: '/channel-plans', view: () => <ChannelPlanList /> },
   { path: '/channel-plans/:id', view: (param) => <ChannelPlanPage id={param('id')} /> },
   { path: '/join-servers', view: () => <JoinServerList />, isForAdmins: true },
+  { path: '/roaming', view: () => <RoamingPartnerList />, isForAdmins: true },
   { path: '/api-keys', view: () => <ApiKeys /> },
 ];

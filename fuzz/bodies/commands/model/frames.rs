@@ -214,7 +214,7 @@ impl Model {
             self.emit(
                 join.dev_eui,
                 join.received_at,
-                Event::Join { dev_addr: join.dev_addr, join_server: None },
+                Event::Join { dev_addr: join.dev_addr, join_server: None, relayed: None },
             );
         }
         Reply::Join(reply)

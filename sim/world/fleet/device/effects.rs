@@ -7,7 +7,7 @@ use clock::Instant;
 use emulator::{
     AppDownlink, DeviceClass, DeviceEffect, DeviceStatus, OnAir, RejoinType, Sent, Verdict,
 };
-use lorawan::{DevNonce, JoinReqType};
+use lorawan::{DevNonce, Frame, JoinReqType, RELAY_F_PORT, RX2_AFTER_RX1};
 
 use super::{BOOT, PORT, SimDevice};
 use crate::marks::Mark;
@@ -34,6 +34,9 @@ impl SimDevice {
                         let fact = DeviceFact::ClassBUplink(reading.into());
                         self.record.observe(Fact::Device(reading.device, fact));
                     }
+                    if matches!(sent, Sent::Data { .. }) {
+                        self.report_rx1_delay(&frame);
+                    }
                     (self.last_sent, self.receiving) = (Some(sent), None);
                     return Some((frame, carried));
                 }
@@ -45,6 +48,9 @@ impl SimDevice {
                 DeviceEffect::JoinFailed => {
                     self.record.note(&self.name, "join failed");
                     self.plan_next(now);
+                }
+                DeviceEffect::Delivered(down) if self.is_relay() && down.f_port == RELAY_F_PORT => {
+                    self.keep_answer(down.payload);
                 }
                 DeviceEffect::Delivered(down) => self.delivered(now, down),
                 DeviceEffect::Multicast { downlink, .. } => self.took_multicast(&downlink),
@@ -70,8 +76,19 @@ impl SimDevice {
         None
     }
 
+    fn report_rx1_delay(&mut self, frame: &OnAir) {
+        let [_, Some(rx2)] = self.windows_open_at() else { return };
+        let delay = rx2.since(frame.ends_at()) - RX2_AFTER_RX1;
+        if std::mem::replace(&mut self.rx1_delay, delay) != delay {
+            self.record.observe(Fact::Device(self.dev_eui(), DeviceFact::Rx1Delay(delay)));
+        }
+    }
+
     fn joined(&mut self, now: Instant) {
         self.outcomes.joined += 1;
+        if self.is_relay() {
+            self.record.observe(Fact::Device(self.dev_eui(), DeviceFact::RelayJoins));
+        }
         if let Some(Sent::Rejoin { rejoin_type, .. }) = self.last_sent {
             return self.record.hit(match rejoin_type {
                 RejoinType::Type0 => Mark::RejoinedType0,
@@ -145,6 +162,11 @@ impl SimDevice {
             | Verdict::JoinSettings => Judgement::Other,
         };
         let phy_payload = self.receiving.take().unwrap_or_default();
+        let has_no_port = matches!(Frame::parse(&phy_payload),
+            Ok(Frame::Data(frame)) if frame.f_port.unwrap_or(0) == 0);
+        if self.is_relay() && has_no_port && matches!(verdict, Verdict::Accepted { .. }) {
+            self.record.observe(Fact::Device(self.dev_eui(), DeviceFact::RelayAddressed));
+        }
         let fact = Fact::Judged { device: self.device.dev_eui(), phy_payload, judgement };
         self.record.fact(&self.name, &format!("judges a frame: {verdict:?}"), fact);
     }

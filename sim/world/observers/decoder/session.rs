@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use lorawan::{
-    DataFrame, DevEui, FCntKind, Key, MicContext, SessionCiphers, SessionKeys, fcnt_candidates,
+    Aes, DataFrame, DevEui, FCntKind, Key, MicContext, RELAY_F_PORT, SessionCiphers, SessionKeys,
+    fcnt_candidates,
 };
 
 use crate::oracle::{Ciphertext, FramePart};
@@ -51,8 +52,16 @@ impl Session {
 
     /// Returns the FPort and the decrypted payload, if the downlink carries application data.
     pub(super) fn payload(&self, data: &DataFrame<'_>, f_cnt: u32) -> Option<(u8, Bytes)> {
-        let port = data.f_port.filter(|&port| port > 0)?;
+        let port = data.f_port.filter(|&port| port > 0 && port != RELAY_F_PORT)?;
         Some((port, self.ciphers.open(data, f_cnt).payload.into()))
+    }
+
+    /// Returns the frame that a relay is to repeat.
+    pub(super) fn wrapped_frame(&self, data: &DataFrame<'_>, f_cnt: u32) -> Option<Bytes> {
+        let (SessionKeys::V1_0 { nwk_s_key: key, .. }
+        | SessionKeys::V1_1 { nwk_s_enc_key: key, .. }) = &self.keys;
+        (data.f_port == Some(RELAY_F_PORT))
+            .then(|| data.decrypt_payload(&Aes::new(key), f_cnt).into())
     }
 
     pub(super) fn ciphertexts(&self, data: &DataFrame<'_>, phy_payload: &Bytes) -> Vec<Ciphertext> {
@@ -65,7 +74,7 @@ impl Session {
             part: FramePart::Frame,
             bytes: phy_payload.clone(),
         };
-        let key = if data.f_port == Some(0) { network } else { application };
+        let key = if matches!(data.f_port, Some(0 | RELAY_F_PORT)) { network } else { application };
         let payload = data.f_port.map(|_| Ciphertext {
             key: *key.expose(),
             part: FramePart::FrmPayload,

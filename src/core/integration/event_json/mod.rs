@@ -18,7 +18,7 @@ use lorawan::{CodeRate, LrFhssCodeRate, Modulation};
 use mac::{JoinServerContext, Reception};
 use serde::Serialize;
 use store::model::{Location, Tags};
-use store::{DeviceInfo, Event, EventRecord, LogCode, LogLevel, TxAckEvent, UpEvent};
+use store::{DeviceInfo, Event, EventRecord, LogCode, LogLevel, Relayed, TxAckEvent, UpEvent};
 
 /// Returns an event's kind, such as `up` or `join`, which is also the last level of the event's
 /// MQTT topic.
@@ -209,16 +209,15 @@ struct RelayRxJson {
 }
 
 impl RelayRxJson {
-    fn of(up: &UpEvent) -> Option<Self> {
-        let relay = up.receptions.first()?.relay()?;
-        Some(Self {
-            dev_eui: relay.dev_eui.to_string(),
-            frequency: up.frequency_hz,
-            dr: up.dr,
-            snr: relay.snr_db,
-            rssi: relay.rssi_dbm,
-            wor_channel: relay.wor_channel,
-        })
+    fn of(Relayed { rx, frequency_hz, dr }: Relayed) -> Self {
+        Self {
+            dev_eui: rx.dev_eui.to_string(),
+            frequency: frequency_hz,
+            dr,
+            snr: rx.snr_db,
+            rssi: rx.rssi_dbm,
+            wor_channel: rx.wor_channel,
+        }
     }
 }
 
@@ -342,7 +341,8 @@ impl EventJson {
         };
         match &record.event {
             Event::Up(up) => message.up(up, &device.region),
-            Event::Join { dev_addr, join_server } => Self {
+            Event::Join { dev_addr, join_server, relayed } => Self {
+                relay_rx_info: relayed.as_deref().copied().map(RelayRxJson::of),
                 join_server_context: join_server.as_deref().map(JoinServerJson::of),
                 dev_addr: dev_addr.to_string(),
                 region_config_id: device.region.clone(),
@@ -395,7 +395,7 @@ impl EventJson {
                 modulation: ModulationJson::of(up.modulation, false),
                 timing: None,
             }),
-            relay_rx_info: RelayRxJson::of(up),
+            relay_rx_info: Relayed::of(&up.receptions, up.frequency_hz, up.dr).map(RelayRxJson::of),
             join_server_context: up.join_server.as_deref().map(JoinServerJson::of),
             region_config_id: region.to_owned(),
             ..self

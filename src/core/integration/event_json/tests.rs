@@ -195,6 +195,7 @@ fn an_acknowledgement_and_a_join_say_what_they_are_about() {
     let join = body(&record(Event::Join {
         dev_addr: DevAddr::from_be_bytes([0, 0x12, 0, 1]),
         join_server: None,
+        relayed: None,
     }));
     assert_eq!(join["devAddr"], "00120001");
     assert_eq!(join["regionConfigId"], "eu868");

@@ -98,6 +98,20 @@ pub enum Effect {
     /// Send this downlink to its gateway. If several nodes can reach the gateway, route the
     /// downlink through the node with the freshest connection.
     Send(Downlink),
+    /// Like [`Self::Send`], for a gateway of a roaming partner.
+    SendThroughPartner {
+        /// The downlink.
+        downlink: Downlink,
+        /// Whether its first window is RX2.
+        is_rx2: bool,
+    },
+    /// The outcome of [`super::Mac::send_for_partner`].
+    SentForPartner {
+        /// As it was given there.
+        request: RequestId,
+        /// The attempt that a gateway has accepted.
+        outcome: Result<super::AttemptTrace, NotSent>,
+    },
     /// Pass this payload to the device's codec, and its answer to [`super::Mac::handle_decoded`].
     Decode {
         /// Identifies the uplink.
@@ -385,8 +399,11 @@ pub enum NotSent {
     /// See [`super::GatewayAccess::UplinksOnly`].
     #[error("its gateways are private to another tenant, or have a plan of another region")]
     Barred,
-    /// The device is in class B or C, and only relay gateways have heard its last uplink.
-    #[error("the device is behind the Gateway Mesh or a relay, which pass only answers to uplinks")]
+    /// The device is in class B or C, and no gateway of this network has heard its last uplink.
+    #[error(
+        "the device is behind the Gateway Mesh, a relay or a roaming partner, which pass only \
+         answers to uplinks"
+    )]
     BehindMesh,
     /// The downlink is too long for both receive windows.
     #[error("it is too long for both windows")]

@@ -227,6 +227,12 @@ pub enum UplinkError {
         /// DevNonce in the join-request.
         dev_nonce: DevNonce,
     },
+    /// A roaming partner has heard the device, and its profile allows no roaming.
+    #[error("a roaming partner has heard device {dev_eui}, whose profile allows no roaming")]
+    RoamingNotAllowed {
+        /// The device.
+        dev_eui: DevEui,
+    },
     /// A gateway has heard the device itself, and its profile counts only what relays forward.
     #[error("device {dev_eui} counts only through a relay")]
     RelayOnly {
@@ -306,6 +312,7 @@ impl UplinkError {
             Self::RejoinTooSoon { .. } => "rejoin_too_soon",
             Self::Disabled { .. } => "disabled",
             Self::RelayOnly { .. } => "relay_only",
+            Self::RoamingNotAllowed { .. } => "roaming_not_allowed",
             Self::Version { .. } => "version",
             Self::Gone { .. } => "gone",
             Self::KeysUnavailable { .. } => "keys_closed",
@@ -342,6 +349,7 @@ impl UplinkError {
                 | Self::LateCopy { .. }
                 | Self::MicBudget { .. }
                 | Self::RelayOnly { .. }
+                | Self::RoamingNotAllowed { .. }
         )
     }
 
@@ -368,6 +376,9 @@ impl UplinkError {
                     .into()
             }
             Self::Disabled { dev_eui } => format!("tern device update {dev_eui} --disabled false"),
+            Self::RoamingNotAllowed { .. } => {
+                "if it is meant to roam: tern profile update PROFILE --roaming true".into()
+            }
             Self::RelayOnly { .. } => "nothing, as long as a relay forwards its frames".into(),
             Self::Version { .. } => "tern cluster upgrade finish".into(),
             Self::KeysUnavailable { .. } => {
@@ -415,6 +426,7 @@ impl UplinkError {
             Self::Mic { dev_eui, .. } => *dev_eui,
             Self::Disabled { dev_eui }
             | Self::RelayOnly { dev_eui }
+            | Self::RoamingNotAllowed { dev_eui }
             | Self::Version { dev_eui }
             | Self::MicContext { dev_eui }
             | Self::RejoinMic { dev_eui }
@@ -464,6 +476,7 @@ impl UplinkError {
             | Self::PrivateGateway { .. }
             | Self::Disabled { .. }
             | Self::RelayOnly { .. }
+            | Self::RoamingNotAllowed { .. }
             | Self::Version { .. }
             | Self::MicContext { .. }
             | Self::Gone { .. }
@@ -533,6 +546,7 @@ impl UplinkError {
             | Self::Mic { .. }
             | Self::Disabled { .. }
             | Self::RelayOnly { .. }
+            | Self::RoamingNotAllowed { .. }
             | Self::Version { .. }
             | Self::MicContext { .. }
             | Self::Gone { .. }

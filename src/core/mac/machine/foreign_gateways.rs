@@ -21,15 +21,16 @@ const NO_HELIUM_PREFIX: &str = "the device has joined through Helium, which forw
     let the device join again";
 
 impl Mac {
-    /// Forgets the foreign gateways that have no path, each time the known ones have doubled.
+    /// Forgets the foreign gateways that have no path, and those of roaming partners, each time the
+    /// known ones have doubled.
     pub(super) fn forget_silent_gateways(&mut self, devices: &impl Devices) {
         if self.gps.heard_count() < GATEWAYS_MIN.max(2 * self.gateways_kept) {
             return;
         }
         let is_kept = |gateway| {
-            devices
-                .gateway(gateway)
-                .is_some_and(|view| view.has_path || !devices.is_foreign(gateway))
+            let is_in_use =
+                |view: crate::GatewayView| view.has_path || !devices.is_foreign(gateway);
+            devices.gateway(gateway).is_some_and(is_in_use) && !devices.is_of_partner(gateway)
         };
         self.gps.retain(is_kept);
         self.clocks.retain(is_kept);

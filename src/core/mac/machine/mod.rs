@@ -35,7 +35,7 @@ mod views;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use clock::{Duration, Instant, Now};
 use lorawan::{DevEui, GatewayEui, NetId};
@@ -54,6 +54,7 @@ pub use error::{LogCode, UplinkError, WrongPlan};
 pub use local::queues::LocalQueues;
 pub use receive::forward::Owner;
 pub use schedule::airtime::{AirtimeReport, AirtimeUse};
+pub use send::for_partner::PartnerDownlink;
 pub use send::multicast::{MulticastRequest, MulticastTurn, TurnGateway};
 pub use trace::{AnswerTrace, AttemptTrace, FrameTrace, ReceptionTrace, UplinkContent};
 pub use views::{
@@ -162,6 +163,8 @@ pub struct Mac {
     unverified: UnverifiedUplinks,
     masks: ChannelMasks,
     transmissions: Transmissions,
+    /// Those transmissions that roaming partners have asked for.
+    partner_requests: BTreeMap<send::transmit::TransmissionId, RequestId>,
     f_cnts: FCntAllocator,
     /// AFCntDown, of the sessions for which it is reserved ahead.
     a_f_cnts: FCntAllocator,
@@ -208,6 +211,7 @@ impl Mac {
             config,
             flows: Flows::new(salt),
             transmissions: Transmissions::default(),
+            partner_requests: BTreeMap::new(),
             f_cnts: FCntAllocator::default(),
             a_f_cnts: FCntAllocator::default(),
             local: LocalQueues::default(),
@@ -376,6 +380,12 @@ impl Mac {
     ///   counter.
     pub fn handle_log_time(&mut self, now: Instant, ticks: Option<u64>) {
         self.log_time.update(now, ticks);
+    }
+
+    /// Returns the device of a frame that [`Self::handle_uplink`] has just taken.
+    #[must_use]
+    pub fn sender_of(&mut self, frame: &bytes::Bytes) -> Option<DevEui> {
+        self.flows.of_frame(frame).map(|flow| flow.key.dev_eui())
     }
 
     /// The number of frames that this node is handling.

@@ -92,7 +92,7 @@ pub enum GatewayAccess {
     Both,
     /// Its downlinks are private to another tenant, or its channel plan is of another region.
     UplinksOnly,
-    /// Its uplinks are private to another tenant.
+    /// Its uplinks are private to another tenant, or it is a partner's and the device may not roam.
     None,
 }
 
@@ -253,6 +253,12 @@ pub trait Devices {
     /// Returns whether a gateway is not registered, in a cluster that hears such gateways. The node
     /// that receives its frames has checked their source.
     fn is_foreign(&self, gateway: GatewayEui) -> bool {
+        let _ = gateway;
+        false
+    }
+
+    /// Returns whether a gateway is that of a roaming partner. It then counts as foreign, too.
+    fn is_of_partner(&self, gateway: GatewayEui) -> bool {
         let _ = gateway;
         false
     }

@@ -100,6 +100,7 @@ impl Fleet {
         search.devices(own.is_none_or(|own| !own.alerts.contains(&MemberAlert::ClockSkew)));
         search.gateways();
         search.relay_gateways();
+        search.partners();
         search.airtime();
         search.refusals(members, AlertKind::JoinsRefused, |report| &report.refused_joins);
         search.refusals(members, AlertKind::UplinksRefused, |report| &report.refused_uplinks);
@@ -284,6 +285,16 @@ impl Search<'_> {
                     relay.settings.name
                 )
             });
+        }
+    }
+
+    fn partners(&mut self) {
+        for partner in self.state.partners() {
+            if let Some(failure) = partner.failure(self.now) {
+                self.add_to_group(AlertKind::RoamingFailing, None, || {
+                    format!("{} ({}): {}.", partner.name, partner.net_id, failure.text)
+                });
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use backend_interfaces::{HttpAnswer, JoinAns, JoinReq, Keks};
 use clock::{Duration, Instant, Now};
+use integration::backend_post::Post;
 use integration::join_server::Settings;
 use lorawan::DevEui;
 use mac::{JoinServerFailure, RequestId};
@@ -16,30 +17,10 @@ use store::State;
 
 use crate::context::Context;
 use crate::effect::Effect;
+use crate::rate::Rate;
 
 /// A device listens for six seconds after a join-request, so its own requests never meet this.
 const DEVICE_RATE: Rate = Rate { interval: Duration::from_secs(5), burst: 4 };
-
-/// A limit of one call in each `interval`, of which `burst` may come at once.
-#[derive(Clone, Copy)]
-struct Rate {
-    interval: Duration,
-    burst: u32,
-}
-
-impl Rate {
-    fn per_second(calls: u32) -> Self {
-        let burst = calls.max(1);
-        Self { interval: Duration::from_secs(1) / burst, burst }
-    }
-
-    /// Takes the time until which earlier calls have used the limit up. Returns that time after one
-    /// more call, or `None` if none is allowed.
-    fn spend(self, now: Instant, used_until: Option<&Instant>) -> Option<Instant> {
-        let after = used_until.map_or(now, |until| now.max(*until)) + self.interval;
-        (after <= now + self.interval * self.burst).then_some(after)
-    }
-}
 
 struct Call {
     server: String,
@@ -83,8 +64,8 @@ impl JoinServerCalls {
         }
         let (body, keks) = (question.to_json(settings.ns_id), settings.keks());
         self.open.insert(request, Call { server, question, keks });
-        let target = Box::new(settings.target);
-        cx.effects.push_back(Effect::AskJoinServer { request, target, body });
+        let post = Box::new(Post { target: settings.target, body, shares_connection: false });
+        cx.effects.push_back(Effect::PostMessage { request, post });
     }
 
     pub(crate) fn handle_answer(

@@ -246,10 +246,12 @@ impl Node {
             self.cx.gateways.connections.close_stations(now.instant, false);
         }
         loop {
-            let is_blocked = self.is_blocked(now.instant, &drain);
+            let is_blocked = self.is_blocked(now.instant, &drain)
+                || drain.step == DrainStep::Finishing && self.roaming.is_busy();
             let Some(step) = drain.advance(now.instant, is_blocked) else { break };
             match step {
                 DrainStep::Finishing => {
+                    self.roaming.report_usage(&mut self.cx, now);
                     self.cx.gateways.set_acknowledging(Acknowledging::Nothing);
                     if is_blocked && !self.datagrams_wait {
                         tracing::info!("not all gateways have turned to another node in time");

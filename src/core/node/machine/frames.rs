@@ -25,30 +25,40 @@ use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
 const ANSWERABLE_FOR: Duration = Duration::from_millis(500);
 
 impl Node {
-    fn handle_uplink(&mut self, now: Now, uplink: Uplink) {
+    /// Errors: why the MAC layer has refused the frame. That is counted and shown already.
+    pub(super) fn handle_uplink(&mut self, now: Now, uplink: Uplink) -> Result<(), UplinkError> {
         let takes_frames = match &self.cx.phase {
-            Phase::Starting => return self.queue_until_started(now, &uplink),
+            Phase::Starting => {
+                self.queue_until_started(now, &uplink);
+                return Ok(());
+            }
             Phase::Serving => !self.cx.halted,
             Phase::Draining(drain) => drain.takes_frames() && !self.cx.halted,
         };
         if !takes_frames {
-            return self.keep_acknowledged(now, &uplink);
+            self.keep_acknowledged(now, &uplink);
+            return Ok(());
         }
         let (mac, devices) = self.cx.mac_with_view(now);
-        match mac.handle_uplink(now, &devices, uplink.clone()) {
+        let taken = mac.handle_uplink(now, &devices, uplink.clone());
+        match &taken {
             Ok(()) => self.cx.metrics.uplinks.count("taken_up"),
+            Err(error) if self.roaming.take_visitor(&mut self.cx, now, (&uplink, true), error) => {
+                self.cx.metrics.uplinks.count("for_partner");
+            }
             Err(error) => {
-                drops::count_refused_uplink(&mut self.cx, now, &uplink, &error);
-                self.report_refused_uplink(now, &uplink, None, error);
+                drops::count_refused_uplink(&mut self.cx, now, &uplink, error);
+                self.report_refused_uplink(now, &uplink, None, error.clone());
             }
         }
+        taken
     }
 
     fn handle_unwrapped(&mut self, now: Now, uplink: Uplink, late_since: Option<clock::WallTime>) {
         self.cx.metrics.uplinks.count("relayed");
         match late_since {
             Some(wall) => drop(self.handle_delayed_uplink(now, Now { wall, ..now }, &uplink)),
-            None => self.handle_uplink(now, uplink),
+            None => drop(self.handle_uplink(now, uplink)),
         }
     }
 
@@ -71,7 +81,7 @@ impl Node {
         for (arrived, uplink) in self.startup_queue.take() {
             let then = Now { wall: arrived.wall, ..now };
             if serves && now.instant.since(arrived.instant) < ANSWERABLE_FOR {
-                self.handle_uplink(then, uplink);
+                self.handle_uplink(then, uplink).ok();
                 continue;
             }
             if !self.handle_delayed_uplink(now, then, &uplink) {
@@ -109,6 +119,9 @@ impl Node {
         match mac.handle_delayed_uplink(then, &devices, uplink) {
             Ok(true) => self.cx.metrics.uplinks.count("taken_up"),
             Ok(false) => return false,
+            Err(error) if self.roaming.take_visitor(&mut self.cx, now, (uplink, false), &error) => {
+                self.cx.metrics.uplinks.count("for_partner");
+            }
             Err(error) => {
                 drops::count_refused_uplink(&mut self.cx, then, uplink, &error);
                 self.report_refused_uplink(now, uplink, None, error);
@@ -130,9 +143,11 @@ impl Node {
         self.records.add_refused(now, &self.cx.state, FrameTrace::refused(now, uplink, via, error));
     }
 
-    /// TCP or MQTT has acknowledged a frame that a connection brings, so no other node gets it.
+    /// TCP or MQTT has acknowledged a frame that a connection brings, so no other node gets it. Nor
+    /// does a roaming partner's.
     fn keep_acknowledged(&mut self, now: Now, uplink: &Uplink) {
-        let is_owed = gateway::is_from_connection(uplink);
+        let is_owed = gateway::is_from_connection(uplink)
+            || !self.cx.halted && self.cx.state.is_partner_gateway(uplink.gateway);
         let (mac, devices) = self.cx.mac_with_view(now);
         if is_owed && mac.keep_uplink(now, &devices, uplink) {
             self.cx.metrics.uplinks.count("taken_up");
@@ -170,7 +185,7 @@ impl Node {
             Output::SecondWindowUnused { gateway, downlink_id } => {
                 self.release_window(now, (gateway, downlink_id))
             }
-            Output::Uplink(uplink) => self.handle_uplink(now, uplink),
+            Output::Uplink(uplink) => drop(self.handle_uplink(now, uplink)),
             Output::Stat { gateway, stat } => {
                 self.cx.metrics.uplinks.count("gateway_stat");
                 self.records.add_report(now, gateway, &stat);
@@ -278,6 +293,12 @@ impl Node {
                 return self.handle_unwrapped(now, *uplink, late_since);
             }
             mac::Effect::Send(downlink) => return self.send(now, &downlink),
+            mac::Effect::SendThroughPartner { downlink, is_rx2 } => {
+                return self.roaming.route_downlink(&mut self.cx, now, &downlink, is_rx2);
+            }
+            mac::Effect::SentForPartner { request, outcome } => {
+                return self.roaming.handle_sent(&mut self.cx, now, request, outcome);
+            }
             mac::Effect::ShareAirtime(report) => {
                 let connected = self.cx.peers.connected();
                 return airtime::share(&mut self.cx, &connected, &[report]);

@@ -15,6 +15,7 @@ pub(crate) mod drain;
 mod frames;
 mod log;
 mod peers;
+mod roaming;
 mod status;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -66,6 +67,7 @@ use crate::membership::partition::Partition;
 use crate::metrics::{Metrics, drops};
 use crate::peers::{PeerMessage, Peers};
 use crate::records::{Questions, Records};
+use crate::roaming::Roaming;
 use crate::{NetworkSettings, live_view};
 
 /// The state machine of one node. The module documentation explains how to drive a `Node`.
@@ -80,6 +82,7 @@ pub struct Node {
     unregistered_frames: u64,
     held: HeldDecoder,
     join_servers: JoinServerCalls,
+    roaming: Roaming,
     multicast: Senders,
     fuota: Fuota,
     settings: Arc<NetworkSettings>,
@@ -127,6 +130,7 @@ impl Node {
             rng.fill_bytes(&mut part);
             part
         };
+        let dedup = config.mac.dedup;
         let mac = Mac::new(config.mac, draw());
         let broker = Broker::new(config.broker, boot, draw());
         let stations = Stations::new(&config.network, &config.vault);
@@ -164,6 +168,7 @@ impl Node {
             audit_notes: AuditNotes::default(),
             effects: VecDeque::new(),
         };
+        let settings = Arc::new(config.network);
         Self {
             cx,
             proposed_reports: ProposedReports::default(),
@@ -176,7 +181,8 @@ impl Node {
             join_servers: JoinServerCalls::default(),
             multicast: Senders::default(),
             fuota: Fuota::default(),
-            settings: Arc::new(config.network),
+            roaming: Roaming::new(Arc::clone(&settings), dedup),
+            settings,
             writes,
             broker_queries: BrokerQueries::default(),
             housekeeper: Housekeeper::new(config.bootstrap),
@@ -249,6 +255,7 @@ impl Node {
             self.multicast.poll_timeout(),
             self.fuota.poll_timeout(),
             self.held.poll_timeout(),
+            self.roaming.poll_timeout(),
         ];
         timers.into_iter().flatten().min()
     }
@@ -272,6 +279,7 @@ impl Node {
         self.fuota.handle_timeout(&mut self.cx, now);
         self.held.handle_timeout(&mut self.cx, now);
         self.range_claims.handle_timeout(&mut self.cx, now);
+        self.roaming.handle_timeout(&mut self.cx, now);
         self.handle_intake_due(now);
         self.settle(now);
     }
@@ -327,7 +335,10 @@ impl Node {
                 self.handle_quorum(now, available, disk_full);
             }
             Input::ScriptRan { token, report } => self.handle_script_ran(now, token, *report),
-            Input::JoinServerAnswered { request, response } => {
+            Input::MessagePosted { request, response } if self.roaming.has_call(request) => {
+                self.roaming.handle_response(&mut self.cx, now, request, response);
+            }
+            Input::MessagePosted { request, response } => {
                 self.join_servers.handle_answer(&mut self.cx, now, request, response);
             }
             Input::Halt { halted } => self.cx.halt(now, halted),
@@ -380,6 +391,9 @@ impl Node {
             }
             let Some(effect) = self.cx.mac.poll_effect() else { break };
             self.handle_mac_effect(now, effect);
+        }
+        while let Some((uplink, error)) = self.roaming.poll_unclaimed() {
+            self.report_refused_uplink(now, &uplink, None, error);
         }
         let view = BrokerView { now, state: &self.cx.state };
         self.cx.broker.flush_peers(view);

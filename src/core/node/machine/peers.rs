@@ -49,6 +49,7 @@ impl Node {
     fn node_lost(&mut self, now: Now, node: NodeId) {
         let (mac, devices) = self.cx.mac_with_view(now);
         mac.handle_node_lost(now, &devices, node);
+        self.roaming.handle_node_lost(&mut self.cx, now, node);
     }
 
     /// Handles a message from the state machine of another node.
@@ -90,6 +91,9 @@ impl Node {
                 reports
                     .iter()
                     .for_each(|report| self.cx.mac.handle_airtime_report(now.instant, report));
+            }
+            PeerMessage::Roaming(message) => {
+                self.roaming.handle_peer(&mut self.cx, now, from, *message)
             }
             PeerMessage::PathsWanted => self.send_paths(now.instant, from, None),
             PeerMessage::Broker(envelope) => {

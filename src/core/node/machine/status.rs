@@ -96,6 +96,7 @@ impl Node {
         let mut metrics = self.cx.metrics.export();
         metrics.push(catalog::RECORDS.export(self.records.counts.samples()));
         metrics.push(self.join_servers.metric());
+        metrics.extend(self.roaming.metrics());
         metrics.push(status::datagrams(&self.cx.gateways));
         metrics.extend(gauges::export(&self.cx, now));
         metrics.extend(self.alerts.metrics(&self.cx.state));

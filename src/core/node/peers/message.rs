@@ -176,6 +176,9 @@ pub(crate) enum PeerMessage {
     /// The air time that gateways have used.
     #[n(18)]
     Airtime(#[n(0)] Vec<AirtimeReport>),
+    /// Something about a frame of passive roaming.
+    #[n(28)]
+    Roaming(#[n(0)] Box<crate::roaming::RoamingMessage>),
 }
 
 /// An uplink and its radio metadata, as forwarded to the device's owner.

@@ -1,7 +1,7 @@
 //! Every metric of `/metrics`, with its name, kind, labels and help text. Dashboards and alerts
 //! depend on a released metric, so its name, kind and labels must not change.
 
-use super::{Counter, Durations, Gauge};
+use super::{Counter, Durations, Gauge, Seconds};
 
 /// The help text is also the constant's documentation.
 macro_rules! metrics {
@@ -61,6 +61,11 @@ metrics! {
     JOIN_SERVER_CALLS: Counter<2> = "tern_join_server_calls_total" ["server", "result"]
         "Join-requests for a join server: accepted, refused, unanswered, bad_answer, too_late, or \
          not sent because of a limit.";
+    ROAMING_FRAMES: Counter<3> = "tern_roaming_frames_total" ["partner", "way", "result"]
+        "Frames of passive roaming. The way is served_uplink, served_downlink, forwarded_uplink \
+         or forwarded_downlink.";
+    ROAMING_AIRTIME: Seconds<2> = "tern_roaming_airtime_seconds_total" ["partner", "way"]
+        "Time on air of the accepted frames of passive roaming.";
     DROPPED: Counter<1> = "tern_dropped_total" ["reason"]
         "Uplinks, downlinks and MQTT messages that were dropped, by reason.";
     RECORDS: Counter<1> = "tern_records_total" ["reason"]

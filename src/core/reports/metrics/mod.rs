@@ -16,6 +16,8 @@ use crate::{Metric, MetricKind, Sample};
 
 /// Declares a counter.
 pub type Counter<const LABELS: usize> = Descriptor<u64, LABELS>;
+/// Declares a counter of time.
+pub type Seconds<const LABELS: usize> = Descriptor<clock::Duration, LABELS>;
 /// Declares a gauge.
 pub type Gauge<const LABELS: usize> = Descriptor<f64, LABELS>;
 /// Declares a histogram of durations.
@@ -35,6 +37,14 @@ impl Value for u64 {
 
     fn to_samples(&self, labels: Vec<(&'static str, String)>) -> Vec<Sample> {
         vec![(labels, number(*self))]
+    }
+}
+
+impl Value for clock::Duration {
+    const KIND: MetricKind = MetricKind::Counter;
+
+    fn to_samples(&self, labels: Vec<(&'static str, String)>) -> Vec<Sample> {
+        vec![(labels, self.as_secs_f64())]
     }
 }
 

@@ -394,6 +394,7 @@ impl State {
             C::DeleteJoinServer(name) => self.delete_join_server(name),
             C::AddRelayDevice(relay, device) => self.add_relay_device(*relay, *device),
             C::RemoveRelayDevice(relay, device) => self.remove_relay_device(*relay, *device),
+            C::Roaming(command) => self.apply_roaming(command),
             C::RelayGateway(command) => self.apply_relay_gateway(command),
             C::SetAlertRecipients(tenant, to) => self.set_alert_recipients(*tenant, to),
             C::RecordTenantDelivery(tenant, to) => self.record_tenant_delivery(*tenant, to),

@@ -15,6 +15,7 @@ use crate::model::{
 };
 use crate::multicast::{MulticastCommand, MulticastGroup};
 use crate::relay_gateways::RelayGatewayCommand;
+use crate::roaming::{Partner, RoamingCommand};
 use crate::{Command, Id, ImportedDevice, MemberStatus, State, Update};
 
 /// So many devices of a batch are named. A row has room for no more.
@@ -147,6 +148,11 @@ impl State {
             }
             C::AddRelayDevice(_, device) => self.change("add_to_relay", S::Device(*device)),
             C::RemoveRelayDevice(_, device) => self.change("remove_from_relay", S::Device(*device)),
+            C::Roaming(command) => match &**command {
+                RoamingCommand::Put(put) => self.partner_change(&put.value),
+                RoamingCommand::Delete(id) => self.change("delete_roaming_partner", S::Partner(*id)),
+                RoamingCommand::Report(_) => return None,
+            },
             C::RelayGateway(command) => self.relay_gateway_change(command)?,
             C::SetAlertRecipients(id, _) => self.change("set_alert_recipients", S::Tenant(*id)),
             C::StepDelivery(id, step) => self.change(delivery_action(step)?, S::Integration(*id)),
@@ -223,6 +229,7 @@ impl State {
             Update::MqttAccount(put) => self.account_change(&put.value),
             Update::ChannelPlan(put) => self.plan_change(&put.value),
             Update::Integration(put) => self.integration_change(&put.value),
+            Update::Partner(put) => self.partner_change(&put.value),
             Update::JoinServer(put) => self.join_server_change(&put.value),
             Update::DeviceKeys(id, _) => self.change("set_device_keys", S::Device(*id)),
             Update::MulticastGroup(put) => self.group_change(&put.value),
@@ -274,6 +281,10 @@ impl State {
     fn plan_change(&self, new: &mac::ChannelPlan) -> Change {
         let old = self.channel_plans.get(&new.name).map(AsRef::as_ref);
         self.put(S::ChannelPlan(new.name.clone()), old, new)
+    }
+
+    fn partner_change(&self, new: &Partner) -> Change {
+        self.put(S::Partner(new.net_id), self.partner(new.net_id), new).named(&new.name, None)
     }
 
     fn join_server_change(&self, new: &crate::join_servers::JoinServer) -> Change {

@@ -15,6 +15,7 @@ use crate::model::{
 };
 use crate::multicast::MulticastGroup;
 use crate::relay_gateways::RelayGatewaySettings;
+use crate::roaming::Partner;
 
 /// An object that people edit.
 pub(super) trait Fields {
@@ -44,6 +45,11 @@ fields! {
     }
     // The settings are sealed anew with each change, so they always differ.
     JoinServer { prefixes: "joinEuiPrefixes"; name, settings, updated_at }
+    Partner {
+        name: "name", role: "role", dev_addr_prefixes: "devAddrPrefixes",
+        join_eui_prefixes: "joinEuiPrefixes";
+        net_id, settings, updated_at, usage, failures
+    }
     RelayGatewaySettings {
         name: "name", description: "description", stats_interval_s: "statsInterval";
     }

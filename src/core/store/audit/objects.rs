@@ -31,6 +31,8 @@ pub enum Subject {
     ChannelPlan(String),
     /// A join server, by its name.
     JoinServer(String),
+    /// A roaming partner.
+    Partner(lorawan::NetId),
     /// A device.
     Device(DevEui),
     /// A gateway.
@@ -89,6 +91,10 @@ impl State {
                 ("device_profile", id.to_string(), found)
             }
             S::ChannelPlan(name) => ("channel_plan", name.clone(), Some((name.clone(), None))),
+            S::Partner(id) => {
+                let found = self.partner(*id).map(|it| (it.name.clone(), None));
+                ("roaming_partner", id.to_string(), found)
+            }
             S::JoinServer(name) => ("join_server", name.clone(), Some((name.clone(), None))),
             S::Device(id) => (
                 "device",

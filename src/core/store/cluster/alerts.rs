@@ -113,6 +113,9 @@ pub enum AlertKind {
     /// A relay hears a device of its application that is not among its devices.
     #[n(29)]
     RelayUnknownDevice = 29,
+    /// Calls to some roaming partners fail.
+    #[n(30)]
+    RoamingFailing = 30,
 }
 
 impl AlertKind {
@@ -146,6 +149,7 @@ impl AlertKind {
             | Self::UplinksRefused => Feature::SetupAlerts,
             Self::AuditBehind => Feature::AuditLog,
             Self::QuotaReached => Feature::AccessControl,
+            Self::RoamingFailing => Feature::Roaming,
             Self::RelayGatewaySilent => Feature::RelayGateways,
             Self::RelayUnknownDevice => Feature::Relays,
         }

@@ -45,7 +45,7 @@ impl JoinEuiPrefix {
         self.first
     }
 
-    fn contains(self, join_eui: JoinEui) -> bool {
+    pub(crate) fn contains(self, join_eui: JoinEui) -> bool {
         Self::new(join_eui, self.len) == self
     }
 }

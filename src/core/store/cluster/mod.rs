@@ -13,5 +13,6 @@ pub(super) mod member;
 pub(super) mod merge;
 pub mod relay_gateways;
 pub mod relays;
+pub mod roaming;
 pub(super) mod schema;
 pub(super) mod site;

@@ -9,12 +9,33 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::WallTime;
-use lorawan::{DevAddr, DevEui, GatewayEui, Modulation};
+use lorawan::{DevAddr, DevEui, GatewayEui, Modulation, RelayRx};
 use mac::{JoinServerContext, Reception};
 use minicbor::{Decode, Encode};
 
 use crate::Id;
 use crate::model::{Location, Tags};
+
+/// How a relay has heard a frame of its end device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Relayed {
+    /// The relay, and the signal there.
+    #[n(0)]
+    pub rx: RelayRx,
+    /// Frequency of the device's frame, in hertz.
+    #[n(1)]
+    pub frequency_hz: u32,
+    /// Its data rate index.
+    #[n(2)]
+    pub dr: u8,
+}
+
+impl Relayed {
+    /// Returns `None` if gateways have heard the frame directly.
+    pub fn of(receptions: &[Reception], frequency_hz: u32, dr: u8) -> Option<Self> {
+        Some(Self { rx: *receptions.first()?.relay()?, frequency_hz, dr })
+    }
+}
 
 /// Names, tags and owners of the device when the event happened.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -128,6 +149,9 @@ pub enum Event {
         /// Set if only the application can read the payloads of the new session.
         #[n(1)]
         join_server: Option<Box<JoinServerContext>>,
+        /// Set if a relay has forwarded the join-request.
+        #[n(2)]
+        relayed: Option<Box<Relayed>>,
     },
     /// `status`: the device has reported its battery level and signal quality.
     #[n(2)]

@@ -129,7 +129,7 @@ pub enum PayloadCodec {
     ),
 }
 
-/// ChirpStack-specific settings. Tern stores them and returns them unchanged.
+/// ChirpStack-specific settings. Tern returns them unchanged, and uses only `allow_roaming`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct UnusedSettings {
     /// ChirpStack's setting `regionConfigId`, which names a region configuration. The channels are
@@ -142,7 +142,7 @@ pub struct UnusedSettings {
     /// ChirpStack's setting `autoDetectMeasurements`.
     #[n(2)]
     pub auto_detect_measurements: bool,
-    /// ChirpStack's setting `allowRoaming`.
+    /// Whether the devices may use the gateways of roaming partners.
     #[n(3)]
     pub allow_roaming: bool,
     /// The name and the kind of each measurement by its key, in a profile that was last saved

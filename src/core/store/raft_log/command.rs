@@ -604,4 +604,7 @@ pub enum Command {
     /// Take an end device from a relay, the first of the two.
     #[n(139)]
     RemoveRelayDevice(#[n(0)] DevEui, #[n(1)] DevEui),
+    /// Change the roaming partners.
+    #[n(140)]
+    Roaming(#[n(0)] Box<crate::roaming::RoamingCommand>),
 }

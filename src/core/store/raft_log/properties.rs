@@ -112,6 +112,7 @@ impl Command {
             Self::DeleteJoinServer(_) => (Maintenance, Some(F::JoinServers), Single),
             Self::AddRelayDevice(..) => (Write, Some(F::Relays), Single),
             Self::RemoveRelayDevice(..) => (Maintenance, Some(F::Relays), Single),
+            Self::Roaming(_) => (Write, Some(F::Roaming), Single),
             Self::RelayGateway(_) => (Write, Some(F::RelayGateways), Single),
             Self::PutIntegration(_) => (Write, Some(F::Integrations), Single),
             Self::SetGatewayCredentials(..) => (Maintenance, Some(F::GatewayCredentials), Single),

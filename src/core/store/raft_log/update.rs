@@ -53,6 +53,9 @@ pub enum Update {
     /// As in [`Command::PutJoinServer`].
     #[n(12)]
     JoinServer(#[n(0)] Box<Put<crate::join_servers::JoinServer>>),
+    /// As in [`crate::roaming::RoamingCommand::Put`].
+    #[n(13)]
+    Partner(#[n(0)] Box<Put<crate::roaming::Partner>>),
 }
 
 /// The root keys of a device.
@@ -87,6 +90,7 @@ impl Update {
             Self::MulticastGroup(_) => Feature::Multicast,
             Self::Deployment(..) => Feature::Fuota,
             Self::JoinServer(_) => Feature::JoinServers,
+            Self::Partner(_) => Feature::Roaming,
             Self::Tenant(_)
             | Self::User(_)
             | Self::Application(_)
@@ -116,6 +120,7 @@ impl Update {
             Self::ChannelPlan(put) => Command::PutChannelPlan(put),
             Self::Integration(put) => Command::PutIntegration(put),
             Self::JoinServer(put) => Command::PutJoinServer(put),
+            Self::Partner(put) => crate::roaming::RoamingCommand::Put(*put).into(),
             Self::DeviceKeys(dev_eui, keys) => keys.into_command(dev_eui, Some(true)),
             Self::MulticastGroup(put) => Command::Multicast(Box::new(MulticastCommand::Put(put))),
             Self::Deployment(id, settings) => {
@@ -173,6 +178,9 @@ impl State {
             Update::ChannelPlan(put) => {
                 let plan = self.channel_plans().find(|one| one.name == put.value.name);
                 ("channel plan", plan.and_then(|one| one.updated_at))
+            }
+            Update::Partner(put) => {
+                ("roaming partner", self.partner(put.value.net_id).map(|one| one.updated_at))
             }
             Update::JoinServer(put) => {
                 ("join server", self.join_server(&put.value.name).map(|one| one.updated_at))

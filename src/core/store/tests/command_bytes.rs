@@ -200,6 +200,7 @@ pub(super) fn samples() -> Vec<Command> {
         ))),
         Command::AddRelayDevice(DevEui::from_be_bytes([1; 8]), DevEui::from_be_bytes([2; 8])),
         Command::RemoveRelayDevice(DevEui::from_be_bytes([1; 8]), DevEui::from_be_bytes([2; 8])),
+        crate::roaming::RoamingCommand::Delete(lorawan::NetId::from_be_bytes([1, 2, 3])).into(),
     ]
 }
 
@@ -459,6 +460,8 @@ const BYTES: &[&str] = &[
     "82188a82480101010101010101480202020202020202",
     // RemoveRelayDevice
     "82188b82480101010101010101480202020202020202",
+    // Roaming
+    "82188c8182018143010203",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

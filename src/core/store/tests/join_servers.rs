@@ -56,7 +56,8 @@ fn plaintext_is_not_sent_in_a_session_whose_app_s_key_is_the_applications() {
     log.done(enqueue(item(1, false, 3)));
     let context = JoinServerContext { session_key_id: vec![9], app_s_key: None };
     let (_, applied) = log.propose(outside(7, Some(context.clone())));
-    let joined = Event::Join { dev_addr: ADDRESS, join_server: Some(Box::new(context)) };
+    let joined =
+        Event::Join { dev_addr: ADDRESS, join_server: Some(Box::new(context)), relayed: None };
     assert_eq!(applied.events[0].event, joined);
     assert!(matches!(log.refused(enqueue(item(2, false, 3))), Refusal::Invalid(_)));
 

@@ -1,4 +1,4 @@
-//! The calls about devices, their profiles, channel plans, join servers and codecs.
+//! The calls about devices, their profiles, channel plans, join servers, partners and codecs.
 
 use super::request;
 
@@ -29,6 +29,14 @@ calls! {
         request().at(&server.name).query("ifUpdatedAt", version).field("joinServer", server);
     DeleteJoinServer(name) => request().at(name);
     TestJoinServer(name) => request().at(name);
+    CreateRoamingPartner(partner) => request().field("roamingPartner", partner);
+    ListRoamingPartners(query) => request().queries(query);
+    GetRoamingPartner(id) => request().at(id);
+    UpdateRoamingPartner(partner, version) => request()
+        .at(&partner.net_id)
+        .query("ifUpdatedAt", version)
+        .field("roamingPartner", partner);
+    DeleteRoamingPartner(id) => request().at(id);
     GetGatewayMetrics(id, graph) => request()
         .at(id)
         .query("start", graph.range.start)

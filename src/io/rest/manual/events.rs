@@ -84,7 +84,11 @@ fn row(kind: &str) -> EventRecord {
     let queue_item_id = id("539f1aac-e912-41c5-b46c-46c5ea04ce46");
     let event = match kind {
         "up" => up(),
-        "join" => Event::Join { dev_addr: DevAddr::from_be_bytes([1, 2, 3, 4]), join_server: None },
+        "join" => Event::Join {
+            dev_addr: DevAddr::from_be_bytes([1, 2, 3, 4]),
+            join_server: None,
+            relayed: None,
+        },
         "status" => Event::Status { margin_db: 10, battery: 254 },
         "ack" => Event::Ack { queue_item_id, acknowledged: true, f_cnt_down: 12 },
         "txack" => Event::TxAck(TxAckEvent {

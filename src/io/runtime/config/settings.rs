@@ -290,6 +290,7 @@ settings! {
         connectors: Connectors = Connectors {
             allows_private: values.private_targets.read(parse::on_or_off)?,
             proxies: values.proxy.read(|url| Proxies::new(url, values.no_proxy.text))?,
+            ..Connectors::default()
         };
         /// The node's cluster membership settings.
         cluster: ClusterSettings = values.cluster(offset, home)?;

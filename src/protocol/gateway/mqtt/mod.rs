@@ -170,6 +170,7 @@ fn uplink(now: Instant, gateway: GatewayEui, frame: UplinkFrame) -> Result<Uplin
         metadata: rx.metadata,
         board: rx.board,
         relay: None,
+        partner: None,
     };
     Ok(Uplink {
         phy_payload: frame.phy_payload.into(),

@@ -161,6 +161,7 @@ impl Rxpk {
             metadata: fields.pairs("meta"),
             board: fields.whole("brd").unwrap_or(0),
             relay: None,
+            partner: None,
         };
         Ok(Self {
             phy_payload: received_payload(&data)?,

@@ -88,6 +88,8 @@ pub enum ResponseFormat {
     ToProvider,
     /// An HTML page that ends a login at an identity provider.
     FromProvider,
+    /// JSON of the LoRaWAN Backend Interfaces. A message without fields is an empty body.
+    BackendInterfaces,
 }
 
 /// A function that generates the schema of a request or response body. The `SchemaGenerator`

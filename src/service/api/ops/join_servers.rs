@@ -1,10 +1,9 @@
 //! Operations on join servers. They answer for the devices of all tenants, so only a global
 //! administrator sees them.
 
-use std::collections::BTreeSet;
-
 use backend_interfaces::{AnswerError, JoinReq};
 use clock::WallTime;
+use integration::backend_post::Post;
 use integration::join_server::{CALLS_PER_SECOND_DEFAULT, Settings};
 use integration::target::Target;
 use lorawan::{Aes, DevEui, DevNonce, JoinRequest, Key};
@@ -12,11 +11,12 @@ use mac::JoinServerFailure;
 use store::join_servers::{JoinEuiPrefix, JoinServer};
 use store::{Command, Put, Update};
 
+use super::backend_targets::{hidden, list_of, ns_id_of, with_kept, with_kept_secrets};
 use crate::ApiError;
 use crate::context::{RequestContext, check_plain_name, contains, missing, page};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{schema, wrapped};
-use crate::wire::{self, Created, Empty, List, ListQuery, Tags};
+use crate::wire::{self, Created, Empty, List, ListQuery};
 
 /// No device has this DevEUI.
 const TEST_DEVICE: DevEui = DevEui::from_be_bytes([0xFF; 8]);
@@ -109,7 +109,8 @@ async fn test_join_server(cx: RequestContext, name: String) -> ApiResult<wire::J
     let settings = cx.settings_of(server)?;
     let question = cx.test_question(server);
     let body = question.to_json(settings.ns_id);
-    let response = cx.backend.outbound()?.ask_join_server(settings.target.clone(), body).await?;
+    let post = Post { target: settings.target.clone(), body, shares_connection: false };
+    let response = cx.backend.outbound()?.post_message(post).await?;
     let answer = response
         .map_err(JoinServerFailure::Unanswered)
         .and_then(|response| Ok(question.read_answer(&response, &settings.keks())?));
@@ -154,8 +155,6 @@ impl RequestContext {
 
     fn join_server_to_wire(&self, server: &JoinServer) -> ApiResult<wire::JoinServerDetails> {
         let Settings { target, ns_id, keks, calls_per_second } = self.settings_of(server)?;
-        let hidden =
-            |secrets: Tags| secrets.into_keys().map(|name| (name, String::new())).collect();
         let join_server = wire::JoinServer {
             name: server.name.clone(),
             join_eui_prefixes: server.prefixes.iter().map(ToString::to_string).collect(),
@@ -177,22 +176,22 @@ impl RequestContext {
         given: wire::JoinServer,
         old: &Settings,
     ) -> ApiResult<JoinServer> {
-        let keeps_key = given.client_key.is_empty() && !given.client_certificate.is_empty();
-        let mut target = Target {
-            url: given.url.trim().to_owned(),
+        let target = Target {
+            url: given.url,
+            headers: given.headers,
             ca_certificate: given.ca_certificate,
             client_certificate: given.client_certificate,
-            client_key: if keeps_key { old.target.client_key.clone() } else { given.client_key },
+            client_key: given.client_key,
             ..Target::default()
         };
-        // Another host must not be sent the credentials of this one.
-        let origin = |target: &Target| target.url().ok().map(|url| url.origin());
-        let old_headers = (origin(&target) == origin(&old.target)).then_some(&old.target.headers);
-        target.headers = with_kept("headers", given.headers, old_headers)?;
-        let ns_id = Some(given.ns_id.trim()).filter(|text| !text.is_empty()).map(str::parse);
+        let prefixes: Vec<JoinEuiPrefix> = list_of("joinEuiPrefixes", &given.join_eui_prefixes)?;
+        if prefixes.is_empty() {
+            let why = "name at least one; 0000000000000000/0 takes every JoinEUI";
+            return Err(ApiError::invalid("joinEuiPrefixes", why));
+        }
         let settings = Settings {
-            target,
-            ns_id: ns_id.transpose().map_err(|why| ApiError::invalid("nsId", format!("{why}")))?,
+            target: with_kept_secrets(target, &old.target)?,
+            ns_id: ns_id_of(&given.ns_id)?,
             keks: with_kept("keks", given.keks, Some(&old.keks))?,
             calls_per_second: match given.calls_per_second {
                 0 => CALLS_PER_SECOND_DEFAULT,
@@ -201,39 +200,10 @@ impl RequestContext {
         };
         settings.check().map_err(|(field, why)| ApiError::invalid(field, why))?;
         Ok(JoinServer {
-            prefixes: prefixes_of(&given.join_eui_prefixes)?,
+            prefixes,
             settings: settings.seal(&self.vault, &given.name, self.random_bytes()),
             name: given.name,
             updated_at: self.now.wall,
         })
     }
-}
-
-fn with_kept(field: &str, given: Tags, old: Option<&Tags>) -> ApiResult<Tags> {
-    let fill = |(name, secret): (String, String)| {
-        let new = Some(secret.trim()).filter(|secret| !secret.is_empty());
-        match new.or_else(|| old?.get(&name).map(String::as_str)) {
-            Some(secret) => Ok((name, secret.to_owned())),
-            None if old.is_none() => {
-                Err(ApiError::invalid(field, format!("`{name:.64}` needs a value for this host")))
-            }
-            None => Err(ApiError::invalid(field, format!("`{name:.64}` needs a value"))),
-        }
-    };
-    given.into_iter().map(fill).collect()
-}
-
-/// Takes prefixes as a list, or with commas, semicolons or line ends between them.
-fn prefixes_of(texts: &[String]) -> ApiResult<Vec<JoinEuiPrefix>> {
-    let invalid = |why: String| ApiError::invalid("joinEuiPrefixes", why);
-    let words = texts.iter().flat_map(|text| text.split([',', ';', '\n'])).map(str::trim);
-    let read = |word: &str| word.parse().map_err(|why| invalid(format!("`{word:.64}`: {why}")));
-    let all: BTreeSet<_> =
-        words.filter(|word| !word.is_empty()).map(read).collect::<ApiResult<_>>()?;
-    if all.is_empty() {
-        return Err(invalid(
-            "name at least one; 0000000000000000/0 takes every JoinEUI".to_owned(),
-        ));
-    }
-    Ok(all.into_iter().collect())
 }

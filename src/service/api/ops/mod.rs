@@ -4,6 +4,7 @@
 
 mod accounts;
 mod applications;
+mod backend_targets;
 mod choices;
 mod cluster;
 mod demo;
@@ -18,6 +19,7 @@ mod monitoring;
 mod mqtt;
 mod multicast;
 mod profiles;
+mod roaming;
 mod web;
 
 use backend::BoxFuture;
@@ -72,6 +74,9 @@ operations! {
         DeleteChannelPlan;
     join_servers: CreateJoinServer, ListJoinServers, GetJoinServer, UpdateJoinServer,
         DeleteJoinServer, TestJoinServer;
+    roaming::partners: CreateRoamingPartner, ListRoamingPartners, GetRoamingPartner,
+        UpdateRoamingPartner, DeleteRoamingPartner;
+    roaming::messages: TakeRoamingMessage;
     profiles::codecs: TryCodec, RedecodeHistory;
     devices::registration: CreateDevice;
     devices::list: ListDevices;
@@ -170,6 +175,9 @@ outcomes! {
         ChannelPlans(List<wire::ChannelPlan>),
         JoinServers(List<wire::JoinServerDetails>),
         JoinServerTest(wire::JoinServerTest),
+        RoamingPartners(List<wire::RoamingPartnerDetails>),
+        RoamingPartnerCreated(wire::RoamingPartnerCreated),
+        BackendMessage(wire::BackendMessage),
         Relays(List<wire::RelayListItem>),
         RelayDevices(List<wire::RelayDeviceListItem>),
         RelayReports(List<wire::RelayReport>),
@@ -257,6 +265,7 @@ outcomes! {
     }
     boxed {
         JoinServer(wire::JoinServerDetails),
+        RoamingPartner(wire::RoamingPartnerDetails),
         RelayGateway(wire::RelayGatewayDetails),
         LoginSettings(wire::LoginSettings),
         DeviceProfile(wire::DeviceProfileDetails),

@@ -30,7 +30,11 @@ fn record(sequence: u64, dev_eui: &str) -> EventRecord {
             is_class_c: None,
             is_class_b: None,
         }),
-        event: Event::Join { dev_addr: lorawan::DevAddr::default(), join_server: None },
+        event: Event::Join {
+            dev_addr: lorawan::DevAddr::default(),
+            join_server: None,
+            relayed: None,
+        },
         history: None,
     }
 }

@@ -39,6 +39,7 @@ mod profile;
 mod relay;
 mod relay_gateway;
 mod rights;
+mod roaming;
 mod summary;
 mod tenant;
 mod values;
@@ -94,6 +95,10 @@ pub use self::relay_gateway::{RelayGateway, RelayGatewayDetails, RelayGatewayLis
 pub use self::rights::{
     ApplicationGrant, Grants, Invitation, InvitationOffer, KeysOfUser, Link, MonthlyUsage,
     ProfileGrant, Quotas, Roles, Usage,
+};
+pub use self::roaming::{
+    BackendMessage, RoamingPartner, RoamingPartnerCreated, RoamingPartnerDetails, RoamingRole,
+    RoamingTraffic, RoamingUsage,
 };
 pub use account::{
     ApiKey, ApiKeyCreated, LoginToken, MqttUser, MqttUserCreated, NewPassword, NewUser, Profile,

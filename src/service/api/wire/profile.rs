@@ -90,8 +90,7 @@ pub struct DeviceProfile {
     /// Whether ChirpStack would automatically add newly seen payload fields, such as a temperature,
     /// to the profile's `measurements`. The server only stores it: every decoded value is shown.
     pub auto_detect_measurements: bool,
-    /// Whether the devices can use roaming. The server stores and returns this setting, but ignores
-    /// it, because roaming is not supported yet.
+    /// Whether the devices may use the gateways of roaming partners.
     pub allow_roaming: bool,
     /// Name of a ChirpStack region configuration, such as `eu868`. For example, `us915_1` selects
     /// channels 8-15 and 65.

@@ -2,7 +2,7 @@
 
 use backend::{Outbound, Pending};
 use backend_interfaces::HttpAnswer;
-use integration::target::Target;
+use integration::backend_post::Post;
 use integration::test_event::IntegrationTest;
 use node::alerts::{Notification, Settings};
 use reports::IntegrationTestResult;
@@ -28,13 +28,9 @@ impl<W: World> Outbound for Handle<W> {
         })
     }
 
-    fn ask_join_server(
-        &self,
-        target: Target,
-        body: Vec<u8>,
-    ) -> Pending<'_, Result<HttpAnswer, String>> {
+    fn post_message(&self, post: Post) -> Pending<'_, Result<HttpAnswer, String>> {
         let world = self.world.clone();
-        self.run(async move { Ok(crate::join_servers::ask(&world, &target, body).await) })
+        self.run(async move { Ok(crate::backend_post::post(&world, post).await) })
     }
 
     fn test_integration(&self, test: IntegrationTest) -> Pending<'_, IntegrationTestResult> {

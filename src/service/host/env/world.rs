@@ -305,16 +305,15 @@ pub trait World: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Posts one message to a join server. The caller limits its time.
+    /// Posts one message of the Backend Interfaces. The caller limits its time.
     ///
     /// Errors: why no response has come, without secrets.
-    fn ask_join_server(
+    fn post_message(
         &self,
-        target: &integration::target::Target,
-        body: Vec<u8>,
+        post: integration::backend_post::Post,
     ) -> impl Future<Output = Result<backend_interfaces::HttpAnswer, String>> + Send {
-        drop((target, body));
-        std::future::ready(Err("this node cannot reach join servers".to_owned()))
+        drop(post);
+        std::future::ready(Err("this node cannot reach other servers".to_owned()))
     }
 
     /// Starts the script of a payload codec without waiting for it. `done` must be called once.

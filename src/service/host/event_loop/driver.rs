@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicUsize;
 
 use broker::StreamId;
 use bytes::Bytes;
-use integration::target::Target;
+use integration::backend_post::Post;
 use node::{Effect, Input, Node, Token};
 use store::{Command, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
 
@@ -275,9 +275,7 @@ impl<W: World> EventLoop<W> {
                     self.local.push(Local::ReadEvents(token, from, limit));
                 }
                 Effect::RunScript { token, job } => self.run_script(token, *job),
-                Effect::AskJoinServer { request, target, body } => {
-                    self.ask_join_server(request, target, body);
-                }
+                Effect::PostMessage { request, post } => self.post_message(request, post),
                 Effect::CheckPassword { token, password, phc } => {
                     self.work(move || Input::PasswordChecked {
                         token,
@@ -304,11 +302,11 @@ impl<W: World> EventLoop<W> {
         self.world.run_script(job, Box::new(done));
     }
 
-    fn ask_join_server(&self, request: RequestId, target: Box<Target>, body: Vec<u8>) {
+    fn post_message(&self, request: RequestId, post: Box<Post>) {
         let (world, local) = (self.world.clone(), self.local.clone());
         detach::<W::Runtime>(async move {
-            let response = crate::join_servers::ask(&world, &target, body).await;
-            local.push(Local::Input(Input::JoinServerAnswered { request, response }));
+            let response = crate::backend_post::post(&world, *post).await;
+            local.push(Local::Input(Input::MessagePosted { request, response }));
         });
     }
 

@@ -1,16 +1,13 @@
 //! `tern join-server`.
 
-use std::path::PathBuf;
-
 use api::ops;
 use api::wire::JoinServer;
 use clap::{Args, Subcommand};
 use client::{CliError, Client};
 
 use crate::account::login::ask;
-use crate::account::settings::read_pem;
+use crate::args::connection::ConnectionArgs;
 use crate::args::options::{ListArgs, set};
-use crate::args::values::pair;
 use crate::delete::Confirmation;
 use crate::print::{Printer, cells, clean};
 
@@ -25,37 +22,18 @@ pub(crate) struct ServerArgs {
     /// How many calls each node may make in a second [default: 50].
     #[arg(long, value_name = "N")]
     calls_per_second: Option<u32>,
-    /// A header of each request, like "Authorization=Bearer TOKEN". An empty value removes it.
-    #[arg(long = "header", value_name = "NAME=VALUE", value_parser = pair)]
-    headers: Vec<(String, String)>,
-    /// CA file (PEM) for its certificate; "" for the authorities of the system.
-    #[arg(long, value_name = "FILE")]
-    server_ca: Option<String>,
-    /// The certificate (PEM) to show to it; "" for none.
-    #[arg(long, value_name = "FILE")]
-    client_certificate: Option<String>,
-    /// The private key (PEM) of that certificate.
-    #[arg(long, value_name = "FILE")]
-    client_key: Option<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
 }
 
 impl ServerArgs {
     fn change(self, server: &mut JoinServer) -> Result<(), CliError> {
-        let read = |path: Option<String>| match path {
-            Some(path) if !path.is_empty() => read_pem(PathBuf::from(path)).map(Some),
-            none_or_empty => Ok(none_or_empty),
-        };
         set(&mut server.join_eui_prefixes, self.join_euis.map(|text| vec![text]));
         set(&mut server.ns_id, self.ns_id);
         set(&mut server.calls_per_second, self.calls_per_second);
-        set(&mut server.ca_certificate, read(self.server_ca)?);
-        set(&mut server.client_certificate, read(self.client_certificate)?);
-        set(&mut server.client_key, read(self.client_key)?);
-        for (name, value) in self.headers {
-            server.headers.retain(|other, _| !other.eq_ignore_ascii_case(&name));
-            server.headers.extend((!value.is_empty()).then_some((name, value)));
-        }
-        Ok(())
+        let pems =
+            [&mut server.ca_certificate, &mut server.client_certificate, &mut server.client_key];
+        self.connection.change(&mut server.headers, pems)
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod join_server;
 pub(crate) mod parents;
 pub(crate) mod profile;
 pub(crate) mod relay;
+pub(crate) mod roaming;
 pub(crate) mod simulated;
 mod values;
 

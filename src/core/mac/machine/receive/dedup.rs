@@ -43,14 +43,20 @@ impl RxInfo {
 
     /// Returns whether both come from one concentrator, whose counter they then share.
     fn is_from_radio_of(&self, other: &Self) -> bool {
-        self.reception.gateway == other.reception.gateway && self.context == other.context
+        self.reception.gateway == other.reception.gateway
+            && (self.context == other.context || self.reception.partner().is_some())
     }
 
     pub(super) fn is_duplicate_of(&self, other: &Self) -> bool {
         let (one, two) = (&self.reception, &other.reception);
+        // A partner that begins a session sends the frame twice, and may date each request anew.
+        let apart_us = one.tmst.wrapping_sub(two.tmst).cast_signed().unsigned_abs();
+        let is_same_time =
+            apart_us == 0 || one.partner().is_some() && apart_us < RETRANSMISSION_US.start;
         self.is_from_radio_of(other)
             && self.is_on_channel_of(other)
-            && (one.antenna, one.tmst) == (two.antenna, two.tmst)
+            && one.antenna == two.antenna
+            && is_same_time
     }
 
     /// Returns whether `other` is a later transmission, so that this one's windows have closed.

@@ -265,13 +265,17 @@ fn check_f_cnt(
     })
 }
 
-/// Refuses a reception by a gateway that is private to another tenant than the device's.
+/// Refuses a reception by a gateway that is private to another tenant than the device's, or by a
+/// roaming partner if the device may not roam.
 pub(super) fn check_gateway(
     devices: &impl Devices,
     gateway: GatewayEui,
     dev_eui: DevEui,
 ) -> Result<(), UplinkError> {
     match devices.access(gateway, dev_eui) {
+        GatewayAccess::None if devices.is_of_partner(gateway) => {
+            Err(UplinkError::RoamingNotAllowed { dev_eui })
+        }
         GatewayAccess::None => Err(UplinkError::PrivateGateway { gateway }),
         GatewayAccess::Both | GatewayAccess::UplinksOnly => Ok(()),
     }

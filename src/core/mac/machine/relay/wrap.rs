@@ -178,7 +178,10 @@ impl Mac {
                 f_pending: frame.counter.is_none(),
                 ..FCtrl::default()
             },
-            fcnt: counter.f_cnt_down,
+            fcnt: match planted_bugs::planted(planted_bugs::Bug::RelayUnderDeviceCounter) {
+                true => frame.counter.map_or(0, |inner| inner.f_cnt_down),
+                false => counter.f_cnt_down,
+            },
             f_opts: &[],
             f_port: Some(RELAY_F_PORT),
             payload: &frame.bytes,

@@ -52,6 +52,8 @@ pub(crate) struct Candidate {
     context: Bytes,
     /// Whether the gateway passes the downlink on to a relay gateway.
     through_mesh: bool,
+    /// Whether the gateway is that of a roaming partner.
+    pub(super) through_partner: bool,
     /// The deadline for asking the gateway to send the downlink in this receive window.
     pub(crate) latest: Instant,
     pub(crate) window: Window,
@@ -97,6 +99,7 @@ impl Candidate {
             antenna: 0,
             context: Bytes::new(),
             through_mesh: false,
+            through_partner: false,
             latest,
             window,
             // A gateway with a connection takes a time only with the context of an uplink.
@@ -121,7 +124,17 @@ impl Candidate {
     /// Returns until when to wait for the acknowledgement of a request that is made at `now`.
     ///
     /// * `udp_round_trip`: what [`crate::machine::schedule::round_trips`] knows of the gateway.
-    pub(super) fn ack_deadline(&self, now: Instant, udp_round_trip: Duration) -> Instant {
+    /// * `is_last`: whether no other gateway is left to try.
+    pub(super) fn ack_deadline(
+        &self,
+        now: Instant,
+        udp_round_trip: Duration,
+        is_last: bool,
+    ) -> Instant {
+        // A partner with a station learns the outcome only when the frame is on the air.
+        if self.through_partner && is_last {
+            return self.uplink.at + self.window.delay + TX_ACK_TIMEOUT;
+        }
         let Some(LinkView { round_trip, acks_on_air, .. }) = self.link else {
             let least = if self.timing.is_class_c() { CLASS_C_ACK_TIMEOUT } else { TX_ACK_TIMEOUT };
             return now + least.max(udp_round_trip + JITTER);
@@ -247,14 +260,15 @@ pub(crate) fn latest(copies: &[RxInfo], windows: &[Window], gateway_delay: Durat
 }
 
 /// The reachable gateways that heard the frame, best first. A border gateway can be listed twice:
-/// for its own radio, and for the mesh.
+/// for its own radio, and for the mesh. One gateway of a roaming partner stands for all of them.
 pub(crate) fn reachable<'a>(devices: &impl Devices, copies: &'a [RxInfo]) -> Vec<&'a RxInfo> {
     let mut gateways: Vec<&RxInfo> = Vec::new();
     for one in copies {
         let gateway = one.reception.gateway;
         let known = gateways.iter().any(|other| {
-            other.reception.gateway == gateway
-                && other.reception.mesh_path().is_some() == one.reception.mesh_path().is_some()
+            let (one, other) = (&one.reception, &other.reception);
+            other.gateway == gateway && other.mesh_path().is_some() == one.mesh_path().is_some()
+                || one.partner().is_some() && other.partner() == one.partner()
         });
         // A downlink cannot be scheduled on a gateway that does not report its concentrator
         // timestamp (`tmst`).
@@ -315,10 +329,11 @@ pub(crate) fn candidates(
     if windows.is_empty() {
         return Err(NotSent::NoWindow);
     }
-    // The mesh, and a gateway that acknowledges on the air, fail in silence. One that tells of a
-    // refusal at once leaves time to ask it, so that one goes first if it hears the device well.
+    // The mesh, a partner, and a gateway that acknowledges on the air fail in silence. One that
+    // tells of a refusal at once leaves time for another, so it goes first if it hears well.
     let is_silent = |copy: &RxInfo| {
         copy.reception.mesh_path().is_some()
+            || copy.reception.partner().is_some()
             || link_of(devices, copy.reception.gateway).is_some_and(|link| link.acks_on_air)
     };
     if gateways.first().is_some_and(|best| is_silent(best)) {
@@ -342,6 +357,7 @@ pub(crate) fn candidates(
             antenna: copy.reception.antenna,
             context: copy.context.clone(),
             through_mesh: mesh.is_some(),
+            through_partner: copy.reception.partner().is_some(),
             latest: (copy.received_at + window.delay).saturating_sub(delay),
             window: *window,
             timing: Timing::Window,

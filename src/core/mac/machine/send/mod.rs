@@ -3,6 +3,7 @@
 
 pub(super) mod candidates;
 pub(super) mod class_b_c;
+pub(super) mod for_partner;
 pub(super) mod multicast;
 pub(super) mod outgoing;
 pub(super) mod ping_slots;

@@ -157,7 +157,7 @@ impl Mac {
         let downlink =
             candidate.downlink(id.1, (frame, Some(mc_addr)), self.duty_cycle_of(&candidate));
         let mut ends_at =
-            candidate.ack_deadline(now, self.round_trips.of(id.0)).max(now + BEGINS_WITHIN)
+            candidate.ack_deadline(now, self.round_trips.of(id.0), true).max(now + BEGINS_WITHIN)
                 + downlink.airtime();
         if may_meet_beacon && candidate.timing == Timing::Immediately {
             ends_at = ends_at + BEACON_PAUSE + downlink.airtime();

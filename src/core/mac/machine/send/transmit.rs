@@ -177,16 +177,17 @@ impl Mac {
     }
 
     /// Reserves RX2, so that one request can offer the gateway both windows. Does so only if RX2 of
-    /// the same gateway is the last candidate, is free, and fits the duty cycle.
+    /// the same gateway is the last candidate, is free, and fits the duty cycle. A roaming partner
+    /// is always offered both, because it does not tell that its gateway was too late for RX1.
     fn take_second(
         &mut self,
         now: Instant,
         first: &Candidate,
         frame: &mut Outgoing,
     ) -> Option<(u32, Candidate)> {
-        let (len, only) =
-            (frame.bytes.len(), frame.candidates.front().filter(|_| frame.candidates.len() == 1));
-        only.filter(|second| {
+        let (len, is_offered) =
+            (frame.bytes.len(), frame.candidates.len() == 1 || first.through_partner);
+        frame.candidates.front().filter(|_| is_offered).filter(|second| {
             first.takes_along(second)
                 && self.has_airtime(now, second, len, frame.priority)
                 && self.schedule.is_free(now, second.gateway, second.slot(len), &frame.bytes)
@@ -406,7 +407,10 @@ impl Mac {
                     eirp_dbm: second.window.eirp_dbm,
                     duty_cycle: self.duty_cycle_of(second),
                 });
-            self.effects.push_back(Effect::Send(downlink));
+            self.effects.push_back(match next.through_partner {
+                true => Effect::SendThroughPartner { downlink, is_rx2: next.window.number == 2 },
+                false => Effect::Send(downlink),
+            });
             // The busy candidates may be free by the time that this gateway has refused.
             frame.candidates.extend(busy);
             sending.awaits_window = false;
@@ -416,7 +420,11 @@ impl Mac {
             }
             sending.trace.attempts.push(next.trace(now.instant));
             let last = sending.second.as_ref().map_or(&next, |(_, second)| second);
-            let deadline = last.ack_deadline(now.instant, self.round_trips.of(last.gateway));
+            let deadline = last.ack_deadline(
+                now.instant,
+                self.round_trips.of(last.gateway),
+                frame.candidates.is_empty(),
+            );
             sending.deadline = deadline.max(now.instant + Duration::from_millis(1));
             sending.attempts.push((downlink_id, next));
             self.transmissions.put(id, sending);
@@ -531,6 +539,7 @@ impl Mac {
             }
         }
         let has_item = counter.is_some_and(|counter| counter.item_id.is_some());
+        self.end_for_partner(id, &sending.trace);
         self.response_ended(now, id, sending.trace, has_item)
     }
 

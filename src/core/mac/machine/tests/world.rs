@@ -527,6 +527,9 @@ impl World {
             Effect::Trace(trace) => self.seen.traces.push(*trace),
             Effect::Reached { step, after } => self.seen.steps.push((step, after)),
             Effect::Log(event) => self.seen.logs.push(event),
+            Effect::SendThroughPartner { .. } | Effect::SentForPartner { .. } => {
+                unreachable!("this network has no partner")
+            }
             Effect::Unwrapped { .. } => unreachable!("no device here is a relay"),
         }
     }

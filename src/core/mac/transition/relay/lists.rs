@@ -10,6 +10,7 @@ use lorawan::{
     DevEui, DownlinkMacCommand as Down, FilterAction, FilterRule, Key, MacCommand as _,
     NewEndDevice, UplinkListEntry,
 };
+use planted_bugs::Bug;
 
 use super::{CID_FILTER_LIST, CID_UPDATE_UPLINK_LIST, accepted, has_accepted};
 use crate::{
@@ -101,7 +102,9 @@ impl RelayState {
         for (index, device) in &mut self.devices {
             if let Some(used) = device.sessions.iter().find(|one| one.dev_addr == dev_addr) {
                 device.reported = Some(*used);
-                self.accepted.remove(&(CID_UPDATE_UPLINK_LIST, *index));
+                if !planted_bugs::planted(Bug::RelayEntryKept) {
+                    self.accepted.remove(&(CID_UPDATE_UPLINK_LIST, *index));
+                }
             }
         }
         self.unknown.retain(|one| one.dev_addr != dev_addr);
@@ -135,7 +138,11 @@ pub(in crate::transition) fn update_uplink_list(
 ) -> Option<Down> {
     let devices = devices_of(session, profile)?.iter();
     let entries = devices.filter_map(|(index, one)| Some((one, one.entry(*index)?)));
-    let lacking = entries.filter(|(_, entry)| !has_accepted(session, entry));
+    let is_kept = |entry: &Down| {
+        planted_bugs::planted(Bug::RelayEntryKept)
+            && accepted(session, super::key_of(entry)).is_some()
+    };
+    let lacking = entries.filter(|(_, entry)| !has_accepted(session, entry) && !is_kept(entry));
     // A device that the relay has reported is trying to send.
     lacking.min_by_key(|(device, _)| device.reported.is_none()).map(|(_, entry)| entry)
 }

@@ -11,6 +11,7 @@ use mac::{
 };
 use planted_bugs::Bug;
 
+use crate::Relayed;
 use crate::apply::event_writer::EventWriter;
 use crate::apply::{Applied, ApplyResult, Change};
 use crate::model::{Device, DeviceProfile, EndedSession, ItemState, Tags};
@@ -101,7 +102,8 @@ impl State {
             };
             let mut events = EventWriter::of(self, applied, &device);
             let join_server = join.outside.as_ref().and_then(|outside| outside.context.clone());
-            let event = Event::Join { dev_addr: join.dev_addr, join_server };
+            let relayed = Relayed::of(&join.receptions, join.frequency_hz, join.dr).map(Box::new);
+            let event = Event::Join { dev_addr: join.dev_addr, join_server, relayed };
             events.write(&source, join.received_at, event);
             if is_full {
                 events.log(LogLevel::Warning, LogCode::Unknown, UNUSED_SESSION_ENDS, Tags::new());

@@ -155,7 +155,7 @@ impl State {
             events.write(
                 &EventSource::Session(epoch),
                 time,
-                Event::Join { dev_addr, join_server: None },
+                Event::Join { dev_addr, join_server: None, relayed: None },
             );
         }
     }

@@ -23,6 +23,9 @@ impl State {
 
     /// Returns what a gateway may do for a device.
     pub fn gateway_access(&self, gateway: GatewayEui, dev_eui: DevEui) -> GatewayAccess {
+        if self.is_partner_gateway(gateway) && !self.may_roam(dev_eui) {
+            return GatewayAccess::None;
+        }
         let gateway = self.gateway(gateway).filter(|_| self.supports(Feature::ChannelPlans));
         let Some(gateway) = gateway else { return GatewayAccess::Both };
         let Some(owner) = self.tenant(gateway.tenant_id) else { return GatewayAccess::Both };

@@ -38,6 +38,7 @@ impl State {
             Update::MulticastGroup(put) => {
                 self.apply_multicast(&MulticastCommand::Put(put.clone()), applied)
             }
+            Update::Partner(put) => self.put_partner(put).map(|()| Reply::Done),
             Update::JoinServer(put) => self.put_join_server(put),
             Update::Deployment(id, settings) => {
                 self.update_fuota(*id, settings).map(|()| Reply::Done)

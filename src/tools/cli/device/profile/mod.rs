@@ -65,6 +65,9 @@ pub(crate) struct ProfileArgs {
     /// Whether a node without a quorum takes and sends downlinks.
     #[arg(long, value_name = "BOOL")]
     local_downlinks: Option<bool>,
+    /// Whether the devices may use the gateways of roaming partners [default: false].
+    #[arg(long, value_name = "BOOL")]
+    roaming: Option<bool>,
     #[arg(long)]
     description: Option<String>,
     #[command(flatten)]
@@ -101,6 +104,7 @@ impl ProfileArgs {
         set(&mut profile.uplink_interval, self.uplink_interval);
         set(&mut profile.device_status_req_interval, self.status_requests);
         set(&mut profile.description, self.description);
+        profile.allow_roaming = self.roaming.unwrap_or(profile.allow_roaming);
         profile.local_downlinks = self.local_downlinks.or(profile.local_downlinks);
         profile.tags.extend(self.tags.to_map());
         self.adr.add_to(profile);

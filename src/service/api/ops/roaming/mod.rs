@@ -1,0 +1,4 @@
+//! Passive roaming: the list of partners, and the route at which they call.
+
+pub(super) mod messages;
+pub(super) mod partners;
