@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use store::Event;
-use tests::loopback::Loopback;
+use tests::loopback::{Loopback, push_data};
 
 fn pull_resps(loopback: &Loopback) -> Vec<String> {
     let responses = loopback.datagrams.iter().filter(|(_, bytes)| bytes[3] == 3);
@@ -81,6 +81,20 @@ fn a_frame_that_an_overload_has_deferred_keeps_its_reading_and_its_time_but_gets
     let Event::Up(up) = &record.event else { panic!("{record:?}") };
     assert_eq!((up.f_cnt, up.late, record.time), (2, true, arrived));
     assert!(pull_resps(&loopback).is_empty());
+}
+
+#[test]
+fn a_deferred_uplink_of_a_relay_keeps_its_reading_although_its_counter_is_refused() {
+    let mut loopback = Loopback::new();
+    loopback.allow_relays();
+    let (relay, device) = (loopback.add_device(1), loopback.add_device(2));
+    loopback.datagram(&relay.push(5, false, 1_000_000));
+    loopback.pass(Duration::from_secs(10));
+    let forwarded = push_data(&relay.forward(5, &device.uplink(77, false)), 9_000_000);
+    loopback.deferred_datagram(&forwarded, Duration::from_secs(2));
+    loopback.pass(Duration::from_secs(3));
+    let is_reading = |event: &Event| matches!(event, Event::Up(up) if up.f_cnt == 77);
+    assert!(loopback.events.iter().any(|one| is_reading(&one.event)), "{:?}", loopback.events);
 }
 
 #[test]

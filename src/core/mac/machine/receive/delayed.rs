@@ -35,8 +35,10 @@ impl Mac {
         if self.take_late(then, devices, (&frame, rx), &verified)? {
             return Ok(true);
         }
-        let mut uplink =
-            verified.inspect_err(|error| self.save_unverified(then, devices, rx, error))?;
+        let mut uplink = verified.inspect_err(|error| {
+            self.save_unverified(then, devices, rx, error);
+            self.unwrap_refused_late(then, devices, rx, error);
+        })?;
         if uplink.repeat && !is_judged_by_time(devices, uplink.dev_eui) {
             return Ok(true);
         }

@@ -133,6 +133,21 @@ impl Mac {
         }
     }
 
+    /// Like [`Self::unwrap_late`], for an uplink that was refused.
+    pub(crate) fn unwrap_refused_late(
+        &mut self,
+        then: Now,
+        devices: &impl Devices,
+        rx: &Uplink,
+        error: &UplinkError,
+    ) {
+        if has_relay_port(rx)
+            && let Some(outer) = Outer::of_refused(devices, rx, error)
+        {
+            self.unwrap(then, devices, (rx, &outer), Some(then.wall));
+        }
+    }
+
     fn unwrap(
         &mut self,
         now: Now,
