@@ -210,17 +210,22 @@ impl Mac {
         }
     }
 
+    /// Notes whether a node that is out of reach has had the time to answer. A device that has
+    /// heard it in RX1 does not open RX2, and would miss an item there.
+    pub(super) fn note_lost_answer(&self, now: Now, flow: &mut Flow) {
+        let due_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
+        if let Body::Data(body) = &mut flow.body {
+            body.may_be_answered = now.instant >= due_at;
+        }
+    }
+
     /// Responds to an accepted uplink on behalf of the device's owner, which might have failed
     /// before it could respond.
     fn respond_for_owner(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         // Receptions are normally sorted when the deduplication window closes. A forwarded frame
         // skips the deduplication window on this node, so its receptions have not been sorted yet.
         self.rank_copies(now, devices, flow);
-        // A device that has heard the owner in RX1 does not open RX2, and would miss an item there.
-        let due_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
-        if let Body::Data(body) = &mut flow.body {
-            body.may_be_answered = now.instant >= due_at;
-        }
+        self.note_lost_answer(now, flow);
         match &flow.body {
             Body::Data(body) if body.repeat => self.respond_to_repeat(now, devices, flow),
             Body::Data(_) => self.respond(now, devices, flow),

@@ -463,6 +463,7 @@ impl Mac {
                 UplinkReply::Duplicate { winner } => {
                     body.accepted_at = Some(now.instant);
                     if !self.yield_to(now, devices, &mut flow, winner) {
+                        self.note_lost_answer(now, &mut flow);
                         self.respond(now, devices, &mut flow);
                     }
                     None
