@@ -44,6 +44,8 @@
 //!   same time, because the node with the old connection might be unreachable.
 //! * A node that was paused or cut off passes its messages on late. They can follow those of their
 //!   publisher's next connection.
+//! * Without a quorum, a message at QoS 0 does not wait for a retained one at QoS 1 or 2, which
+//!   must be stored first. MQTT orders only the messages of one QoS.
 //! * Messages and session takeovers take a short time to propagate between nodes, and they take
 //!   longer during a fault or a slow fsync.
 //! * The broker can acknowledge a retained message shortly before every Raft follower has stored
@@ -312,14 +314,19 @@ impl Mqtt {
             return None;
         }
         let line = (published.publisher.clone(), published.topic.clone(), message.qos);
-        let newest = client.newest.entry(line).or_insert((published.number, published.first));
+        let this = (published.number, published.first, published.qos);
+        let newest = client.newest.entry(line).or_insert(this);
         if newest.0 <= published.number {
-            *newest = (published.number, published.first);
+            *newest = this;
             return None;
         }
         // A client can receive an older message after a newer one if the publisher has
         // retransmitted the older message.
-        let exemption = Exemption::OldConnection.when(is_abandoned);
+        let has_waited = may_lag && published.retain && published.qos > 0 && newest.2 == 0;
+        let exemption = Exemption::first([
+            (is_abandoned, Exemption::OldConnection),
+            (has_waited, Exemption::RetainedWaits),
+        ]);
         (published.last <= newest.1 && self.cases.applies(Rule::Deliveries, exemption)).then(|| {
             format!("out of order: {name} got {message:?} after a later one of the publisher")
         })

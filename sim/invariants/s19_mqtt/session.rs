@@ -124,10 +124,10 @@ pub(super) struct Client {
     /// The number of times the client has received each event or message at QoS 0.
     pub(super) lightly: BTreeMap<Item, u32>,
     /// The newest message that the client has received for each combination of publisher, topic and
-    /// QoS. Each map entry holds the message's sequence number and the time at which the publisher
-    /// first sent the message. Messages with the same publisher, topic and QoS must arrive in
-    /// order.
-    pub(super) newest: BTreeMap<(String, TopicName, u8), (u64, Duration)>,
+    /// QoS. Each map entry holds the message's sequence number, the time at which the publisher
+    /// first sent the message, and with which QoS. Messages with the same publisher, topic and QoS
+    /// must arrive in order.
+    pub(super) newest: BTreeMap<(String, TopicName, u8), (u64, Duration, u8)>,
     /// The IDs of the events that the client has received in the current session, in order of first
     /// arrival.
     pub(super) events: Vec<String>,
