@@ -23,7 +23,10 @@ pub fn run(data: &[u8]) {
             assert!(tokens.all(|token| token.len() <= TOKEN_BYTES_MAX));
             assert!(!uplink.airtime().is_zero());
         }
-        Body::Request(_) | Body::Answer(_) => assert_eq!(again.body, message.body),
+        Body::Answer(answer) | Body::Notification(answer) if answer.bad_downlink.is_some() => {}
+        Body::Request(_) | Body::Answer(_) | Body::Notification(_) => {
+            assert_eq!(again.body, message.body);
+        }
         Body::Malformed(_) => {}
     }
 }

@@ -119,6 +119,37 @@ fn request(kind: &str, frame: &[u8], token: &str) -> Value {
 }
 
 #[test]
+fn a_reading_that_was_answered_with_success_survives_a_crash() {
+    let mut home = home_network();
+    add_partner(&home, VISITED, json!({"url": url_of(&home)}));
+    let bearer = format!("Bearer {TOKEN}");
+    let join = request("PRStartReq", &traffic::join_request(DEVICE, 1), "01");
+    let accept = post(&home, &bearer, &join).1["PHYPayload"].clone();
+    let accept = hex::decode(accept.as_str().unwrap()).unwrap();
+    let frame = Session::of_join_accept(DEVICE, 1, &accept).uplink(false, &[], (10, b"1"));
+    let (_, answer) = post(&home, &bearer, &request("PRStartReq", &frame, "02"));
+    home.kill();
+    assert_eq!(answer["Result"]["ResultCode"], "Success");
+    home.start_again();
+    eventually("its reading", SOON, || uplinks(&home).pop());
+}
+
+/// Helium dates an uplink in whole seconds.
+#[test]
+fn uplinks_of_the_same_second_do_not_take_each_others_windows() {
+    let home = home_network();
+    add_partner(&home, VISITED, json!({"url": url_of(&home)}));
+    let (eui, key) = (traffic::dev_eui(2).to_string(), traffic::key(2));
+    home.ok(&["device", "add", &eui, "--app-key", &hex::encode(key.expose())]);
+    for device in [DEVICE, 2] {
+        let mut join = request("PRStartReq", &traffic::join_request(device, 1), "01");
+        join["ULMetaData"]["RecvTime"] = json!("2027-01-04T10:00:00Z");
+        let (_, answer) = post(&home, &format!("Bearer {TOKEN}"), &join);
+        assert_eq!(answer["DLMetaData"]["DLFreq1"], 868.1, "{answer}");
+    }
+}
+
+#[test]
 fn a_partner_is_held_to_its_name_its_role_and_its_tokens() {
     let home = home_network();
     let url = url_of(&home) + "/nobody/answers";

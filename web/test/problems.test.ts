@@ -55,7 +55,7 @@ const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
   quota_reached: /Tenant .* has used up a quota/,
   relay_gateway_silent: /1 relay gateway of .* is silent/,
   relay_unknown_device: /Relay .* does not forward a device/,
-  roaming_failing: /1 roaming partner takes no frames/,
+  roaming_failing: /1 roaming partner misses frames/,
   split_brain: /Node .* has found a second cluster/,
   uplinks_refused: /The uplinks of .* are refused/,
   value_out_of_range: /A value of .* is out of range/,

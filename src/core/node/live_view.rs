@@ -31,6 +31,19 @@ pub(crate) fn name(state: &State, line: &mut WatchLine) {
     }
 }
 
+/// Names the roaming partner if a line is about one of its gateways.
+pub(crate) fn name_partner(state: &State, line: &mut WatchLine) {
+    let gateway = line.gateway_id.filter(|gateway| state.is_partner_gateway(*gateway));
+    let Some(partner) = gateway.and_then(mac::partner_of_gateway).and_then(|it| state.partner(it))
+    else {
+        return;
+    };
+    line.verdict = format!("{}, at roaming partner {}", line.verdict, partner.name);
+    if line.kind == "downlink" && line.remedy.is_some() {
+        line.remedy = Some(format!("tern roaming get {}, and this node's log", partner.name));
+    }
+}
+
 fn has_word(text: &str, word: &str) -> bool {
     text.match_indices(word).any(|(at, _)| {
         !text[..at].ends_with(char::is_alphanumeric)

@@ -142,9 +142,9 @@ fn title_of(alert: &Alert) -> String {
         }
         (AlertKind::GatewayUnknown, _) => format!("{count} gateways send without being registered"),
         (AlertKind::RoamingFailing, _) if count == 1 => {
-            "1 roaming partner takes no frames".to_owned()
+            "1 roaming partner misses frames".to_owned()
         }
-        (AlertKind::RoamingFailing, _) => format!("{count} roaming partners take no frames"),
+        (AlertKind::RoamingFailing, _) => format!("{count} roaming partners miss frames"),
         (AlertKind::GatewayNotConnected, _) => {
             some("gateway", ["has not connected", "have not connected"])
         }

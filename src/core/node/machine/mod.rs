@@ -395,6 +395,9 @@ impl Node {
         while let Some((uplink, error)) = self.roaming.poll_unclaimed() {
             self.report_refused_uplink(now, &uplink, None, error);
         }
+        while let Some(line) = self.roaming.poll_line() {
+            self.show(now, line);
+        }
         let view = BrokerView { now, state: &self.cx.state };
         self.cx.broker.flush_peers(view);
         drops::count_unverified_uplinks(&mut self.cx, now);
@@ -492,6 +495,7 @@ impl Node {
     fn show(&mut self, now: Now, mut line: WatchLine) {
         self.alerts.handle_line(now, &self.cx.state, &line);
         live_view::name(&self.cx.state, &mut line);
+        live_view::name_partner(&self.cx.state, &mut line);
         self.line_feed.offer(now, &self.cx.state, line);
     }
 }

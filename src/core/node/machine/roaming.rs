@@ -24,6 +24,9 @@ impl Node {
             let transaction = (partner, message.header.transaction_id);
             self.roaming.handle_posted_answer(&mut self.cx, now, transaction, answer);
             response.send(RoamingResponse::Empty).ok();
+        } else if let Body::Notification(result) = &message.body {
+            self.roaming.handle_notification(&self.cx, partner, result);
+            response.send(RoamingResponse::Empty).ok();
         } else if let Body::Request(request @ Request::Uplink(data)) = &message.body
             && !self.takes_partner_uplinks()
         {
@@ -86,7 +89,7 @@ impl Node {
             Body::Request(Request::Stop(dev_eui)) => roaming.stop(cx, partner, dev_eui),
             Body::Request(Request::HomeNs(dev_eui)) => roaming.home_network(cx, dev_eui),
             Body::Malformed(why) => Answer::new(ResultCode::MalformedRequest, why.to_string()),
-            Body::Answer(_) => unreachable!("an answer opens no request"),
+            Body::Answer(_) | Body::Notification(_) => unreachable!("it opens no request"),
         };
         roaming.answer(cx, now, id, answer);
     }

@@ -54,10 +54,15 @@ impl Collecting {
         self.open.next_deadline()
     }
 
-    /// Forgets the copies of a frame that `collector` has forwarded.
-    pub(super) fn handle_forwarded(&mut self, collector: NodeId, frame: &Bytes) {
-        if self.open.get_mut(frame).is_some_and(|copies| copies.collector == Some(collector)) {
-            self.open.remove(frame);
+    /// Forgets the copies of a frame that another node has forwarded.
+    pub(super) fn handle_forwarded(&mut self, now: Instant, frame: Bytes) {
+        self.open.remove(&frame);
+        self.note_closed(now, frame);
+    }
+
+    fn note_closed(&mut self, now: Instant, frame: Bytes) {
+        if !self.closed.at(now).is_full() {
+            self.closed.insert(frame, (), (now + COPIES_WITHIN).saturating_sub(self.dedup), 0);
         }
     }
 }
@@ -154,30 +159,30 @@ impl Roaming {
 
     pub(super) fn close_due_windows(&mut self, cx: &mut Context, now: Now) {
         while let Some((_, copies)) = self.collecting.open.pop_due(now.instant) {
-            self.close(cx, now, copies.receptions);
+            self.close(cx, now, copies);
         }
     }
 
     /// Forwards the frames that a lost node was to collect.
     pub(crate) fn handle_node_lost(&mut self, cx: &mut Context, now: Now, node: NodeId) {
         for copies in self.collecting.open.remove_all(|_, one| one.collector == Some(node)) {
-            self.close(cx, now, copies.receptions);
+            self.close(cx, now, copies);
         }
     }
 
-    fn close(&mut self, cx: &mut Context, now: Now, mut receptions: Vec<Reception>) {
+    fn close(&mut self, cx: &mut Context, now: Now, Copies { mut receptions, collector }: Copies) {
         let Some(frame) = receptions.first().map(|one| one.uplink.phy_payload.clone()) else {
             return;
         };
         let senders: std::collections::BTreeSet<_> =
             receptions.iter().filter_map(|one| one.via).collect();
-        for node in senders {
-            RoamingMessage::Forwarded(frame.to_vec()).send(cx, node);
+        let forwarded = || RoamingMessage::Forwarded(frame.to_vec());
+        match collector {
+            // A collector that has only stalled must not forward the frame when it wakes up.
+            Some(_) => forwarded().broadcast(cx),
+            None => senders.into_iter().for_each(|node| forwarded().send(cx, node)),
         }
-        if !self.collecting.closed.is_full() {
-            let until = (now.instant + COPIES_WITHIN).saturating_sub(self.collecting.dedup);
-            self.collecting.closed.insert(frame, (), until, 0);
-        }
+        self.collecting.note_closed(now.instant, frame);
         // A gateway can report a frame on two antennas, or twice. Its best copy comes first.
         let mut gateways = std::collections::BTreeSet::new();
         receptions.retain(|one| gateways.insert(one.uplink.gateway));

@@ -12,6 +12,7 @@ use integration::join_server;
 use integration::roaming::LIFETIME_MAX_S;
 use lorawan::{DevAddr, DevEui, Direction, Frame, JoinRequest, NetId, Region};
 use mac::{RequestId, UplinkError};
+use reports::{WatchLevel, WatchLine};
 use store::roaming::Way;
 
 use super::calls::{Outcome, Purpose};
@@ -38,6 +39,20 @@ pub(super) struct Forward {
     /// Whether a PRStartAns has accepted it.
     is_accepted: bool,
     tries: u8,
+}
+
+impl Forward {
+    /// * `what`: the rest of the sentence "the partner ...".
+    fn line(&self, cx: &Context, now: Now, level: WatchLevel, what: &str) -> WatchLine {
+        let (kind, sender) = match Frame::parse(&self.data.phy_payload) {
+            Ok(Frame::JoinRequest(signed)) => ("join", signed.fields.dev_eui.to_string()),
+            Ok(_) | Err(_) => ("uplink", self.dev_addr.unwrap_or_default().to_string()),
+        };
+        let partner = cx.state.partner(self.partner).map(|one| one.name.clone());
+        let partner = partner.unwrap_or_else(|| self.partner.to_string());
+        let text = format!("frame of {sender} forwarded: partner {partner} {what}");
+        WatchLine { dev_addr: self.dev_addr, ..WatchLine::new(now, kind, level, text) }
+    }
 }
 
 #[derive(Default)]
@@ -159,9 +174,7 @@ impl Roaming {
             return self.usage.count(cx, partner, Way::ForwardedUplink, "no_region");
         };
         if !self.forwarding.admit(now.instant, Some(partner), settings.calls_per_second) {
-            let why = "has more frames than its limit on calls allows".to_owned();
-            self.usage.note_call(cx, now, partner, Some(why));
-            return self.usage.count(cx, partner, Way::ForwardedUplink, "limit");
+            return self.usage.note_limit(cx, now, partner);
         }
         self.transmitting.remember(now.instant, (partner, ticket), data.region, receptions);
         let sessions = self.forwarding.sessions.at(now.instant);
@@ -242,7 +255,11 @@ impl Roaming {
                 self.post_uplink(cx, now, Forward { kind: Kind::PrStart, ..forward });
             }
             (Ok(_), _) if is_accepted => {}
-            (Ok(_), _) => self.usage.count(cx, partner, Way::ForwardedUplink, "refused"),
+            (Ok(Answer { code, description, .. }), _) => {
+                self.usage.count(cx, partner, Way::ForwardedUplink, "refused");
+                let what = format!("refuses it: {code} {description}");
+                self.lines.push_back(forward.line(cx, now, WatchLevel::Note, what.trim_end()));
+            }
             (Err(_), Some(_)) if forward.tries < TRIES_MAX && !retries.is_full() => {
                 let bytes = forward.data.gateways.len() * size_of::<GatewayInfo>();
                 retries.insert(
@@ -252,7 +269,10 @@ impl Roaming {
                     bytes,
                 );
             }
-            (Err(_), _) => self.usage.count(cx, partner, Way::ForwardedUplink, "unanswered"),
+            (Err(why), _) => {
+                self.usage.count(cx, partner, Way::ForwardedUplink, "unanswered");
+                self.lines.push_back(forward.line(cx, now, WatchLevel::Bad, &why));
+            }
         }
     }
 
@@ -260,6 +280,16 @@ impl Roaming {
         let Forward { partner, ticket, kind, .. } = forward;
         if !forward.is_accepted {
             self.usage.accept(now, partner, Way::ForwardedUplink, forward.data.airtime());
+            self.lines.push_back(forward.line(cx, now, WatchLevel::Good, "accepts it"));
+        }
+        if let Some(why) = answer.bad_downlink {
+            self.usage.count(cx, partner, Way::ForwardedDownlink, "refused");
+            self.usage.note_call(
+                cx,
+                now,
+                partner,
+                Some(format!("sends a join-accept whose {why}")),
+            );
         }
         if let Some(downlink) = answer.downlink {
             self.transmit(cx, now, (partner, ticket), downlink, None);

@@ -23,7 +23,7 @@ mod serving;
 mod transmitting;
 mod usage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use backend_interfaces::roaming::{Answer, ResultCode};
@@ -32,6 +32,7 @@ use integration::roaming::Settings;
 use lorawan::{DevEui, NetId, Uplink};
 use mac::{NodeId, RequestId, UplinkError};
 use minicbor::{Decode, Encode};
+use reports::WatchLine;
 
 pub(crate) use self::peer_message::RoamingMessage;
 pub use self::requests::RoamingResponse;
@@ -82,6 +83,8 @@ pub(crate) struct Roaming {
     usage: usage::UsageCounts,
     /// The join-requests that have turned out to be of no partner.
     unclaimed: Vec<(Uplink, UplinkError)>,
+    /// For the live view: what has become of the forwarded frames.
+    lines: VecDeque<WatchLine>,
 }
 
 impl Roaming {
@@ -97,6 +100,7 @@ impl Roaming {
             transmitting: transmitting::Transmitting::default(),
             usage: usage::UsageCounts::default(),
             unclaimed: Vec::new(),
+            lines: VecDeque::new(),
         }
     }
 
@@ -112,6 +116,7 @@ impl Roaming {
     }
 
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
+        self.release_held_answers(cx, now);
         self.end_overdue_requests(cx, now);
         self.end_overdue_calls(cx, now);
         self.close_due_windows(cx, now);
@@ -124,11 +129,16 @@ impl Roaming {
     /// Returns whether a stop of the node would now lose a frame.
     pub(crate) fn is_busy(&self) -> bool {
         self.collecting.next_deadline().or(self.calls.next_deadline()).is_some()
+            || self.requests.holds_answers()
     }
 
     /// Returns a frame that was taken for a visitor's, and is to be reported as refused after all.
     pub(crate) fn poll_unclaimed(&mut self) -> Option<(Uplink, UplinkError)> {
         self.unclaimed.pop()
+    }
+
+    pub(crate) fn poll_line(&mut self) -> Option<WatchLine> {
+        self.lines.pop_front()
     }
 
     /// Returns `None` if the partner is deleted, or this node has another data key.
@@ -143,10 +153,11 @@ impl Roaming {
     }
 
     /// Answers a HomeNSReq. This network is the join server of the devices whose root keys it has.
+    /// A device that may not roam is refused at its join-request, which the operator then sees.
     pub(crate) fn home_network(&self, cx: &Context, dev_eui: DevEui) -> Answer {
-        match cx.state.may_roam(dev_eui) {
+        match cx.state.device(dev_eui).is_some() {
             true => Answer { home_net_id: Some(self.network.net_id), ..Answer::success() },
-            false => Answer::new(ResultCode::UnknownDevEui, "no such device may roam"),
+            false => Answer::new(ResultCode::UnknownDevEui, ""),
         }
     }
 }

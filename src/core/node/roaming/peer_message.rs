@@ -69,7 +69,7 @@ impl Roaming {
                 self.send_downlink(cx, now, from, &downlink, is_rx2);
             }
             M::Copy(uplink, may_answer) => self.handle_copy(cx, now, from, (uplink, may_answer)),
-            M::Forwarded(frame) => self.collecting.handle_forwarded(from, &frame.into()),
+            M::Forwarded(frame) => self.collecting.handle_forwarded(now.instant, frame.into()),
             M::Transmit { partner, uplink, data, request } => {
                 self.transmit(cx, now, (partner, uplink), data, Some(request));
             }

@@ -1,6 +1,9 @@
 //! Answers the requests of partners: in the HTTP response, or by a POST to an asynchronous one.
 
+use std::collections::BTreeMap;
+
 use backend_interfaces::roaming::{Answer, Body, Header, Kind, Message, Request, ResultCode};
+use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use futures_channel::oneshot::Sender;
 use lorawan::NetId;
@@ -12,6 +15,9 @@ use crate::context::Context;
 
 /// ChirpStack waits five seconds for an answer.
 const ANSWER_WITHIN: Duration = Duration::from_millis(4_500);
+
+/// How often the node looks whether the frame of a held answer is on a disk.
+const HELD_POLL: Duration = Duration::from_millis(20);
 
 /// The HTTP response to a partner's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +32,7 @@ pub enum RoamingResponse {
 
 struct OpenRequest {
     partner: NetId,
+    /// That of the answer.
     header: Header,
     kind: Kind,
     /// The partner's role in this exchange, as in the suffix of its URL.
@@ -35,11 +42,26 @@ struct OpenRequest {
 }
 
 #[derive(Default)]
-pub(super) struct OpenRequests(Expiring<RequestId, OpenRequest>);
+pub(super) struct OpenRequests {
+    open: Expiring<RequestId, OpenRequest>,
+    /// The answers to open requests that wait until their frame is on a disk.
+    held: BTreeMap<RequestId, (Bytes, Answer)>,
+    poll_at: Option<Instant>,
+}
 
 impl OpenRequests {
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.0.next_deadline()
+        self.open.next_deadline().into_iter().chain(self.poll_at).min()
+    }
+
+    pub(super) fn holds_answers(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Ends a request once `frame` is on a disk. Its sender does not try again after an answer.
+    pub(super) fn hold(&mut self, now: Instant, request: RequestId, frame: Bytes, answer: Answer) {
+        self.held.insert(request, (frame, answer));
+        self.poll_at.get_or_insert(now + HELD_POLL);
     }
 }
 
@@ -52,7 +74,8 @@ impl Roaming {
         (partner, message): (NetId, &Message),
         response: Sender<RoamingResponse>,
     ) -> Option<RequestId> {
-        let Some(settings) = self.settings_of(cx, partner).filter(|_| !self.requests.0.is_full())
+        let Some(settings) =
+            self.settings_of(cx, partner).filter(|_| !self.requests.open.is_full())
         else {
             response.send(RoamingResponse::Unavailable).ok();
             return None;
@@ -65,12 +88,12 @@ impl Roaming {
         };
         let is_of_sns =
             matches!(message.body, Body::Request(Request::Downlink(_) | Request::Stop(_)));
-        let (header, kind) = (message.header.clone(), message.kind);
+        let (header, kind) = (message.header.clone().reversed(settings.ns_id), message.kind);
         let bytes = header.tokens.iter().map(Vec::len).sum();
         let role = if is_of_sns { "sns" } else { "fns" };
         let id = RequestId(cx.random_bytes());
         let open = OpenRequest { partner, header, kind, role, response };
-        self.requests.0.insert(id, open, now + ANSWER_WITHIN, bytes);
+        self.requests.open.insert(id, open, now + ANSWER_WITHIN, bytes);
         Some(id)
     }
 
@@ -102,12 +125,29 @@ impl Roaming {
         request: RequestId,
         answer: Answer,
     ) -> bool {
-        let open = self.requests.0.remove(&request);
+        let open = self.requests.open.remove(&request);
         open.is_some_and(|open| self.send_answer(cx, now, open, answer))
     }
 
+    pub(super) fn release_held_answers(&mut self, cx: &mut Context, now: Now) {
+        let OpenRequests { held, poll_at, .. } = &mut self.requests;
+        if poll_at.is_none_or(|at| now.instant < at) {
+            return;
+        }
+        let stored: Vec<_> =
+            held.extract_if(.., |_, (frame, _)| !cx.mac.is_only_in_memory(frame)).collect();
+        *poll_at = (!held.is_empty()).then_some(now.instant + HELD_POLL);
+        for (request, (_, answer)) in stored {
+            self.answer(cx, now, request, answer);
+        }
+    }
+
     pub(super) fn end_overdue_requests(&mut self, cx: &mut Context, now: Now) {
-        while let Some((_, open)) = self.requests.0.pop_due(now.instant) {
+        while let Some((id, open)) = self.requests.open.pop_due(now.instant) {
+            if self.requests.held.remove(&id).is_some() {
+                open.response.map(|response| response.send(RoamingResponse::Unavailable));
+                continue;
+            }
             let answer = if open.kind == Kind::PrStart {
                 let why = "the join is refused, or is answered through another gateway";
                 Answer::new(ResultCode::JoinReqFailed, why)
@@ -125,7 +165,7 @@ impl Roaming {
         OpenRequest { partner, header, kind, role, response }: OpenRequest,
         answer: Answer,
     ) -> bool {
-        let message = Message { header: header.reversed(), kind, body: Body::Answer(answer) };
+        let message = Message { header, kind, body: Body::Answer(answer) };
         match response {
             Some(response) => response.send(RoamingResponse::Answer(Box::new(message))).is_ok(),
             None => self.post_answer(cx, now, (partner, role), &message),

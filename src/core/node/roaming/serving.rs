@@ -11,7 +11,7 @@ use backend_interfaces::roaming::{
     Answer, DownlinkData, Header, Kind, Request, ResultCode, RxWindow, UplinkData,
 };
 use bytes::Bytes;
-use clock::{Duration, Now};
+use clock::{Duration, Now, WallTime};
 use lorawan::{
     CrcStatus, DevEui, Direction, Downlink, DownlinkTiming, Frame, GatewayEui, NetId, Region,
     RxExtras, TxAck, TxStatus, Uplink,
@@ -25,6 +25,11 @@ use super::expiring::Expiring;
 use super::{ANSWERABLE_FOR, COPIES_WITHIN, Roaming, RoamingMessage, Ticket};
 use crate::context::Context;
 use crate::peers::{DownlinkRequest, PeerMessage};
+
+/// Tern's own third try comes within this time.
+const REPEATED_WITHIN: Duration = Duration::from_secs(15);
+/// The result of a downlink that the partner has certainly not sent.
+const UNSENT: &str = "not_sent";
 
 /// What a downlink through a partner must return to it.
 struct Path {
@@ -51,8 +56,9 @@ pub(super) struct Order {
 #[derive(Default)]
 pub(super) struct Serving {
     paths: Expiring<RequestId, Path>,
-    /// The frames that were just counted. A partner that begins a session sends one twice.
-    counted: Expiring<(NetId, Vec<u8>), ()>,
+    /// The frames that were just counted, because a partner that begins a session sends one twice.
+    /// With its RecvTime a frame stays for longer, because a partner may repeat a request.
+    counted: Expiring<(NetId, Vec<u8>, Option<WallTime>), ()>,
 }
 
 /// Returns the receptions in a partner's uplink, and the ticket in their context.
@@ -113,9 +119,13 @@ fn refusal(error: &UplinkError) -> Answer {
     Answer::new(code, error.reason())
 }
 
+fn tell_refusal(partner: NetId, Answer { code, description, .. }: &Answer) {
+    tracing::info!(%partner, code, description, "a partner has refused a downlink");
+}
+
 impl Roaming {
     /// Answers a partner's uplink after the MAC layer has handled its receptions. The answer to a
-    /// join-request waits for the join-accept.
+    /// join-request waits for the join-accept, and any other until the frame is on a disk.
     pub(crate) fn finish_uplink(
         &mut self,
         cx: &mut Context,
@@ -131,40 +141,46 @@ impl Roaming {
             return;
         }
         self.count_served_uplink(cx, now, partner, &data);
-        let dev_eui = cx.mac.sender_of(&Bytes::copy_from_slice(&data.phy_payload));
+        let frame = Bytes::copy_from_slice(&data.phy_payload);
+        let dev_eui = cx.mac.sender_of(&frame);
         let is_join = !matches!(Frame::parse(&data.phy_payload), Ok(Frame::Data(_)));
         let UplinkData { region, mut token, gateways, has_bad_token, .. } = data;
         let gateway_tokens: Vec<_> = gateways.into_iter().filter_map(|one| one.token).collect();
         if planted_bugs::planted(Bug::RoamingTokenCut) {
             token.truncate(lorawan::CONTEXT_LEN_MAX);
         }
+        let settings = self.settings_of(cx, partner);
         if !self.serving.paths.at(now.instant).is_full() {
             let tokens = gateway_tokens.iter().chain(&header.tokens).chain([&token]);
             let (bytes, join_request) = (tokens.map(Vec::len).sum(), is_join.then_some(request));
-            let header = header.reversed();
+            let header = header.reversed(settings.as_ref().and_then(|it| it.ns_id));
             let path =
                 Path { partner, header, dev_eui, region, token, gateway_tokens, join_request };
             self.serving.paths.insert(ticket.id, path, now.instant + ANSWERABLE_FOR, bytes);
         }
         if !is_join {
-            let lifetime_s = self.settings_of(cx, partner).map(|settings| settings.lifetime_s);
+            let lifetime_s = settings.map(|settings| settings.lifetime_s);
             let mut answer = Answer { dev_eui, lifetime_s, ..Answer::success() };
             if has_bad_token {
                 answer.description =
                     "a token is too long or not valid, and gets no downlink".into();
             }
-            self.answer(cx, now, request, answer);
+            self.requests.hold(now.instant, request, frame, answer);
         }
     }
 
     fn count_served_uplink(&mut self, cx: &Context, now: Now, partner: NetId, data: &UplinkData) {
         let counted = self.serving.counted.at(now.instant);
-        let key = (partner, data.phy_payload.clone());
-        if counted.get_mut(&key).is_some() {
+        let key = |received_at| (partner, data.phy_payload.clone(), received_at);
+        let dated = data.received_at.map(|at| (key(Some(at)), REPEATED_WITHIN));
+        let keys = [Some((key(None), COPIES_WITHIN)), dated];
+        if keys.iter().flatten().any(|(key, _)| counted.get_mut(key).is_some()) {
             return;
         }
-        if !counted.is_full() {
-            counted.insert(key, (), now.instant + COPIES_WITHIN, data.phy_payload.len());
+        for (key, kept) in keys.into_iter().flatten() {
+            if !counted.is_full() {
+                counted.insert(key, (), now.instant + kept, data.phy_payload.len());
+            }
         }
         self.usage.accept(now, partner, Way::ServedUplink, data.airtime());
         if data.has_bad_token {
@@ -239,8 +255,20 @@ impl Roaming {
                     Ok(if is_rx2 { order.windows.len() - 1 } else { 0 }),
                 );
             }
-            Ok(_) => self.end_order(cx, now, order, Err("refused")),
+            Ok(answer) => {
+                tell_refusal(order.partner, answer);
+                let is_unsent = answer.code == ResultCode::XmitFailed.name();
+                self.end_order(cx, now, order, Err(if is_unsent { UNSENT } else { "refused" }));
+            }
             Err(_) => self.end_order(cx, now, order, Err("unanswered")),
+        }
+    }
+
+    /// Handles a partner's word about a join-accept, which has counted as sent.
+    pub(crate) fn handle_notification(&mut self, cx: &Context, partner: NetId, result: &Answer) {
+        if !result.is_success() {
+            tell_refusal(partner, result);
+            self.usage.count(cx, partner, Way::ServedDownlink, UNSENT);
         }
     }
 
@@ -258,10 +286,13 @@ impl Roaming {
             }
             Err(result) => self.usage.count(cx, order.partner, Way::ServedDownlink, result),
         }
+        // After a temporary refusal, an item returns to its queue.
+        let failure =
+            if sent == Err(UNSENT) { TxStatus::QueueFull } else { TxStatus::InternalError };
         // The owner expects the windows to be reported in their order, up to the one taken.
         let reported = order.windows.iter().take(sent.map_or(usize::MAX, |place| place + 1));
         for (place, &(downlink_id, _)) in reported.enumerate() {
-            let status = if sent == Ok(place) { TxStatus::Ok } else { TxStatus::InternalError };
+            let status = if sent == Ok(place) { TxStatus::Ok } else { failure };
             let ack = TxAck { gateway: order.gateway, downlink_id, status };
             match order.owner == cx.node {
                 true => cx.mac.handle_tx_ack(now, ack),

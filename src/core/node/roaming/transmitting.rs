@@ -20,7 +20,8 @@ use crate::network_settings::channel_plan_of;
 
 /// The memory of one reception, in bytes.
 const RECEPTION_BYTES: usize = 256;
-const UNKNOWN_TOKEN: &str = "the token is of no uplink that can still be answered";
+const UNKNOWN_TOKEN: &str =
+    "the token is of no uplink that has DLAllowed and can still be answered";
 
 /// An uplink that was forwarded.
 struct Heard {
@@ -146,7 +147,14 @@ impl Roaming {
                 if let Some(heard) = self.transmitting.heard.get_mut(&uplink) {
                     heard.is_answered = why == NotSent::Refused;
                 }
-                self.refuse_downlink(cx, now, partner, request, &why.to_string());
+                // After XmitFailed, the partner may send the same payload again.
+                let code = if why == NotSent::Refused {
+                    ResultCode::Other
+                } else {
+                    ResultCode::XmitFailed
+                };
+                self.usage.count(cx, partner, Way::ForwardedDownlink, "refused");
+                self.tell_outcome(cx, now, request, Answer::new(code, why.to_string()));
             }
         }
     }

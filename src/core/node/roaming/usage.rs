@@ -15,6 +15,8 @@ use super::Roaming;
 use crate::context::Context;
 
 const REPORT_AFTER: Duration = Duration::from_secs(5);
+/// The calls within the limit succeed, so they end its failure only after this time.
+const LIMIT_SHOWN_FOR: Duration = Duration::from_secs(60);
 /// The label of each [`Way`].
 const WAYS: [&str; 4] =
     ["served_uplink", "served_downlink", "forwarded_uplink", "forwarded_downlink"];
@@ -27,6 +29,8 @@ pub(super) struct UsageCounts {
     unreported: BTreeMap<NetId, Usage>,
     /// Of the partners whose last call from this node has failed.
     failures: BTreeMap<NetId, Failure>,
+    /// When each partner's limit on calls has last cost a frame.
+    limited_at: BTreeMap<NetId, Instant>,
     pub(super) report_at: Option<Instant>,
 }
 
@@ -46,6 +50,14 @@ impl UsageCounts {
         self.report_of(now, partner)[way as usize].add(Traffic { frames: 1, airtime_us });
     }
 
+    /// Counts a frame that the partner's limit on calls keeps from it.
+    pub(super) fn note_limit(&mut self, cx: &Context, now: Now, partner: NetId) {
+        let why = "has more frames than its limit on calls allows".to_owned();
+        self.note_call(cx, now, partner, Some(why));
+        self.count(cx, partner, Way::ForwardedUplink, "limit");
+        self.limited_at.insert(partner, now.instant);
+    }
+
     /// * `failure`: the rest of the sentence "the partner ...", if a call has failed.
     pub(super) fn note_call(
         &mut self,
@@ -54,6 +66,10 @@ impl UsageCounts {
         partner: NetId,
         failure: Option<String>,
     ) {
+        self.limited_at.retain(|_, at| now.instant.since(*at) < LIMIT_SHOWN_FOR);
+        if failure.is_none() && self.limited_at.contains_key(&partner) {
+            return;
+        }
         let has_failed = self.failures.remove(&partner).is_some();
         let is_listed =
             cx.state.partner(partner).is_some_and(|one| one.failures.contains_key(&cx.node));

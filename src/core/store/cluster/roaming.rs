@@ -18,6 +18,8 @@ pub const PARTNERS_MAX: usize = 64;
 pub const MONTHS_KEPT: usize = 24;
 /// A failure that no later call has confirmed is forgotten after this time.
 const FAILURE_KEPT: Duration = Duration::from_secs(3_600);
+/// Or so long, if the calls of another node succeed. The node that has failed may be gone.
+const FAILURE_OUTDATED_AFTER: Duration = Duration::from_secs(90);
 
 /// What this network is to a partner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -226,8 +228,13 @@ impl State {
                 self.partners.remove(net_id).ok_or_else(|| gone(net_id))?;
             }
             RoamingCommand::Report(report) => {
+                let now = self.time();
                 let partner = self.partners.get_mut(&report.partner);
-                add_report(Arc::make_mut(partner.ok_or_else(|| gone(&report.partner))?), report);
+                add_report(
+                    Arc::make_mut(partner.ok_or_else(|| gone(&report.partner))?),
+                    report,
+                    now,
+                );
             }
         }
         Ok(Reply::Done)
@@ -257,7 +264,7 @@ impl State {
     }
 }
 
-fn add_report(partner: &mut Partner, report: &Report) {
+fn add_report(partner: &mut Partner, report: &Report, now: WallTime) {
     if report.usage != Usage::default() {
         let month = partner.usage.entry(report.month.clone()).or_default();
         month.iter_mut().zip(report.usage).for_each(|(sum, more)| sum.add(more));
@@ -266,6 +273,9 @@ fn add_report(partner: &mut Partner, report: &Report) {
         }
     }
     partner.failures.remove(&report.node);
+    if report.failure.is_none() && report.usage[Way::ForwardedUplink as usize].frames > 0 {
+        partner.failures.retain(|_, other| now.since(other.at) < FAILURE_OUTDATED_AFTER);
+    }
     if let Some(failure) = &report.failure {
         partner.failures.retain(|_, other| failure.at.since(other.at) < FAILURE_KEPT);
         partner.failures.insert(report.node, failure.clone());

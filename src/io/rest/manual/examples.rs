@@ -346,6 +346,8 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
     ("supportsOtaa", "true"),
     ("tenantId", r#""52f14cd4-c6f1-4fbd-8f87-4025e1d49242""#),
     ("time", r#""2026-11-20T12:00:00.250Z""#),
+    ("roaming-partners.token", r#""..""#),
+    ("roaming-partners.netId", r#""00003c""#),
     ("token", r#""tk_52f14cd4c6f14fbd8f874025e1d49242_hY0..""#),
     ("topic", r#""application/3a6e1bb2-8c1f-4b0a-9d53-0c2a7a1f5e10/device/+/event/+""#),
     ("totalCount", "1"),

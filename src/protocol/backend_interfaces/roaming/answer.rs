@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::DownlinkData;
 use super::downlink::WINDOW_FIELDS;
-use super::fields::{Malformed, hertz, integer, megahertz, parsed};
+use super::fields::{Malformed, frame, hertz, integer, megahertz, parsed};
 use crate::answer::printable;
 
 /// The result codes that Tern sends.
@@ -37,7 +37,8 @@ pub enum ResultCode {
 }
 
 impl ResultCode {
-    const fn name(self) -> &'static str {
+    /// Returns how a message spells it.
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Success => "Success",
             Self::MicFailed => "MICFailed",
@@ -89,6 +90,9 @@ pub struct Answer {
     /// The network that serves a device.
     #[n(6)]
     pub home_net_id: Option<NetId>,
+    /// Why the join-accept in it cannot be used.
+    #[n(7)]
+    pub bad_downlink: Option<String>,
 }
 
 impl Answer {
@@ -114,12 +118,15 @@ impl Answer {
 
     pub(super) fn read(message: &Value) -> Result<Self, Malformed> {
         let result = message.get("Result").unwrap_or(message);
+        let downlink = DownlinkData::read(message);
+        let has_frame = frame(&message["PHYPayload"]).is_some();
         Ok(Self {
+            bad_downlink: downlink.as_ref().err().filter(|_| has_frame).map(Malformed::to_string),
             code: printable(result["ResultCode"].as_str().ok_or(Malformed("ResultCode"))?),
             description: printable(result["Description"].as_str().unwrap_or_default()),
             dev_eui: parsed(&message["DevEUI"]),
             lifetime_s: integer(&message["Lifetime"]),
-            downlink: DownlinkData::read(message).ok(),
+            downlink: downlink.ok(),
             sent_hz: WINDOW_FIELDS.map(|(frequency, _)| hertz(&message[frequency])),
             home_net_id: parsed(&message["HNetID"]),
         })

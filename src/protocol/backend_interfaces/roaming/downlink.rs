@@ -1,6 +1,6 @@
 //! A class A downlink with its DLMetaData.
 
-use lorawan::DevEui;
+use lorawan::{DevEui, Frame};
 use minicbor::{Decode, Encode};
 use serde_json::{Value, json};
 
@@ -11,6 +11,8 @@ use super::fields::{
 
 /// The longest RX1 delay of LoRaWAN, in seconds.
 const RX1_DELAY_MAX_S: u8 = 15;
+/// JOIN_ACCEPT_DELAY1 of all regions, in seconds. A partner may leave it out.
+const JOIN_ACCEPT_DELAY_S: u8 = 5;
 /// The fields of RX1 and of RX2.
 pub(super) const WINDOW_FIELDS: [(&str, &str); 2] =
     [("DLFreq1", "DataRate1"), ("DLFreq2", "DataRate2")];
@@ -54,17 +56,24 @@ pub struct DownlinkData {
 impl DownlinkData {
     pub(super) fn read(message: &Value) -> Result<Self, Malformed> {
         let meta = needed(message, "DLMetaData", |it| it.is_object().then_some(it))?;
-        needed(meta, "ClassMode", |class| (class.is_null() || class == "A").then_some(()))?;
+        if !meta["ClassMode"].is_null() && meta["ClassMode"] != "A" {
+            return Err(Malformed("ClassMode, which must be A,"));
+        }
+        let phy_payload = needed(message, "PHYPayload", frame)?;
         let windows = WINDOW_FIELDS.map(|(frequency, dr)| {
             Some(RxWindow { frequency_hz: hertz(&meta[frequency])?, dr: integer(&meta[dr])? })
         });
         if windows == [None, None] {
             return Err(Malformed("DLFreq1 or DataRate1"));
         }
-        let delay = |value| integer::<u8>(value).filter(|seconds| *seconds <= RX1_DELAY_MAX_S);
+        let is_join_accept = matches!(Frame::parse(&phy_payload), Ok(Frame::JoinAccept(_)));
+        let delay = |value: &Value| match value.is_null() {
+            true => is_join_accept.then_some(JOIN_ACCEPT_DELAY_S),
+            false => integer::<u8>(value).filter(|seconds| *seconds <= RX1_DELAY_MAX_S),
+        };
         let infos = meta["GWInfo"].as_array().into_iter().flatten().take(GATEWAYS_MAX);
         Ok(Self {
-            phy_payload: needed(message, "PHYPayload", frame)?,
+            phy_payload,
             dev_eui: parsed(&meta["DevEUI"]),
             windows,
             // As in a join-accept, 0 means one second.

@@ -46,8 +46,9 @@ pub(super) fn scaled<T: TryFrom<i64>>(value: &Value, factor: f64) -> Option<T> {
     ((value.as_f64()? * factor).round() as i64).try_into().ok()
 }
 
+/// Channels are multiples of 100 Hz, and some servers keep them in floats of 32 bits.
 pub(super) fn hertz(megahertz: &Value) -> Option<u32> {
-    scaled(megahertz, 1e6).filter(|hz| *hz > 0)
+    scaled::<u32>(megahertz, 1e4)?.checked_mul(100).filter(|hz| *hz > 0)
 }
 
 /// ChirpStack truncates the product with a million, so that must not come out below `hz`.

@@ -38,9 +38,12 @@ impl Header {
     }
 
     /// Returns the header of a message in the other direction.
+    ///
+    /// * `ns_id`: that of this network, if the request of version 1.1 has not named it.
     #[must_use]
-    pub fn reversed(mut self) -> Self {
-        self.ns_ids.reverse();
+    pub fn reversed(mut self, ns_id: Option<NsId>) -> Self {
+        let [theirs, own] = self.ns_ids;
+        self.ns_ids = [own.or(ns_id.filter(|_| self.is_1_1)), theirs];
         self.tokens.reverse();
         Self { sender: self.receiver, receiver: self.sender, ..self }
     }
@@ -141,6 +144,9 @@ pub enum Body {
     Malformed(Malformed),
     /// An answer.
     Answer(Answer),
+    /// A PRStartNotif or ErrorNotif of version 1.1. It tells what has become of an answer, and gets
+    /// none itself.
+    Notification(Answer),
 }
 
 /// A message of passive roaming.
@@ -162,6 +168,8 @@ impl Message {
             (kind, Request::read(kind, message).map_or_else(Body::Malformed, Body::Request))
         } else if let Some(kind) = name.strip_suffix("Ans").and_then(Kind::named) {
             (kind, Body::Answer(Answer::read(message)?))
+        } else if matches!(name, "PRStartNotif" | "ErrorNotif") {
+            (Kind::PrStart, Body::Notification(Answer::read(message)?))
         } else {
             return Err(Malformed("MessageType"));
         };
@@ -171,7 +179,11 @@ impl Message {
     /// Returns the body of the POST, or of its response.
     pub fn to_json(&self) -> Value {
         let Self { header, kind, body } = self;
-        let ending = if matches!(body, Body::Answer(_)) { "Ans" } else { "Req" };
+        let ending = match body {
+            Body::Request(_) | Body::Malformed(_) => "Req",
+            Body::Answer(_) => "Ans",
+            Body::Notification(_) => "Notif",
+        };
         let mut message = json!({
             "ProtocolVersion": if header.is_1_1 { "1.1" } else { "1.0" },
             "SenderID": hex_or_null(&header.sender),
@@ -184,12 +196,12 @@ impl Message {
             "ReceiverToken": hex_or_null(&header.tokens[1]),
         });
         match body {
-            Body::Request(Request::Uplink(uplink)) => uplink.write(&mut message),
+            Body::Request(Request::Uplink(uplink)) => uplink.write(&mut message, header.is_1_1),
             Body::Request(Request::Downlink(downlink)) => downlink.write(&mut message),
             Body::Request(Request::Stop(dev_eui) | Request::HomeNs(dev_eui)) => {
                 message["DevEUI"] = json!(dev_eui);
             }
-            Body::Answer(answer) => answer.write(&mut message),
+            Body::Answer(answer) | Body::Notification(answer) => answer.write(&mut message),
             Body::Malformed(_) => {}
         }
         remove_nulls(&mut message);

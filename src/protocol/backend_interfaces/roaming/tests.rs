@@ -25,7 +25,7 @@ fn uplink_of(message: &Value) -> Result<UplinkData, Malformed> {
     match Message::read(message)?.body {
         Body::Request(Request::Uplink(uplink)) => Ok(uplink),
         Body::Malformed(why) => Err(why),
-        other @ (Body::Request(_) | Body::Answer(_)) => panic!("{other:?}"),
+        other @ (Body::Request(_) | Body::Answer(_) | Body::Notification(_)) => panic!("{other:?}"),
     }
 }
 
@@ -41,8 +41,36 @@ fn an_uplink_is_read_in_other_spellings_and_comes_back_the_same() {
     let message = Message::read(&pr_start_req()).unwrap();
     assert_eq!(Message::read(&message.to_json()).unwrap(), message);
     assert!(!message.to_json().to_string().contains("null"));
-    let back = message.header.reversed();
-    assert_eq!((back.ns_ids[1].is_some(), &back.receiver[..]), (true, &[0xC0, 0, 0x53][..]));
+    let back = message.header.reversed("ec656e0000000001".parse().ok());
+    assert_eq!(back.ns_ids.map(|id| id.is_some()), [true; 2]);
+    assert_eq!(back.receiver, [0xC0, 0, 0x53]);
+}
+
+/// Source: helium/helium-packet-router, src/protocols/http/hpr_http_roaming.erl.
+#[test]
+fn heliums_regions_gateways_and_notifications_are_read() {
+    let mut message = pr_start_req();
+    message["ULMetaData"]["GWInfo"] = json!([{"GWID": "0x0102"}]);
+    message["ULMetaData"]["ULFreq"] = json!(868.099_975_585_937_5);
+    for (name, region) in [("AS923_1B", "AS923"), ("AU915_SB2", "AU915"), ("EU868_A", "EU868")] {
+        message["ULMetaData"]["RFRegion"] = json!(name);
+        let uplink = uplink_of(&message).unwrap();
+        assert_eq!((uplink.region.name, uplink.frequency_hz), (region, 868_100_000));
+        assert_eq!(uplink.gateways[0].id, [1, 2]);
+    }
+    message["MessageType"] = json!("PRStartNotif");
+    message["Result"] = json!({"ResultCode": "XmitFailed"});
+    assert!(matches!(Message::read(&message).unwrap().body, Body::Notification(_)));
+}
+
+#[test]
+fn a_join_accept_needs_no_delay_and_one_without_a_window_is_named() {
+    let mut message = json!({"Result": {"ResultCode": "Success"}, "PHYPayload": "20".repeat(17),
+        "DLMetaData": {"DLFreq1": 868.1, "DataRate1": 5}});
+    assert_eq!(Answer::read(&message).unwrap().downlink.unwrap().rx1_delay_s, 5);
+    message["DLMetaData"] = json!({});
+    let why = Answer::read(&message).unwrap().bad_downlink.unwrap();
+    assert_eq!(why, "DLFreq1 or DataRate1 is missing or not valid");
 }
 
 #[test]

@@ -63,14 +63,21 @@ pub struct UplinkData {
 fn region_of(name: &Value) -> Option<&'static Region> {
     let name = name.as_str()?.trim();
     let other = REGION_NAMES.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
-    Region::from_name(other.map_or(name, |(_, own)| own)).ok()
+    // Helium adds the name of a channel plan, as in `AS923_1B`, `AU915_SB2` and `EU868_A`.
+    let without_plan = || match name.split_once('_')? {
+        ("AS923", _) => name.strip_suffix(char::is_alphabetic),
+        (region, _) => Some(region),
+    };
+    let exact = Region::from_name(other.map_or(name, |(_, own)| own)).ok();
+    exact.or_else(|| Region::from_name(without_plan()?).ok())
 }
 
 impl GatewayInfo {
     fn read(info: &Value, can_answer: bool) -> Self {
         let position = info["Lat"].as_f64().zip(info["Lon"].as_f64());
+        let id = info.get("ID").unwrap_or(&info["GWID"]);
         Self {
-            id: token(&info["ID"]).filter(|id| id.len() <= ID_BYTES_MAX).unwrap_or_default(),
+            id: token(id).filter(|id| id.len() <= ID_BYTES_MAX).unwrap_or_default(),
             rssi_dbm: scaled(&info["RSSI"], 1.0),
             snr_ddb: scaled(&info["SNR"], 10.0),
             location: position.and_then(|(north, east)| Location::reported(north, east, 0.0)),
@@ -78,9 +85,11 @@ impl GatewayInfo {
         }
     }
 
-    fn to_json(&self, region: &str) -> Value {
+    /// Version 1.1 calls the ID `GWID`, but ChirpStack reads only the old name.
+    fn to_json(&self, region: &str, is_1_1: bool) -> Value {
         json!({
             "ID": hex_or_null(&self.id),
+            "GWID": is_1_1.then(|| hex_or_null(&self.id)),
             "RFRegion": region,
             "RSSI": self.rssi_dbm,
             "SNR": self.snr_ddb.map(|snr| f64::from(snr) / 10.0),
@@ -116,9 +125,10 @@ impl UplinkData {
         })
     }
 
-    pub(super) fn write(&self, message: &mut Value) {
+    pub(super) fn write(&self, message: &mut Value, is_1_1: bool) {
         let region = self.region.name.replace('_', "-");
-        let gateways: Vec<_> = self.gateways.iter().map(|one| one.to_json(&region)).collect();
+        let gateways: Vec<_> =
+            self.gateways.iter().map(|one| one.to_json(&region, is_1_1)).collect();
         let (dev_addr, dev_eui) = match Frame::parse(&self.phy_payload) {
             Ok(Frame::Data(frame)) => (Some(frame.dev_addr), None),
             Ok(Frame::JoinRequest(signed)) => (None, Some(signed.fields.dev_eui)),

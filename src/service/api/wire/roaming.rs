@@ -74,14 +74,14 @@ impl core::fmt::Debug for RoamingPartner {
 #[serde(rename_all = "camelCase", default)]
 pub struct RoamingPartnerCreated {
     /// Its NetID.
-    pub id: String,
+    pub net_id: String,
     /// The token to give it. It is not shown again.
     pub token: String,
 }
 
 impl core::fmt::Debug for RoamingPartnerCreated {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "RoamingPartnerCreated({:?})", self.id)
+        write!(f, "RoamingPartnerCreated({:?})", self.net_id)
     }
 }
 

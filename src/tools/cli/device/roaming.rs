@@ -41,10 +41,10 @@ pub(crate) struct PartnerArgs {
     #[arg(long, value_name = "SECONDS")]
     lifetime: Option<u32>,
     /// Answer its requests by a later POST, and not in the response.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL")]
     asynchronous: Option<bool>,
     /// Add /fns or /sns to its URL.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL")]
     role_suffix: Option<bool>,
     /// The NSID of this network, for version 1.1 of the Backend Interfaces; "" for version 1.0.
     #[arg(long, value_name = "EUI")]
@@ -146,7 +146,7 @@ pub(crate) fn run(command: RoamingCommand, client: &Client, out: &Printer) -> Re
             let text = format!(
                 "roaming partner {} added. It must post to /api/v1/roaming with this header, which \
                  is not shown again: Authorization: Bearer {}",
-                made.id, made.token
+                made.net_id, made.token
             );
             out.done(&text, &made.json)
         }

@@ -133,6 +133,10 @@ impl Mac {
         if next.link.is_none() {
             self.round_trips.note_request(now, next.gateway, downlink_id);
         }
+        // A partner schedules its gateways itself, and may date an uplink only to the second.
+        if next.through_partner {
+            return downlink_id;
+        }
         let is_timed = match next.timing {
             Timing::Window | Timing::Booked => true,
             Timing::Gps(_) => self.gps.knows(next.gateway),

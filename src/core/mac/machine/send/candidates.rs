@@ -53,7 +53,7 @@ pub(crate) struct Candidate {
     /// Whether the gateway passes the downlink on to a relay gateway.
     through_mesh: bool,
     /// Whether the gateway is that of a roaming partner.
-    pub(super) through_partner: bool,
+    pub(crate) through_partner: bool,
     /// The deadline for asking the gateway to send the downlink in this receive window.
     pub(crate) latest: Instant,
     pub(crate) window: Window,

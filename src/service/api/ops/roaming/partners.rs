@@ -38,7 +38,7 @@ async fn create_roaming_partner(
     let (value, token) =
         cx.partner_of_wire(net_id, *given, Settings { token, ..Default::default() })?;
     cx.commit([RoamingCommand::Put(Put { must_exist: Some(false), value }).into()]).await?;
-    Ok(wire::RoamingPartnerCreated { id: net_id.to_string(), token })
+    Ok(wire::RoamingPartnerCreated { net_id: net_id.to_string(), token })
 }
 
 /// List the roaming partners.
