@@ -3,8 +3,9 @@
 //!
 //! A frame that an undisturbed gateway has heard must reach the partner. A further call about it
 //! needs a reason: the partner has failed, has begun a session, or has forgotten one. Nodes can
-//! agree on who calls only while they hear each other, so around a fault each node may call once
-//! for each reason. A replayed frame cannot be told from a retransmission.
+//! agree on who calls only while they hear each other, so around a fault each node may call once.
+//! An asynchronous answer can then miss the node that has asked, which tries again, and may take
+//! the refusal of that for a lost session. A replayed frame cannot be told from a retransmission.
 //!
 //! The frames of this network's devices at the partner's gateway are judged like any others, above
 //! all by S6, S7 and S12.
@@ -33,6 +34,7 @@ struct Visit {
     calls: usize,
     last_call_at: Duration,
     reasons: usize,
+    answers_elsewhere: usize,
 }
 
 /// Checks the calls between the cluster and a roaming partner (invariant S41).
@@ -64,6 +66,9 @@ impl Roaming {
                 (visit.calls, visit.last_call_at) = (visit.calls + 1, at);
             }
             PartnerFact::AsksAgain(frame) => self.visits.get_mut(frame)?.reasons += 1,
+            PartnerFact::AnswersElsewhere(frame) => {
+                self.visits.get_mut(frame)?.answers_elsewhere += 1;
+            }
             PartnerFact::Answers(visit, downlink) => {
                 self.asked.insert(downlink.clone(), visit.clone());
             }
@@ -98,7 +103,8 @@ impl Roaming {
             ])
             .or(of_nodes)
         } else {
-            of_nodes.filter(|_| calls > 1 + reasons && calls <= self.nodes.len() + reasons)
+            let most = self.nodes.len() + reasons + 2 * visit.answers_elsewhere;
+            of_nodes.filter(|_| calls > 1 + reasons && calls <= most)
         };
         let is_wrong = calls == 0 || calls > 1 + reasons;
         let tampered = self.disturbances.of_attacks(at, until).filter(|_| is_wrong);

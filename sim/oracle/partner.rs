@@ -13,6 +13,8 @@ pub enum PartnerFact {
     Forwarded(Bytes),
     /// The partner has given the cluster a reason to call about it once more.
     AsksAgain(Bytes),
+    /// Its asynchronous answer about a visit has not gone to the node that has asked.
+    AnswersElsewhere(Bytes),
     /// The partner asks for a downlink, the second of the two, in answer to a visit.
     Answers(Bytes, Bytes),
     /// It has been given a join-accept for this device, and has not sent it.
