@@ -150,7 +150,9 @@ impl State {
             C::RemoveRelayDevice(_, device) => self.change("remove_from_relay", S::Device(*device)),
             C::Roaming(command) => match &**command {
                 RoamingCommand::Put(put) => self.partner_change(&put.value),
-                RoamingCommand::Delete(id) => self.change("delete_roaming_partner", S::Partner(*id)),
+                RoamingCommand::Delete(net_id) => {
+                    self.change("delete_roaming_partner", S::Partner(*net_id))
+                }
                 RoamingCommand::Report(_) => return None,
             },
             C::RelayGateway(command) => self.relay_gateway_change(command)?,

@@ -6,6 +6,7 @@ use clock::{Duration, Now};
 use lorawan::{
     DataMessage, DevEui, Direction, FCtrl, ForwardUplinkReq, MicContext, RELAY_F_PORT, RelayRx,
 };
+use planted_bugs::Bug;
 
 use crate::machine::Mac;
 use crate::machine::answer::downlink::{Window, data_windows};
@@ -178,7 +179,7 @@ impl Mac {
                 f_pending: frame.counter.is_none(),
                 ..FCtrl::default()
             },
-            fcnt: match planted_bugs::planted(planted_bugs::Bug::RelayUnderDeviceCounter) {
+            fcnt: match planted_bugs::planted(Bug::RelayUnderDeviceCounter) {
                 true => frame.counter.map_or(0, |inner| inner.f_cnt_down),
                 false => counter.f_cnt_down,
             },

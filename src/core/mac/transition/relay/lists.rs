@@ -82,6 +82,11 @@ pub fn follow_relay(
 ) {
     let state = session.link.get_or_insert_default().relay.get_or_insert_default();
     for (index, new) in &mut devices {
+        if planted_bugs::planted(Bug::RelayEntryKept)
+            && let Some(old) = state.devices.get(index).filter(|old| !old.sessions.is_empty())
+        {
+            new.sessions.clone_from(&old.sessions);
+        }
         let is_same = |old: &&ListedDevice| {
             (old.dev_eui, old.sessions.first()) == (new.dev_eui, new.sessions.first())
         };
@@ -102,9 +107,7 @@ impl RelayState {
         for (index, device) in &mut self.devices {
             if let Some(used) = device.sessions.iter().find(|one| one.dev_addr == dev_addr) {
                 device.reported = Some(*used);
-                if !planted_bugs::planted(Bug::RelayEntryKept) {
-                    self.accepted.remove(&(CID_UPDATE_UPLINK_LIST, *index));
-                }
+                self.accepted.remove(&(CID_UPDATE_UPLINK_LIST, *index));
             }
         }
         self.unknown.retain(|one| one.dev_addr != dev_addr);
@@ -138,11 +141,7 @@ pub(in crate::transition) fn update_uplink_list(
 ) -> Option<Down> {
     let devices = devices_of(session, profile)?.iter();
     let entries = devices.filter_map(|(index, one)| Some((one, one.entry(*index)?)));
-    let is_kept = |entry: &Down| {
-        planted_bugs::planted(Bug::RelayEntryKept)
-            && accepted(session, super::key_of(entry)).is_some()
-    };
-    let lacking = entries.filter(|(_, entry)| !has_accepted(session, entry) && !is_kept(entry));
+    let lacking = entries.filter(|(_, entry)| !has_accepted(session, entry));
     // A device that the relay has reported is trying to send.
     lacking.min_by_key(|(device, _)| device.reported.is_none()).map(|(_, entry)| entry)
 }
