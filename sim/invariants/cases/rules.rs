@@ -72,7 +72,7 @@ rules! {
     Healings "S17" 90 "a change of a member's status" [DamagedLog];
     Notes "S18" 50 "an answer about a note that has a confirmed write" [Incomplete, CopiesLost];
     Deliveries "S19" 90 "a message or event that a client receives"
-        [DamagedLog, WipedCluster, Lagging, OldConnection];
+        [DamagedLog, WipedCluster, Lagging, OldConnection, RetainedWaits];
     Transmissions "S20 plan" 100 "a transmit request" [];
     Timing "S20 windows" 75 "a transmit request in class A" [Tampered];
     Restarted "S20 restarts" 50 "an accepted class C downlink after a restart of its gateway"

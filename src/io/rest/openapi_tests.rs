@@ -303,7 +303,8 @@ async fn call_route(
     };
     let misfit = described.misfit(described.response(route), &response);
     assert_eq!(misfit, None, "{title} answers {response}");
-    if let (HttpMethod::Post, Some(id)) = (route.verb, response["id"].as_str()) {
+    let id = response["id"].as_str().or(response["netId"].as_str());
+    if let (HttpMethod::Post, Some(id)) = (route.verb, id) {
         ids.insert(tag, id.to_owned());
     }
 }
