@@ -32,7 +32,7 @@ use crate::oracle::{DeviceFact, Fact, Observation, PullRespId, Transmission};
 
 /// How long the checker remembers an uplink. This period is somewhat longer than a node can ever
 /// take to respond to an uplink. A node that resumes after a one-minute pause responds to the stale
-/// uplinks in its socket buffer, because it cannot tell how old they are. The gateway rejects
+/// uplinks in its connections, because it cannot tell how old they are. The gateway rejects
 /// downlinks that arrive too late.
 const UPLINK_RETENTION: Duration = Duration::from_secs(120);
 /// Longest time for which a gateway may have to keep a downlink: RX2 after the longest RX1 delay.

@@ -2,8 +2,9 @@
 //! whichever node has a way there.
 
 use std::net::UdpSocket;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use clock::WallTime;
 use mqtt::{ClientConfig, Qos, Version};
 use serde_json::{Value, json};
 use tests::mqtt_client::MqttClient;
@@ -55,6 +56,23 @@ fn a_backlog_comes_with_its_values_and_in_a_strict_form_to_who_asks() {
     assert!(events.iter().all(|up| up["object"]["number"] == up["fCnt"]), "{events:?}");
     assert_eq!(events.iter().filter(|up| up["late"] == true).count(), 98);
     assert!(client.take(100).iter().all(|message| !message.contains("\"late\"")));
+}
+
+#[test]
+fn a_reading_that_has_waited_for_a_stalled_node_keeps_the_time_of_its_arrival() {
+    let (node, hook) = (single(), Webhook::start(|_| 200));
+    add(&node, "hook", &hook.url(), &[]);
+    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros();
+    let datagram = traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, 1, false));
+    node.signal("STOP");
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&datagram, node.udp()).unwrap();
+    std::thread::sleep(Duration::from_millis(2_500));
+    let resumed_at = now();
+    node.signal("CONT");
+    let up = &taken(&hook, 1)[0];
+    let time: WallTime = up["time"].as_str().unwrap().parse().unwrap();
+    assert!(u128::try_from(time.unix_micros()).unwrap() < resumed_at, "{up}");
+    assert_eq!(up["late"], true);
 }
 
 #[test]

@@ -36,7 +36,8 @@ pub(super) struct Port {
     owner: u64,
     local: SocketAddr,
     groups: BTreeSet<Ipv4Addr>,
-    queue: VecDeque<(Bytes, SocketAddr)>,
+    /// Each datagram with its sender and the time of its arrival.
+    queue: VecDeque<(Bytes, SocketAddr, Duration)>,
     /// Number of datagrams that have reached the queue of the socket so far.
     delivered: u64,
     waiting: Vec<Waker>,
@@ -126,7 +127,7 @@ impl Inner {
             let to_address = group.map_or(bound.local, |group| SocketAddr::from((group, port)));
             tap(Delivered { at: now, node: to, from: source, to: to_address, payload: &payload });
         }
-        bound.queue.push_back((payload, source));
+        bound.queue.push_back((payload, source, now));
         bound.delivered += 1;
         self.counts.delivered += 1;
         bound.waiting.drain(..).for_each(Waker::wake);
@@ -262,14 +263,20 @@ impl UdpSocket {
     ///
     /// Errors: returns `NotConnected` if this socket's simulated host has died.
     pub async fn recv_from(&self) -> io::Result<(Bytes, SocketAddr)> {
+        self.recv_with_wait().await.map(|(payload, from, _)| (payload, from))
+    }
+
+    /// Like [`Self::recv_from`], and also returns how long the datagram has been in the queue.
+    pub async fn recv_with_wait(&self) -> io::Result<(Bytes, SocketAddr, Duration)> {
         poll_fn(|cx| {
+            let now = self.net.now();
             let mut inner = locked(&self.net.inner);
             let port = match self.port(&mut inner) {
                 Ok(port) => port,
                 Err(error) => return Poll::Ready(Err(error)),
             };
-            if let Some(datagram) = port.queue.pop_front() {
-                return Poll::Ready(Ok(datagram));
+            if let Some((payload, from, at)) = port.queue.pop_front() {
+                return Poll::Ready(Ok((payload, from, now.saturating_sub(at))));
             }
             if !port.waiting.iter().any(|waker| waker.will_wake(cx.waker())) {
                 port.waiting.push(cx.waker().clone());

@@ -4,16 +4,16 @@ use std::io;
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
-use host::env::net::{Datagrams, Listener, Reader, Stream, Writer};
+use host::env::net::{Arrival, Datagrams, Listener, Reader, Stream, Writer};
 
 use crate::net::{TcpListener, TcpReader, TcpStream, TcpWriter, UdpSocket};
 
 impl Datagrams for UdpSocket {
-    async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        let (payload, from) = self.recv_from().await?;
-        let len = payload.len().min(buffer.len());
-        buffer[..len].copy_from_slice(&payload[..len]);
-        Ok((len, from))
+    async fn recv(&self, buffer: &mut [u8]) -> io::Result<Arrival> {
+        let (payload, from, waited) = self.recv_with_wait().await?;
+        let length = payload.len().min(buffer.len());
+        buffer[..length].copy_from_slice(&payload[..length]);
+        Ok(Arrival { length, from, waited })
     }
 
     fn try_send(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {

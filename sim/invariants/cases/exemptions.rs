@@ -117,7 +117,7 @@ exemptions! {
         "Nodes cannot reach each other.";
     Partner "partner" "one join-request" "A roaming partner has dropped the join-accept.";
     PausedNode "paused-node" "the frames of the pause, and ping slots for 30 s after it"
-        "A node that resumes cannot tell how long the frames in its sockets have waited.";
+        "A node that resumes cannot tell how long the frames in its connections have waited.";
     SentLate "sent-late" "one downlink"
         "Its counter is in the order of the queue, but it has left its node after a higher one.";
     SkipFCntCheck "skip-fcnt-check" "one uplink of a device with `skipFCntCheck`"

@@ -59,7 +59,7 @@ pub enum Input {
         /// Content of the datagram.
         bytes: Bytes,
     },
-    /// A datagram that the I/O layer has kept back until an overload was over.
+    /// A datagram that has waited: for the end of an overload, or in its socket.
     DeferredDatagram {
         /// As in [`Self::Datagram`].
         listener: u8,

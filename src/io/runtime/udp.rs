@@ -5,14 +5,15 @@
 //! for a virtual address. The socket therefore remembers the local address that each sender has
 //! used. This also serves a downlink that is sent much later, or on behalf of another node.
 //!
-//! Source: ip(7) `IP_PKTINFO`, RFC 3542 §6, udp(7) `UDP_GRO`.
+//! Source: ip(7) `IP_PKTINFO`, RFC 3542 §6, udp(7) `UDP_GRO`, socket(7) `SO_TIMESTAMPNS`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use host::env::net::Datagrams;
+use host::env::net::{Arrival, Datagrams};
 use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use rustix::net::sockopt::{self, Ipv4PathMtuDiscovery};
 use socket2::{Domain, Socket, Type};
@@ -35,13 +36,15 @@ pub struct UdpSocketBound {
     state: UdpSocketState,
     local_addresses: Mutex<LocalAddresses>,
     received: Mutex<Received>,
+    bound_at: Instant,
 }
 
 #[derive(Debug)]
 struct Received {
     /// [`BATCH`] buffers. Only the pages that a datagram has reached take memory.
     buffers: Vec<u8>,
-    waiting: VecDeque<(Vec<u8>, SocketAddr)>,
+    /// Each with its sender, and with the time that it has spent in the kernel.
+    waiting: VecDeque<(Vec<u8>, SocketAddr, Duration)>,
 }
 
 impl UdpSocketBound {
@@ -66,7 +69,14 @@ impl UdpSocketBound {
         let socket = UdpSocket::from_std(socket.into())?;
         let received =
             Received { buffers: vec![0; BATCH * BUFFER_BYTES], waiting: VecDeque::new() };
-        Ok(Self { socket, state, local_addresses: Mutex::default(), received: received.into() })
+        let (received, bound_at) = (received.into(), Instant::now());
+        Ok(Self { socket, state, local_addresses: Mutex::default(), received, bound_at })
+    }
+
+    /// The kernel notes the wall clock, which a machine without a battery sets while Tern boots.
+    fn time_since(&self, timestamp: Duration) -> Duration {
+        let since = SystemTime::now().duration_since(UNIX_EPOCH + timestamp);
+        since.unwrap_or_default().min(self.bound_at.elapsed())
     }
 
     fn receive_batch(&self) -> io::Result<()> {
@@ -81,7 +91,8 @@ impl UdpSocketBound {
             // The kernel may put several datagrams of one sender into one buffer (receive offload).
             let datagrams = buffer[..meta.len].chunks(meta.stride.max(1)).map(<[u8]>::to_vec);
             let empty = (meta.len == 0).then(Vec::new);
-            waiting.extend(datagrams.chain(empty).map(|datagram| (datagram, meta.addr)));
+            let waited = meta.timestamp.map_or(Duration::ZERO, |at| self.time_since(at));
+            waiting.extend(datagrams.chain(empty).map(|datagram| (datagram, meta.addr, waited)));
         }
         Ok(())
     }
@@ -95,12 +106,12 @@ impl UdpSocketBound {
 }
 
 impl Datagrams for UdpSocketBound {
-    async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+    async fn recv(&self, buffer: &mut [u8]) -> io::Result<Arrival> {
         loop {
-            if let Some((datagram, from)) = lock(&self.received).waiting.pop_front() {
+            if let Some((datagram, from, waited)) = lock(&self.received).waiting.pop_front() {
                 let length = datagram.len().min(buffer.len());
                 buffer[..length].copy_from_slice(&datagram[..length]);
-                return Ok((length, from));
+                return Ok(Arrival { length, from, waited });
             }
             self.socket.async_io(Interest::READABLE, || self.receive_batch()).await?;
         }
@@ -177,7 +188,7 @@ mod tests {
         client.try_send(destination, b"dddd").unwrap();
         let mut buffer = [0; 64];
         for expected in ["aaa", "bbb", "c", "", "dddd"] {
-            let (length, from) = server.recv(&mut buffer).await.unwrap();
+            let Arrival { length, from, .. } = server.recv(&mut buffer).await.unwrap();
             assert_eq!(&buffer[..length], expected.as_bytes());
             assert_eq!(from, client.local_addr().unwrap());
         }
@@ -190,7 +201,8 @@ mod tests {
         let to = client.local_addr().unwrap();
         lock(&server.local_addresses).insert(to, Ipv4Addr::BROADCAST.into());
         server.try_send(to, b"ack").unwrap();
-        assert_eq!(client.recv(&mut [0; 8]).await.unwrap(), (3, server.local_addr().unwrap()));
+        let Arrival { length, from, .. } = client.recv(&mut [0; 8]).await.unwrap();
+        assert_eq!((length, from), (3, server.local_addr().unwrap()));
     }
 
     #[cfg(target_os = "linux")]

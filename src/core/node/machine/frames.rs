@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use broker::StreamId;
 use clock::{Duration, Now};
 use gateway::{Failure, GatewaySettings, Output, Refusal, SendError, semtech};
-use lorawan::{Downlink, GatewayEui, TxAck, TxStatus, Uplink};
+use lorawan::{Downlink, Frame, GatewayEui, TxAck, TxStatus, Uplink};
 use mac::{FrameTrace, NodeId, UplinkError};
 use store::{Command, Proposal};
 
@@ -23,6 +23,8 @@ use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
 /// A frame that has waited less, for the node's start or in an overload, can still be answered.
 /// Proposed as late, it could overtake the copy that another node is about to answer.
 const ANSWERABLE_FOR: Duration = Duration::from_millis(500);
+/// The same for a join-request, whose RX1 opens after five seconds.
+const JOIN_ANSWERABLE_FOR: Duration = Duration::from_secs(4);
 
 impl Node {
     /// Errors: why the MAC layer has refused the frame. That is counted and shown already.
@@ -90,9 +92,9 @@ impl Node {
         }
     }
 
-    /// Handles the outputs of a datagram that has waited for the end of an overload.
+    /// Handles the outputs of a datagram that has waited, in an overload or in its socket.
     pub(super) fn take_deferred_frames(&mut self, now: Now, waited: Duration) {
-        if waited < ANSWERABLE_FOR || self.cx.phase == Phase::Starting {
+        if waited < ANSWERABLE_FOR {
             return;
         }
         let then = Now { wall: now.wall.saturating_sub(waited), ..now };
@@ -103,6 +105,16 @@ impl Node {
                 self.handle_output(now, output);
                 continue;
             };
+            if self.cx.phase == Phase::Starting {
+                let arrived = Now { instant: now.instant.saturating_sub(waited), ..then };
+                self.queue_until_started(arrived, uplink);
+                continue;
+            }
+            let is_data = matches!(Frame::parse(&uplink.phy_payload), Ok(Frame::Data(_)));
+            if !is_data && waited < JOIN_ANSWERABLE_FOR {
+                self.handle_output(now, output);
+                continue;
+            }
             self.cx.metrics.uplinks.count("deferred");
             if is_too_late || !self.handle_delayed_uplink(now, then, uplink) {
                 self.count_overload(now, 0, 1);

@@ -9,6 +9,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
+use clock::Duration;
 use cluster::identity::NodeKey;
 
 /// Part of the message that refuses a node without a certificate. Do not change the wording: a
@@ -30,20 +31,27 @@ pub struct PeerClaim<'a> {
     pub certificate: Option<&'a [u8]>,
 }
 
+/// What is known of a received datagram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Arrival {
+    /// Its length, in bytes.
+    pub length: usize,
+    /// The address of its sender.
+    pub from: SocketAddr,
+    /// How long it has waited in the socket; zero if the operating system does not tell.
+    pub waited: Duration,
+}
+
 /// A bound UDP socket, shared by reference between tasks.
 pub trait Datagrams: Send + Sync + 'static {
     /// Waits for one datagram and copies it to the front of `buffer`.
     ///
-    /// * Returns the length of the datagram and the address of its sender. A datagram that is
-    ///   longer than `buffer` is truncated, so callers should pass a buffer of 65,535 bytes.
+    /// * A longer datagram is truncated, so callers should pass a buffer of 65,535 bytes.
     /// * Cancel-safe: a dropped future loses no datagram.
     /// * Errors: any error from the operating system. Some errors are temporary, such as an ICMP
     ///   error caused by an earlier datagram. After an error, the caller should wait briefly and
     ///   then call `recv` again.
-    fn recv(
-        &self,
-        buffer: &mut [u8],
-    ) -> impl Future<Output = io::Result<(usize, SocketAddr)>> + Send;
+    fn recv(&self, buffer: &mut [u8]) -> impl Future<Output = io::Result<Arrival>> + Send;
 
     /// Sends one datagram immediately or returns an error, but never waits. The datagram leaves
     /// from the local address to which `to` has last sent.

@@ -44,7 +44,10 @@ pub(crate) struct Datagram {
     pub(crate) listener: u8,
     pub(crate) from: SocketAddr,
     pub(crate) bytes: Bytes,
+    /// When it was read.
     pub(crate) at: Instant,
+    /// How long it had waited before that, as for a node that boots or is stalled.
+    pub(crate) in_socket: Duration,
 }
 
 impl Datagram {
@@ -247,7 +250,8 @@ mod tests {
     fn datagram(gateway: u8, first: char, at: Instant) -> Datagram {
         let json = format!(r#"{{"rxpk":[{{"data":"{first}AAA"}}]}}"#);
         let bytes = [&[2, 0, 0, 0][..], &[gateway; 8], json.as_bytes()].concat().into();
-        Datagram { listener: 0, from: ([192, 0, 2, 1], 1_700).into(), bytes, at }
+        let from = ([192, 0, 2, 1], 1_700).into();
+        Datagram { listener: 0, from, bytes, at, in_socket: Duration::ZERO }
     }
 
     fn next(queue: &mut DatagramQueue, now: Instant) -> Option<Datagram> {

@@ -65,7 +65,7 @@ mod tests {
 
     fn datagram(bytes: usize, at: Instant) -> Datagram {
         let (from, bytes) = (([192, 0, 2, 1], 1_700).into(), vec![0; bytes].into());
-        Datagram { listener: 0, from, bytes, at }
+        Datagram { listener: 0, from, bytes, at, in_socket: Duration::ZERO }
     }
 
     #[test]

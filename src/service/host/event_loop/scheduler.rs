@@ -47,6 +47,8 @@ const LOCALS_TIME: Duration = Duration::from_millis(5);
 const STREAMS_TIME: Duration = Duration::from_millis(2);
 /// After an iteration that took so long, other tasks run even if inputs are waiting.
 const YIELD_AFTER: Duration = Duration::from_millis(1);
+/// A datagram that has waited so long in its socket has missed RX2, at the default RX1 delay.
+const STALE_AFTER: Duration = Duration::from_secs(2);
 /// A time that is later than any deadline.
 const NO_DEADLINE: Instant = Instant::from_secs(u64::MAX / 4_000_000);
 
@@ -318,11 +320,14 @@ impl<W: World> EventLoop<W> {
     }
 
     fn next_datagram(&mut self, now: Instant) -> Option<Input> {
-        if let Some(Datagram { listener, from, bytes, .. }) = self.datagrams.pop(now) {
-            return Some(Input::Datagram { listener, from, bytes });
-        }
-        let Datagram { listener, from, bytes, at } = self.datagrams.pop_deferred(now)?;
-        Some(Input::DeferredDatagram { listener, from, bytes, waited: now.since(at) })
+        let Datagram { listener, from, bytes, at, in_socket } = match self.datagrams.pop(now) {
+            Some(Datagram { listener, from, bytes, in_socket, .. }) if in_socket < STALE_AFTER => {
+                return Some(Input::Datagram { listener, from, bytes });
+            }
+            Some(stale) => stale,
+            None => self.datagrams.pop_deferred(now)?,
+        };
+        Some(Input::DeferredDatagram { listener, from, bytes, waited: now.since(at) + in_socket })
     }
 
     fn take_streams(

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cluster::identity::PeerAddress;
 
-use crate::env::net::Datagrams;
+use crate::env::net::{Arrival, Datagrams};
 use crate::env::runtime::{AsyncRuntime, MpscSender, Tx};
 use crate::env::world::World;
 use crate::event_loop::datagram_queue::Datagram;
@@ -103,13 +103,14 @@ pub(crate) async fn receive<W: World>(
     let mut buffer = vec![0; DATAGRAM_MAX];
     let (mut dropped, mut checked_at) = (0, world.now().instant);
     loop {
-        let Ok((length, from)) = socket.recv(&mut buffer).await else {
+        let Ok(Arrival { length, from, waited }) = socket.recv(&mut buffer).await else {
             W::Runtime::sleep(clock::Duration::from_millis(1)).await;
             continue;
         };
         let bytes = Bytes::copy_from_slice(&buffer[..length]);
         let at = world.now().instant;
-        if events.send(Event::Datagram(Datagram { listener, from, bytes, at })).await.is_err() {
+        let datagram = Datagram { listener, from, bytes, at, in_socket: waited };
+        if events.send(Event::Datagram(datagram)).await.is_err() {
             return;
         }
         if at.since(checked_at) >= CHECK_DROPS_EVERY {

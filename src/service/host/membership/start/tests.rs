@@ -22,7 +22,7 @@ const HERE: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 6
 enum Never {}
 
 impl Datagrams for Never {
-    async fn recv(&self, _: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+    async fn recv(&self, _: &mut [u8]) -> io::Result<crate::env::net::Arrival> {
         match *self {}
     }
 
