@@ -63,7 +63,7 @@ pub use local_queue::{LocalAttempt, LocalItem, LocalQueue, LocalState, QueueKey}
 pub use machine::{
     AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, Awaited, BUFFER_BYTES_DEFAULT,
     BufferPosition, BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT,
-    Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
+    Devices, Durability, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
     GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinServerFailure, JoinView, LinkView,
     LocalJoinView, LocalQueues, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone,
     MulticastRequest, MulticastTurn, NotSent, Owner, PartnerDownlink, PersistedFCnt,

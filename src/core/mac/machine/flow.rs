@@ -151,9 +151,13 @@ pub(crate) struct DataBody {
     pub(super) follows_pause: bool,
     /// Whether this node answers for a lost owner that may have answered already.
     pub(super) may_be_answered: bool,
+    /// Whether that owner may be alive, and about to answer in RX1.
+    pub(super) leaves_rx1: bool,
     pub(super) accepted_at: Option<Instant>,
     /// Whether an answer was due, and no gateway has taken it.
     pub(super) is_unanswered: bool,
+    /// Whether this node has stopped trying to have the frame committed.
+    pub(super) is_given_up: bool,
     pub(super) range: Option<FCntRange>,
     /// The answer that has made way for a bare one.
     pub(super) withheld: Option<Withheld>,

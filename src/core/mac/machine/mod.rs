@@ -44,6 +44,7 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 pub use activation::outside_join::JoinServerFailure;
 pub use answer::f_cnt_allocator::PersistedFCnt;
+pub use buffer::durability::Durability;
 pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferPosition, BufferStats, FrameId};
 pub use buffer::waiting_uplink::{Awaited, WaitingUplink};
 pub use effect::{

@@ -271,6 +271,9 @@ impl Mac {
 
     /// Ends a frame that the cluster has not committed in time.
     pub(super) fn give_up(&mut self, now: Now, flow: &mut Flow) {
+        if let Body::Data(body) = &mut flow.body {
+            body.is_given_up = true;
+        }
         flow.trace.decide(now, &FrameOutcome::GivenUp);
         self.report_frame(now, flow.key.dev_eui(), None, FrameOutcome::GivenUp);
         self.done(now, flow);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use futures_channel::oneshot::Sender;
 use lorawan::NetId;
-use mac::RequestId;
+use mac::{Durability, RequestId};
 
 use super::Roaming;
 use super::expiring::Expiring;
@@ -39,6 +39,15 @@ struct OpenRequest {
     role: &'static str,
     /// `None` for an asynchronous partner.
     response: Option<Sender<RoamingResponse>>,
+}
+
+impl OpenRequest {
+    /// Has the partner try again. An asynchronous one does that when no answer comes.
+    fn decline(self) {
+        if let Some(response) = self.response {
+            response.send(RoamingResponse::Unavailable).ok();
+        }
+    }
 }
 
 #[derive(Default)]
@@ -130,22 +139,25 @@ impl Roaming {
     }
 
     pub(super) fn release_held_answers(&mut self, cx: &mut Context, now: Now) {
-        let OpenRequests { held, poll_at, .. } = &mut self.requests;
-        if poll_at.is_none_or(|at| now.instant < at) {
+        if self.requests.poll_at.is_none_or(|at| now.instant < at) {
             return;
         }
-        let stored: Vec<_> =
-            held.extract_if(.., |_, (frame, _)| !cx.mac.is_only_in_memory(frame)).collect();
-        *poll_at = (!held.is_empty()).then_some(now.instant + HELD_POLL);
-        for (request, (_, answer)) in stored {
-            self.answer(cx, now, request, answer);
+        for (request, (frame, answer)) in core::mem::take(&mut self.requests.held) {
+            match cx.mac.durability(&frame) {
+                Durability::InMemory => drop(self.requests.held.insert(request, (frame, answer))),
+                Durability::Settled => drop(self.answer(cx, now, request, answer)),
+                Durability::Dropped => {
+                    self.requests.open.remove(&request).into_iter().for_each(OpenRequest::decline);
+                }
+            }
         }
+        self.requests.poll_at = self.requests.holds_answers().then_some(now.instant + HELD_POLL);
     }
 
     pub(super) fn end_overdue_requests(&mut self, cx: &mut Context, now: Now) {
         while let Some((id, open)) = self.requests.open.pop_due(now.instant) {
             if self.requests.held.remove(&id).is_some() {
-                open.response.map(|response| response.send(RoamingResponse::Unavailable));
+                open.decline();
                 continue;
             }
             let answer = if open.kind == Kind::PrStart {

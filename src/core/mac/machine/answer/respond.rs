@@ -545,6 +545,9 @@ impl Mac {
         let listener = (moved.as_ref().unwrap_or(view.session), view.profile);
         let mut windows = windows_through_relay(devices, flow, accept.dr)
             .unwrap_or_else(|| data_windows(region, listener, accept.frequency_hz, accept.dr));
+        if body.leaves_rx1 && windows.len() > 1 {
+            windows.remove(0);
+        }
         // A bare answer must not drown out the item.
         if let Some(withheld) = body.withheld.filter(|one| one.may_have_sent_item) {
             windows.retain(|window| !window.carries(withheld.len));

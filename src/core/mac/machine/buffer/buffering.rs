@@ -108,19 +108,6 @@ impl Mac {
         true
     }
 
-    /// Returns whether a crash of this node could still lose a data uplink that it has taken.
-    #[must_use]
-    pub fn is_only_in_memory(&mut self, frame: &Bytes) -> bool {
-        let Some(flow) = self.flows.of_frame(frame) else { return false };
-        let Body::Data(body) = &flow.body else { return false };
-        let is_undecided = matches!(
-            flow.stage,
-            Stage::Forwarded { .. } | Stage::Collecting | Stage::Committing { .. }
-        );
-        let buffered = self.buffer.get(&FrameId::of(&body.accept));
-        buffered.map_or(is_undecided && !body.repeat, |entry| !entry.on_disk)
-    }
-
     /// Returns the time at which the node should respond to an uplink. By then the deduplication
     /// window has closed, and applications have had time to queue a downlink.
     pub(crate) fn respond_at(&self, flow: &Flow) -> Instant {

@@ -2,6 +2,7 @@
 
 pub(super) mod buffering;
 pub(super) mod channel_mask;
+pub(super) mod durability;
 pub(super) mod other_lanes;
 pub(super) mod sticky;
 pub(super) mod unverified;

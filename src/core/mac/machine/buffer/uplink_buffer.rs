@@ -377,6 +377,11 @@ impl UplinkBuffer {
         self.last_token
     }
 
+    /// Returns the uplinks in the buffer whose write has not ended.
+    pub(super) fn unwritten(&self) -> impl Iterator<Item = &FrameId> {
+        self.by_token.values().filter(|id| self.frames.contains_key(id))
+    }
+
     /// Records that the disk write identified by `token` is durable.
     pub(super) fn written(&mut self, token: u64) -> Option<FrameId> {
         let id = self.by_token.remove(&token)?;

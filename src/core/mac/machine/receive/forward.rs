@@ -159,6 +159,7 @@ impl Mac {
             flow.deadline = (flow.opened_at + STANDBY_TIME).max(now.instant);
             self.flows.rekey(id, &mut flow, FlowKey::Data { dev_eui, epoch, f_cnt, digest });
             if !devices.is_reachable(owner) {
+                flow.leave_rx1_to_winner();
                 self.respond_for_owner(now, devices, &mut flow);
             }
         }
@@ -212,10 +213,10 @@ impl Mac {
 
     /// Notes whether a node that is out of reach has had the time to answer. A device that has
     /// heard it in RX1 does not open RX2, and would miss an item there.
-    pub(super) fn note_lost_answer(&self, now: Now, flow: &mut Flow) {
+    fn note_lost_answer(&self, now: Now, flow: &mut Flow) {
         let due_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
         if let Body::Data(body) = &mut flow.body {
-            body.may_be_answered = now.instant >= due_at;
+            body.may_be_answered |= now.instant >= due_at;
         }
     }
 
@@ -235,6 +236,14 @@ impl Mac {
 }
 
 impl Flow {
+    /// A winner that is out of this node's reach has just reached the leader, so it is probably
+    /// alive. Two answers in RX1 would collide. One in RX2 is heard only if the winner's is not.
+    pub(super) fn leave_rx1_to_winner(&mut self) {
+        if let Body::Data(body) = &mut self.body {
+            (body.may_be_answered, body.leaves_rx1) = (true, true);
+        }
+    }
+
     /// Converts a stored reception back into the `Uplink` that the gateway reported.
     fn uplink_of(&self, copy: &RxInfo) -> Uplink {
         let reception = &copy.reception;

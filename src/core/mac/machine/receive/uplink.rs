@@ -344,8 +344,10 @@ impl Mac {
             resets,
             follows_pause,
             may_be_answered: false,
+            leaves_rx1: false,
             accepted_at: None,
             is_unanswered: false,
+            is_given_up: false,
             range: None,
             withheld: None,
         }
@@ -463,7 +465,7 @@ impl Mac {
                 UplinkReply::Duplicate { winner } => {
                     body.accepted_at = Some(now.instant);
                     if !self.yield_to(now, devices, &mut flow, winner) {
-                        self.note_lost_answer(now, &mut flow);
+                        flow.leave_rx1_to_winner();
                         self.respond(now, devices, &mut flow);
                     }
                     None

@@ -155,21 +155,24 @@ fn the_loser_answers_when_the_winner_is_out_of_reach() {
 }
 
 #[test]
-fn an_item_waits_if_the_winner_out_of_reach_may_have_answered() {
-    let mut world = World::new("EU868");
-    world.no_quorum = true;
-    world.hear_868(1_000, &confirmed_up(10));
-    world.run_to(1_100);
-    as_other(&mut world, 10);
-    world.enqueue(1, false, b"open");
-    world.run_to(1_400);
-    world.restore_quorum();
-    world.run_to(6_000);
-    let [(_, response)] = &world.seen.sent[..] else { panic!("one answer") };
-    let Ok(lorawan::Frame::Data(frame)) = lorawan::Frame::parse(&response.phy_payload) else {
-        panic!("{response:?}")
-    };
-    assert_eq!((frame.f_port, frame.fctrl.f_pending), (None, true));
+fn a_winner_out_of_reach_keeps_rx1_and_the_item() {
+    for learned_at in [1_100, 1_400] {
+        let mut world = World::new("EU868");
+        world.no_quorum = true;
+        world.hear_868(1_000, &confirmed_up(10));
+        world.run_to(1_100);
+        as_other(&mut world, 10);
+        world.enqueue(1, false, b"open");
+        world.run_to(learned_at);
+        world.restore_quorum();
+        world.run_to(6_000);
+        let [(_, response)] = &world.seen.sent[..] else { panic!("one answer") };
+        let Ok(lorawan::Frame::Data(frame)) = lorawan::Frame::parse(&response.phy_payload) else {
+            panic!("{response:?}")
+        };
+        assert_eq!((frame.f_port, frame.fctrl.f_pending), (None, true));
+        assert_eq!(response.frequency_hz, 869_525_000, "RX2");
+    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod chaos;
 mod decoding;
 mod dedup;
 mod downlinks;
+mod durability;
 mod duty_cycle;
 mod foreign_gateways;
 mod forward;
