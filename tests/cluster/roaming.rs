@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
+use tests::webhook::Webhook;
 use tests::{Tern, eventually, traffic};
 
 use super::hotspot::{Hotspot, uplinks};
@@ -105,6 +106,40 @@ fn a_device_joins_and_is_answered_abroad() {
 fn so_it_is_with_sessions_and_asynchronous_answers() {
     let ns_id = "ec656e0000000001";
     roam(json!({"isAsynchronous": true, "lifetime": 600, "hasRoleSuffix": true, "nsId": ns_id}));
+}
+
+/// A visited network with one gateway, whose partner has all JoinEUIs.
+fn visited_network(url: &str) -> (Tern, Hotspot) {
+    let [visited] = cluster_with(|node| node.set("net_id", VISITED));
+    add_partner(&visited, HOME, json!({"url": url, "joinEuiPrefixes": ["0000000000000000"]}));
+    let gateway = Hotspot::new(0, "127.0.0.1", visited.udp());
+    visited.ok(&["gateway", "add", &gateway.eui()]);
+    (visited, gateway)
+}
+
+#[test]
+fn a_partner_that_refuses_every_frame_is_failing_until_it_accepts_one() {
+    let home = home_network();
+    let (visited, gateway) = visited_network(&url_of(&home));
+    add_partner(&home, VISITED, json!({"url": url_of(&visited)}));
+    let error = || visited.json(&["roaming", "get", HOME])["error"].as_str().unwrap().to_owned();
+    (100..120).for_each(|unknown| gateway.push(unknown, &traffic::join_request(unknown, 1)));
+    let told = eventually("the failure", SOON, || Some(error()).filter(|it| !it.is_empty()));
+    assert!(told.starts_with("the partner refuses every frame: UnknownDevEUI"), "{told}");
+    gateway.push(1_000_000, &traffic::join_request(DEVICE, 1));
+    eventually("its end", SOON, || error().is_empty().then_some(()));
+}
+
+#[test]
+fn a_node_that_stops_first_tries_the_frame_of_a_visitor_again() {
+    let partner = Webhook::start(|_| 500);
+    let (mut visited, gateway) = visited_network(&partner.url());
+    let addresses = format!("{}/32", traffic::dev_addr(DEVICE));
+    visited.ok(&["roaming", "update", HOME, "--dev-addrs", &addresses]);
+    gateway.push(1_000_000, &traffic::data(DEVICE, 1, false));
+    eventually("the first try", SOON, || (partner.endpoint().requests > 0).then_some(()));
+    visited.stop();
+    assert_eq!(partner.endpoint().requests, 3);
 }
 
 fn post(node: &Tern, authorization: &str, message: &Value) -> (u16, Value) {

@@ -193,6 +193,9 @@ impl Roaming {
                 Ok(answer) if answer.is_about_setup() => {
                     Some(format!("answers {} {}", answer.code, answer.description))
                 }
+                Ok(answer) if matches!(purpose, Purpose::Uplink(_)) => {
+                    self.usage.note_uplink_answer(partner, answer)
+                }
                 Ok(_) => None,
                 Err(why) => Some(why.clone()),
             };

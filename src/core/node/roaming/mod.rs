@@ -129,6 +129,7 @@ impl Roaming {
     /// Returns whether a stop of the node would now lose a frame.
     pub(crate) fn is_busy(&self) -> bool {
         self.collecting.next_deadline().or(self.calls.next_deadline()).is_some()
+            || self.forwarding.next_deadline().is_some()
             || self.requests.holds_answers()
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use backend_interfaces::roaming::Answer;
 use clock::{Duration, Instant, Now};
 use lorawan::NetId;
 use reports::Metric;
@@ -17,6 +18,8 @@ use crate::context::Context;
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// The calls within the limit succeed, so they end its failure only after this time.
 const LIMIT_SHOWN_FOR: Duration = Duration::from_secs(60);
+/// So many refused uplinks in a row are a failure. A few are usual, from devices that were deleted.
+const REFUSALS_MAX: u32 = 20;
 /// The label of each [`Way`].
 const WAYS: [&str; 4] =
     ["served_uplink", "served_downlink", "forwarded_uplink", "forwarded_downlink"];
@@ -31,6 +34,8 @@ pub(super) struct UsageCounts {
     failures: BTreeMap<NetId, Failure>,
     /// When each partner's limit on calls has last cost a frame.
     limited_at: BTreeMap<NetId, Instant>,
+    /// The uplinks that each partner has refused since it last accepted one.
+    refusals: BTreeMap<NetId, u32>,
     pub(super) report_at: Option<Instant>,
 }
 
@@ -58,6 +63,14 @@ impl UsageCounts {
         self.limited_at.insert(partner, now.instant);
     }
 
+    /// Returns the failure for [`Self::note_call`], if the partner refuses all uplinks.
+    pub(super) fn note_uplink_answer(&mut self, partner: NetId, answer: &Answer) -> Option<String> {
+        let refusals = self.refusals.entry(partner).or_default();
+        *refusals = if answer.is_success() { 0 } else { refusals.saturating_add(1) };
+        let Answer { code, description, .. } = answer;
+        (*refusals >= REFUSALS_MAX).then(|| format!("refuses every frame: {code} {description}"))
+    }
+
     /// * `failure`: the rest of the sentence "the partner ...", if a call has failed.
     pub(super) fn note_call(
         &mut self,
@@ -67,7 +80,8 @@ impl UsageCounts {
         failure: Option<String>,
     ) {
         self.limited_at.retain(|_, at| now.instant.since(*at) < LIMIT_SHOWN_FOR);
-        if failure.is_none() && self.limited_at.contains_key(&partner) {
+        let refuses_all = self.refusals.get(&partner).is_some_and(|count| *count >= REFUSALS_MAX);
+        if failure.is_none() && (refuses_all || self.limited_at.contains_key(&partner)) {
             return;
         }
         let has_failed = self.failures.remove(&partner).is_some();
@@ -103,6 +117,7 @@ impl Roaming {
         counts.frames.retain(|(partner, ..), _| is_partner(partner));
         counts.airtime.retain(|(partner, _), _| is_partner(partner));
         counts.failures.retain(|partner, _| is_partner(partner));
+        counts.refusals.retain(|partner, _| is_partner(partner));
         counts.unreported.retain(|partner, _| is_partner(partner));
         let month: String = now.wall.to_string().chars().take("2027-01".len()).collect();
         for (partner, usage) in core::mem::take(&mut counts.unreported) {
