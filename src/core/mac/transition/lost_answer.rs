@@ -7,7 +7,7 @@
 use lorawan::{DownlinkMacCommand, MacCommand as _};
 
 use super::requests::TRIES_MAX;
-use crate::DeviceSession;
+use crate::{DeviceSession, PendingRequest, RxWindows};
 
 /// After fewer tries, it is more likely that the device has missed them all.
 const TRIES_IN_OLD_WINDOWS: u8 = 4;
@@ -18,8 +18,27 @@ pub fn with_requested_windows(session: &DeviceSession) -> Option<DeviceSession> 
     session.uplink.last.filter(|f_cnt| f_cnt.is_multiple_of(2))?;
     let pending = session.pending.iter();
     let overdue = pending.filter(|one| (TRIES_IN_OLD_WINDOWS..TRIES_MAX).contains(&one.tries));
+    moved_by(session, overdue)
+}
+
+/// Returns the receive windows for the join-accept of a rejoin of type 2.
+///
+/// That join-accept overwrites what a request has set, but the device still sends its answer. With
+/// the requested values in the join-accept, that answer is true.
+///
+/// Source: LoRaMac-node, `ProcessRadioRxDone` in src/mac/LoRaMac.c.
+#[must_use]
+pub fn windows_after_rekey(session: &DeviceSession) -> RxWindows {
+    moved_by(session, session.pending.iter()).as_ref().unwrap_or(session).windows()
+}
+
+/// Returns the session as these requests leave it, if one of them moves a window.
+fn moved_by<'a>(
+    session: &DeviceSession,
+    requests: impl Iterator<Item = &'a PendingRequest>,
+) -> Option<DeviceSession> {
     let mut moved = None;
-    for request in overdue.flat_map(|one| DownlinkMacCommand::walk(&one.bytes)).flatten() {
+    for request in requests.flat_map(|one| DownlinkMacCommand::walk(&one.bytes)).flatten() {
         if let DownlinkMacCommand::RxTimingSetupReq { delay } = request {
             moved.get_or_insert_with(|| session.clone()).rx1_delay_s = delay.max(1);
         }

@@ -26,6 +26,7 @@ use crate::machine::schedule::airtime::Priority;
 use crate::machine::send::candidates::candidates;
 use crate::machine::send::outgoing::Outgoing;
 use crate::machine::views::{Devices, JoinView};
+use crate::transition::windows_after_rekey;
 use crate::{
     AcceptJoin, DevAddrPrefix, EXTRA_CHANNELS_MAX, JoinLane, JoinReply, MacProfile, MacVersion,
     RECEPTIONS_MAX, Rejoin, RequestId, RxWindows, SessionKeys, mesh,
@@ -385,7 +386,7 @@ fn offered_windows(
             let least = mesh::rx1_delay_s(flow.copies.iter().map(|copy| &copy.reception));
             RxWindows { rx1_delay_s: windows.rx1_delay_s.max(least.unwrap_or(1)), ..windows }
         }
-        (Some(Rejoin::Type2(_)), Some(view)) => view.session.windows(),
+        (Some(Rejoin::Type2(_)), Some(view)) => windows_after_rekey(view.session),
         (Some(_), _) => profile.boot_windows(region),
     }
 }

@@ -432,6 +432,13 @@ impl Mac {
                 let (epoch, digest) = (session_epoch, id.digest);
                 let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
                 self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
+                // A live copy that is still in progress must not be recorded as accepted, too.
+                if let Some(flow) = self.flows.of_key(&key)
+                    && let (Body::Data(body), Stage::Collecting | Stage::Committing { .. }) =
+                        (&mut flow.body, &flow.stage)
+                {
+                    body.repeat = true;
+                }
                 let (f_port, data) = (accept.f_port, accept.data.clone());
                 self.report_buffered(now, &accept, FrameOutcome::Late { f_cnt, f_port, data });
                 None

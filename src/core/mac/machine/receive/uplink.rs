@@ -444,9 +444,9 @@ impl Mac {
                 }
                 // This node saw the same frame twice, and guessed from the long interval that the
                 // device had restarted. By the cluster's clock, the interval was short enough for a
-                // retransmission, so treat the frame as one.
+                // retransmission, so treat the frame as one. Or this node's buffer had it first.
                 UplinkReply::Duplicate { winner }
-                    if winner == self.config.owner && is_identical =>
+                    if winner == self.config.owner && (is_identical || body.repeat) =>
                 {
                     body.repeat = true;
                     self.respond_to_repeat(now, devices, &mut flow);

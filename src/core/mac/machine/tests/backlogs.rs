@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use clock::{Duration, WallTime};
 
-use super::super::UplinkError;
+use super::super::{FrameOutcome, UplinkError};
 use super::dedup::world;
 use super::joins::request;
-use super::world::{SECOND, World, plain_up};
+use super::world::{SECOND, World, confirmed_up, plain_up};
 use crate::fixtures::lora;
 
 fn hear_old(world: &mut World, millis: u64, f_cnt: u32, heard: WallTime) -> bool {
@@ -71,4 +71,19 @@ fn a_join_request_from_a_backlog_gets_no_answer() {
     assert!(matches!(heard, Err(UplinkError::LateCopy { .. })), "{heard:?}");
     world.run_to(310_000);
     assert!(world.seen.joins.is_empty());
+}
+
+#[test]
+fn an_uplink_that_comes_live_and_delayed_has_one_record_of_its_acceptance() {
+    let mut world = world();
+    let frame = confirmed_up(10);
+    world.hear_868(1_000, &frame);
+    let delayed = world.report(SECOND, 0, (868_100_000, lora(12, 125)), &frame);
+    assert_eq!(world.mac.handle_delayed_uplink(world.now(), &world.state, &delayed), Ok(true));
+    world.run_to(5_000);
+    let outcomes: Vec<_> = world.seen.traces.iter().map(|trace| &trace.outcome).collect();
+    let [FrameOutcome::Late { .. }, FrameOutcome::Repeated { responded: true, .. }] = outcomes[..]
+    else {
+        panic!("{outcomes:?}")
+    };
 }
