@@ -390,17 +390,15 @@ impl Mqtt {
         message: Option<&Message>,
     ) -> Option<String> {
         let roams = self.clients.get(name).is_some_and(|one| one.roams && !one.persistent);
-        let lags = roams && at < since + FOLLOWS || self.may_lag(at, since);
+        // TCP can hold what the node has written for seconds after a cut has ended.
+        let published = message.and_then(|one| self.publications.find(&one.payload));
+        let published_at = published.map(|one| one.first);
+        let written_at = published_at.filter(|first| *first > since).unwrap_or(at);
+        let lags = roams && at < since + FOLLOWS || self.may_lag(written_at, since);
         if !self.cases.applies(Rule::Deliveries, Exemption::Lagging.when(lags)) {
             return None;
         }
-        let newer = match message {
-            None => true,
-            Some(message) => self
-                .publications
-                .find(&message.payload)
-                .is_some_and(|published| published.first > since),
-        };
+        let newer = message.is_none() || published_at > Some(since);
         newer.then(|| {
             let at = since.as_secs_f64();
             format!(

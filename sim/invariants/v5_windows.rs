@@ -9,6 +9,8 @@
 //! * A join-request may go unanswered if the join server fails in the call about it, or if a
 //!   roaming partner takes the join-accept and does not send it.
 //! * A late copy of an uplink can get the answer that its retransmission should have had.
+//! * With `skipFCntCheck`, a replay passes for a restart. The retransmissions of the uplink before
+//!   it then pass for replays.
 //! * A gateway's TOO_LATE or TOO_EARLY is a violation in itself, also with a slow disk. Where the
 //!   scenario loses packets, it is none if the frame is answered after all.
 //! * A frame may go unanswered if each gateway is busy in both windows. A window is busy if the
@@ -41,6 +43,7 @@ use lorawan::{
     DevAddr, DevEui, DevNonce, Direction, GatewayEui, JOIN_ACCEPT_DELAY1, RECEIVE_DELAY1,
     RX2_AFTER_RX1, Region, TxStatus,
 };
+use mac::AcceptUplink;
 use store::Command;
 
 use self::disturbances::Disturbances;
@@ -143,6 +146,8 @@ pub struct Windows {
     slow_network: bool,
     /// The uplinks of which a gateway forwards a late copy.
     forwarded_again: BTreeSet<UplinkId>,
+    /// The uplinks that were their device's newest when a replay reset its frame counter.
+    behind_replay: BTreeSet<Reading>,
     disturbances: Disturbances,
     frames: VecDeque<Frame>,
     /// Maps each device session to its highest uplink frame counter so far and the corresponding
@@ -170,6 +175,14 @@ impl Windows {
         let known = self.highest.entry(session).or_insert((reading.f_cnt, reading.clone()));
         if reading.f_cnt > known.0 {
             *known = (reading.f_cnt, reading.clone());
+        }
+    }
+
+    fn note_replayed_reset(&mut self, at: Duration, uplink: &AcceptUplink) {
+        if uplink.f_cnt_reset && self.disturbances.of_attacks(at, at).is_some() {
+            let newest = self.highest.values().map(|(_, reading)| reading);
+            let newer = newest.filter(|it| it.device == uplink.dev_eui && it.f_cnt > uplink.f_cnt);
+            self.behind_replay.extend(newer.cloned());
         }
     }
 
@@ -302,6 +315,8 @@ impl Windows {
         } else if matches!(&frame.key, Key::Data(one) if self.forwarded_again.contains(&one.into()))
         {
             Verdict::Excused(Exemption::LateCopy)
+        } else if matches!(&frame.key, Key::Data(one) if self.behind_replay.contains(one)) {
+            Verdict::Excused(Exemption::Tampered)
         } else if frame.answers.is_empty() {
             Verdict::Missed("no gateway was given an answer".to_owned())
         } else {
@@ -360,6 +375,7 @@ impl Invariant for Windows {
                 for proposal in proposals {
                     if let Command::AcceptUplink(uplink) = &proposal.command {
                         self.unknown.remove(&uplink.dev_eui);
+                        self.note_replayed_reset(at, uplink);
                     }
                 }
             }
