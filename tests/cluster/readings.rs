@@ -76,6 +76,17 @@ fn a_reading_that_has_waited_for_a_stalled_node_keeps_the_time_of_its_arrival() 
 }
 
 #[test]
+fn the_events_of_one_device_are_listed_up_to_the_limit() {
+    let [node] = cluster_of();
+    provision(&node, 3);
+    (1..=3).for_each(|f_cnt| send(&node, 3, f_cnt));
+    let device = traffic::dev_eui(1).to_string();
+    let listed =
+        node.ok(&["events", "--device", &device, "--after", "0", "--limit", "3", "--json"]);
+    assert_eq!(listed.lines().count(), 3, "{listed}");
+}
+
+#[test]
 fn a_burst_for_a_slow_script_keeps_its_values_and_its_order() {
     let (node, hook) = (single(), Webhook::start(|_| 200));
     set_codec(&node, "for (let i = 0; i < 30000; i++); return { data: { number: bytes[3] } };");

@@ -62,9 +62,21 @@ pub(crate) fn events(args: &EventsArgs, client: &Client, out: &Printer) -> Resul
         let call = ops::ReadEvents(EventFilter { limit: 0, ..filter });
         return client.follow(call, ResponseFormat::EventStream, |event| print_event(&event, out));
     }
-    let page = client.call(ops::ReadEvents(filter))?;
-    let events = with_json(page.body.events, &page.json["events"]);
-    events.iter().try_for_each(|event| print_event(event, out))
+    oldest(filter, client)?.iter().try_for_each(|event| print_event(event, out))
+}
+
+/// Returns the first events that pass the filter. With a filter, a short page need not be the last.
+fn oldest(mut rest: EventFilter, client: &Client) -> Result<Vec<Reply<EventItem>>, CliError> {
+    let mut events = Vec::new();
+    loop {
+        let page = client.call(ops::ReadEvents(rest.clone()))?;
+        let count = page.events.len().try_into().unwrap_or(u32::MAX);
+        (rest.after, rest.limit) = (Some(page.next), rest.limit.saturating_sub(count));
+        events.extend(with_json(page.body.events, &page.json["events"]));
+        if count == 0 || rest.limit == 0 {
+            return Ok(events);
+        }
+    }
 }
 
 /// Returns the latest events that pass the filter, the newest first.
