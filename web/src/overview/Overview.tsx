@@ -68,7 +68,7 @@ export function Overview() {
     everyMs: Infinity,
     isEnabled: isAdmin.value,
   });
-  const mayBeDemo = isAdmin.value && !demo.error && (demo.data?.isRunning ?? true);
+  const mayBeDemo = isAdmin.value && (demo.data?.isRunning ?? true);
   const needsGuide = isUnused && !mayBeDemo && !isGuided && !isSkipped.value && may('devices');
   // The address keeps the guide open after the first reading, for its last step.
   useLayoutEffect(() => {
