@@ -51,7 +51,8 @@ pub(super) fn apply_unchecked(
     {
         recent.note_reset(before, f_cnt_before, session);
     }
-    device.recent_uplinks = Some(recent);
+    // A refused first uplink leaves the device as it was.
+    device.recent_uplinks = Some(recent).filter(|one| **one != RecentUplinks::default());
     (reply, accepted)
 }
 
