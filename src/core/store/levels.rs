@@ -224,6 +224,8 @@ features! {
         Relays: "relays",
         /// [`crate::roaming`], and [`lorawan::RxExtras::partner`].
         Roaming: "passive roaming",
+        /// See `apply/cluster/merge.rs`.
+        MergeEndsPendingSession: "ending an unused session that a recovered node has outlived",
     }
 }
 

@@ -118,6 +118,22 @@ fn a_session_that_this_cluster_has_ended_or_replaced_stays_so() {
 }
 
 #[test]
+fn an_unused_session_ends_if_the_device_has_spoken_in_a_later_one_of_the_other_cluster() {
+    for (joins_after_s, stays) in [(0, false), (100, true)] {
+        let (mut old, mut new) = forked(false);
+        old.pass(joins_after_s);
+        rejoin(&mut old, 6);
+        new.pass(50);
+        let session_epoch = rejoin(&mut new, 7);
+        let received_at = wall(new.now);
+        assert!(is_accepted(&mut new, AcceptUplink { session_epoch, received_at, ..uplink(0) }));
+        old.done(devices_of(&new));
+        assert_eq!(old.session().dev_addr, DevAddr::from_u32(7));
+        assert_eq!(old.device().pending_session.is_some(), stays);
+    }
+}
+
+#[test]
 fn a_device_that_is_registered_later_goes_on_from_the_merged_counters() {
     let (_, mut new) = forked(false);
     rejoin(&mut new, 7);

@@ -89,6 +89,9 @@ impl State {
             }
             Some(_) | None => (current, pending),
         };
+        // The other cluster may have answered in that session, with counters that it has forgotten.
+        let ends_pending = current.is_some_and(|one| spoke_at(one) > ours.last_seen_at)
+            && self.supports(Feature::MergeEndsPendingSession);
         if current.is_some() {
             self.retire_sessions(dev_eui);
         }
@@ -103,6 +106,9 @@ impl State {
                 .map(|one| one.epoch)
                 .collect();
             device.end_replaced(|epoch| ended.contains(&epoch), Some(horizon));
+            let outlived = device.pending_session.take_if(|one| ends_pending && !is_theirs(one));
+            let outlived = outlived.map(|one| EndedSession::of(&one, horizon));
+            device.remember_ended(outlived, Some(horizon));
             for one in theirs.session.iter().chain(&theirs.pending_session) {
                 let may_reset = device.skip_f_cnt_check;
                 let mut known = device.current_and_pending_mut();
