@@ -100,7 +100,7 @@ rules! {
     Values "S37 values" 100 "an uplink with a payload that a target takes" [];
     Told "S37 alerts" 100 "a look at an integration that lists events as set aside" [];
     Ways "S37 ways" 100 "a try at rest to reach a target that a node has missed" [];
-    Records "S38" 100 "a change that a node applies" [];
+    Records "S38" 95 "a change that a node applies" [OldLevel];
     Codes "S39" 90 "a login with a code of a second factor" [LostMajority];
     JoinServerCalls "S40 calls" 90 "a call to a join server"
         [NodeFault, Partition, SlowLink, DiskError, SlowDisk];
