@@ -254,6 +254,12 @@ pub(super) fn plain(record: &EventRecord) -> EventRecord {
     EventRecord { id: Id::default(), event, history: None, ..record.clone() }
 }
 
+/// Returns the sequence number of an event that tells of a MAC request that pauses.
+pub(super) fn pause_warning(record: &EventRecord) -> Option<u64> {
+    let Event::Log { description, .. } = &record.event else { return None };
+    description.contains(" pauses for ").then_some(record.sequence)
+}
+
 /// Checks that nothing in the state has changed, except that client sessions may have expired.
 pub(super) fn untouched(before: &State, after: &State) {
     assert!(before.members().eq(after.members()));

@@ -136,6 +136,8 @@ impl History {
         let twin = self.there.apply(self.index, &copy).expect("an entry that we know");
         assert_eq!(applied, twin, "two replicas, two outcomes");
         self.model.begin(&entry);
+        self.model.pause_warnings =
+            applied.events.iter().filter_map(check::pause_warning).collect();
         assert_eq!(applied.replies.len(), entry.proposals.len());
         for (proposal, (request, reply)) in entry.proposals.iter().zip(&applied.replies) {
             assert_eq!(proposal.request, *request);

@@ -33,8 +33,9 @@ pub(super) struct Uniqueness {
     ranges: BTreeMap<FCntDownId, (NodeId, u32)>,
     dev_nonces: BTreeSet<(DevEui, JoinEui, DevNonce)>,
     join_nonces: BTreeMap<DevEui, u32>,
-    /// The items waiting in each device's downlink queue, numbered in order of arrival.
-    waiting: BTreeMap<(DevEui, Id), usize>,
+    /// The items waiting in each device's downlink queue, numbered in order of arrival. One from a
+    /// node's local queue has no number, because its age decides its place.
+    waiting: BTreeMap<(DevEui, Id), Option<usize>>,
     handed_out: BTreeMap<DevEui, usize>,
     fence: u64,
     events: BTreeSet<Id>,
@@ -120,7 +121,11 @@ impl Uniqueness {
     fn note_done(&mut self, command: &Command) {
         match command {
             Command::Enqueue { dev_eui, item } => {
-                self.waiting.insert((*dev_eui, item.id), self.replies.len());
+                self.waiting.insert((*dev_eui, item.id), Some(self.replies.len()));
+            }
+            Command::AcceptLocalQueue(local) => {
+                let items = local.queued().map(|item| (local.dev_eui, Id(item.content.item_id)));
+                self.waiting.extend(items.map(|item| (item, None)));
             }
             Command::CancelItem { dev_eui, item_id } => {
                 assert!(self.waiting.remove(&(*dev_eui, *item_id)).is_some(), "was handed out");
@@ -161,7 +166,7 @@ impl Uniqueness {
     /// picked twice.
     fn note_handed_out(&mut self, dev_eui: DevEui, item: &AssignedItem) {
         let queued = self.waiting.remove(&(dev_eui, Id(item.item_id)));
-        let queued = queued.expect("an item that waits");
+        let Some(queued) = queued.expect("an item that waits") else { return };
         let before = self.handed_out.insert(dev_eui, queued);
         assert!(before.is_none_or(|before| before < queued), "an item overtook another");
     }

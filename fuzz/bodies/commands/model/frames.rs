@@ -129,7 +129,13 @@ impl Model {
         let was_single = has_single_f_cnt_ranges(session);
         session.traffic.get_or_insert_default().eager_ranges |=
             Feature::EagerFCntRanges.is_in(level);
-        let range = range_with_uplink(session, uplink, now);
+        // An item that is encrypted with a counter keeps the counters at the node that answers.
+        let is_ciphertext =
+            |item: &QueueItem| item.state == ItemState::Queued && item.encrypted_f_cnt.is_some();
+        let stays = Feature::JoinServers.is_in(level) && device.queue.iter().any(is_ciphertext);
+        let received_by = uplink.received_by.filter(|_| !stays);
+        let range =
+            range_with_uplink(session, &AcceptUplink { received_by, ..uplink.clone() }, now);
         let settled = if activates {
             end_flights(device, flush).into_iter().map(|(id, number)| (id, number, false)).collect()
         } else {
@@ -151,9 +157,10 @@ impl Model {
         self.emit_single_f_cnt_warning(dev_eui, was_single);
         // No script sends RekeyInd.
         if activates && session.mac_version.is_1_1() && Feature::LoRaWan1_1.is_in(level) {
-            let (level, code) = (LogLevel::Warning, LogCode::Unknown);
-            let (description, context) = (String::new(), Tags::new());
-            self.emit(dev_eui, now, Event::Log { level, code, description, context });
+            self.emit_link_warning(dev_eui);
+        }
+        while self.pause_warnings.contains(&(self.event_count + 1)) {
+            self.emit_link_warning(dev_eui);
         }
         if let Some((battery, margin_db)) = status {
             self.emit(dev_eui, time, Event::Status { margin_db, battery });
@@ -188,6 +195,19 @@ impl Model {
             join_server: None,
         };
         self.emit(uplink.dev_eui, uplink.received_at, Event::Up(Box::new(up)));
+    }
+
+    fn emit_link_warning(&mut self, dev_eui: DevEui) {
+        let (level, code) = (LogLevel::Warning, LogCode::Unknown);
+        let (description, context) = (String::new(), Tags::new());
+        self.emit(dev_eui, self.now, Event::Log { level, code, description, context });
+    }
+
+    /// Without a region, nothing tells whether the device's windows can still grow.
+    fn lacks_region(&self, dev_eui: DevEui) -> bool {
+        let device = self.devices.get(&dev_eui);
+        let profile = device.and_then(|device| self.profiles.get(&device.device_profile_id));
+        profile.is_some_and(|profile| profile.mac.region_table().is_err())
     }
 
     fn confirmed_timeout(&self, dev_eui: DevEui) -> Duration {
@@ -282,12 +302,13 @@ impl Model {
             return first;
         }
         let (now, requests) = (self.now, requests_of(given));
+        let may_grow = Feature::MacDialogue.is_in(self.level) && self.lacks_region(plan.dev_eui);
         let device = self.devices.get_mut(&plan.dev_eui).filter(|device| !device.is_disabled);
         let Some(device) = device else { return Reply::Plan(PlanReply::Gone) };
         let session = device.session.as_mut().filter(|one| one.epoch == plan.session_epoch);
         let Some(session) = session else { return Reply::Plan(PlanReply::Gone) };
         let queue = &mut device.queue;
-        let choice = choose(session, queue, plan, requests.len(), now);
+        let choice = choose(session, queue, plan, (requests.len(), may_grow), now);
         queue.retain(|item| choice.dropped.iter().all(|(id, _)| *id != item.id));
         let counts_apart = session.mac_version.is_1_1() && choice.item.is_some();
         let was_single = has_single_f_cnt_ranges(session);
@@ -491,7 +512,7 @@ fn choose(
     session: &DeviceSession,
     queue: &[QueueItem],
     plan: &PlanDownlink,
-    requests_len: usize,
+    (requests_len, may_grow): (usize, bool),
     now: WallTime,
 ) -> Choice {
     let mut choice = Choice::default();
@@ -511,6 +532,9 @@ fn choose(
         }
         if item.expires_at.is_some_and(|at| at <= now) {
             choice.dropped.push((item.id, LogCode::Expired));
+        } else if item.data.len() > space && may_grow && session.uplink.at.is_some() {
+            choice.more = true;
+            break;
         } else if item.data.len() > space {
             choice.dropped.push((item.id, LogCode::DownlinkPayloadSize));
         } else if item.encrypted_f_cnt.is_some_and(|wanted| !can_use_f_cnt(session, plan, wanted)) {

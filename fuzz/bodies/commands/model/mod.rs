@@ -74,6 +74,9 @@ pub(crate) struct Model {
     /// The events that the current Raft log entry has added to the event log. The reference model
     /// leaves the `id` field of each event empty.
     pub(crate) events: Vec<EventRecord>,
+    /// The sequence numbers of the current entry's warnings that a MAC request pauses. The model
+    /// does not follow MAC requests, so it takes these from the state machine.
+    pub(crate) pause_warnings: BTreeSet<u64>,
     /// The sequence number of the oldest stored event. This field is updated only between Raft log
     /// entries.
     pub(crate) first_event: u64,

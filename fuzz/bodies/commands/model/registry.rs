@@ -119,6 +119,7 @@ impl Model {
                     last_owner: old.last_owner,
                     last_join_eui: old.last_join_eui,
                     heard_by: old.heard_by.clone(),
+                    local_queues: old.local_queues.clone(),
                     earlier_replies: None,
                     created_at: old.created_at,
                     updated_at: self.version_after(Some(old.updated_at)),

@@ -116,8 +116,9 @@ impl State {
             let (reply, accepted) = match time.horizon.filter(|_| is_unchecked) {
                 Some(horizon) => apply_unchecked(device, &profile, uplink, &time, horizon),
                 None => {
-                    device.recent_uplinks = None;
-                    apply_uplink(device, &profile, uplink, &time)
+                    let (reply, accepted) = apply_uplink(device, &profile, uplink, &time);
+                    device.recent_uplinks.take_if(|_| accepted.is_some());
+                    (reply, accepted)
                 }
             };
             let reply = Reply::Uplink(reply);
