@@ -47,8 +47,6 @@ done
 step pinned cargo sim pinned scenarios/*.toml
 step sabotage cargo sim sabotage
 step bench cargo sim bench
-step kills env TERN_KILLS="$kills" TERN_SEED="$(date +%s%N)" \
-  cargo test --locked -p tern kill_nine -- --nocapture
 # Release nodes on real sockets. Other work on this machine would change their figures.
 cluster() { # name test variables...
   local name=$1 test=$2; shift 2
@@ -56,6 +54,8 @@ cluster() { # name test variables...
     cargo test --locked -p tern --test main "cluster::$test" -- --exact --nocapture --include-ignored
 }
 step release cargo build --locked --release --bin tern
+step kills env TERN_RELEASE="$PWD/target/release/tern" TERN_KILLS="$kills" TERN_SEED="$(date +%s%N)" \
+  cargo test --locked -p tern kill_nine -- --nocapture
 cluster cluster-kills kills::leaders_die_under_load TERN_KILLS="$kills" TERN_RATE="$rate"
 cluster cluster-gone kills::any_one_node_is_gone_for_five_seconds TERN_GONE=all
 cluster cluster-join kills::a_node_joins_many_devices_under_load TERN_DEVICES=100000 TERN_RATE=100

@@ -28,6 +28,9 @@ const TRAFFIC: TrafficConfig = TrafficConfig {
 const EVERY_AT_THE_END: Duration = Duration::from_millis(50);
 /// How long a process runs before the test kills it, in milliseconds.
 const LIVES_MS: std::ops::Range<u64> = 300..2_200;
+/// The ACKs that the test demands grow with the kills up to this number of them. The one gateway
+/// has air time for few more.
+const KILLS_WITH_ACKS_MAX: usize = 40;
 /// Number of join-requests that the test replays after each restart.
 const REPLAYS: usize = 3;
 /// The seed for the times of the kills, unless `TERN_SEED` names another. It must not be 0.
@@ -196,7 +199,9 @@ fn kill_nine_under_load_takes_nothing_back() {
     let seed = std::env::var("TERN_SEED").map_or(SEED, |text| text.parse().expect("a number"));
     println!("TERN_SEED={seed} TERN_KILLS={kills}");
     let mut rng = seed;
-    let binary = env!("CARGO_BIN_EXE_tern").as_ref();
+    // A debug build needs longer for each start, and soon has no time left for answers.
+    let release = std::env::var("TERN_RELEASE");
+    let binary = release.as_deref().unwrap_or(env!("CARGO_BIN_EXE_tern")).as_ref();
     let mut tern = Tern::start(binary, "EU868", &[]);
     let account = traffic::provision(&tern, &[traffic::GATEWAY.to_owned()], TRAFFIC);
     let config = ClientConfig::new(Version::V5, "auditor").account("auditor", &account.password);
@@ -219,12 +224,14 @@ fn kill_nine_under_load_takes_nothing_back() {
         usize::try_from(page["events"][0]["sequence"].as_u64().unwrap_or(0)).unwrap()
     };
     let wanted = (logged() + 100).max(100 * kills);
+    let acks_min = 5 * kills.min(KILLS_WITH_ACKS_MAX);
     eventually("enough events, ACKs and joins", Duration::from_secs(90), || {
         let logged = logged();
         let ledger = traffic.ledger();
         let frames = ledger.downs.iter().filter_map(|down| Frame::parse(&down.bytes).ok());
         let acks = frames.filter(|one| matches!(one, Frame::Data(data) if data.fctrl.ack)).count();
-        (logged > wanted && acks > 10 * kills + 10 && check_nonces(&ledger) >= kills).then_some(())
+        (logged > wanted && acks > 2 * acks_min + 10 && check_nonces(&ledger) >= kills)
+            .then_some(())
     });
     let sent = traffic.ledger().sent.len();
     let ledger = traffic.finish();
@@ -249,7 +256,7 @@ fn kill_nine_under_load_takes_nothing_back() {
     let joined = check_nonces(&ledger);
     println!("{sent} sent, {} logged, {acknowledged} acknowledged, {joined} joins", log.len());
     assert!(log.len() > 100 * kills, "hardly any load: {} events", log.len());
-    assert!(acknowledged > 5 * kills + 10, "hardly any acknowledgements: {acknowledged}");
+    assert!(acknowledged > acks_min + 10, "hardly any acknowledgements: {acknowledged}");
     assert!(joined >= kills, "hardly any joins: {joined}");
 }
 
