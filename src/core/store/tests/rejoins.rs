@@ -61,6 +61,18 @@ fn a_device_that_misses_the_answer_to_type_1_keeps_a_session_that_it_has_not_use
 }
 
 #[test]
+fn a_late_rejoin_request_leaves_the_session_of_a_newer_join() {
+    let mut log = with_root_keys(Log::with_session());
+    let next = log.device().keys.as_ref().unwrap().next_join_nonce.0;
+    let newer = AcceptJoin { mac_version: MacVersion::V1_1_0, ..join(7, next) };
+    log.propose(Command::AcceptJoin(Box::new(newer)));
+    rejoin(&mut log, Rejoin::Type2(SessionEpoch(1)), 1).unwrap();
+    assert_eq!(log.device().pending_session.as_ref().unwrap().epoch, SessionEpoch(3));
+    log.propose(accept(AcceptUplink { session_epoch: SessionEpoch(2), ..uplink(0) }));
+    assert_eq!(log.session().epoch, SessionEpoch(2));
+}
+
+#[test]
 fn type_1_can_be_repeated_if_the_server_has_lost_the_session() {
     let mut log = with_root_keys(Log::with_device());
     let [first, second] = [1, 2].map(|rj_count| rejoin(&mut log, Rejoin::Type1, rj_count).unwrap());

@@ -47,11 +47,10 @@ impl State {
         let (flushes, mut queue_changed) =
             (is_new && profile.flush_queue_on_activate && join.rejoin.is_none(), false);
         let (horizon, queue) = (self.gap_horizon(), self.queue_of(join.dev_eui));
-        // These requests do not show that the device has given up its pending session.
-        let leaves_open = match join.rejoin {
-            None => join.outside.is_some() || !profile.mac.mac_version.dev_nonce_rises(),
-            Some(rejoin) => rejoin == Rejoin::Type1,
-        };
+        // Only a rising DevNonce shows that a request is newer than the pending session's.
+        let leaves_open = join.rejoin.is_some()
+            || join.outside.is_some()
+            || !profile.mac.mac_version.dev_nonce_rises();
         let keeps_unused = self.supports(Feature::ReplacedSessions)
             && leaves_open
             && !planted_bugs::planted(Bug::PendingSessionEnds);
