@@ -133,6 +133,16 @@ impl Transmissions {
         sending.and_then(|one| one.second.as_ref()).is_some_and(|(id, _)| *id == downlink_id)
     }
 
+    /// Returns whether the gateway may be about to refuse a request. A station refuses in silence.
+    fn may_be_refused(&self, gateway: GatewayEui, downlink_id: u32) -> bool {
+        let sending =
+            self.by_request.get(&(gateway, downlink_id)).and_then(|id| self.by_id.get(id));
+        let asked = sending.filter(|one| !one.awaits_window).and_then(|one| one.attempts.last());
+        asked.is_some_and(|(id, one)| {
+            *id == downlink_id && !one.link.is_some_and(|link| link.acks_on_air)
+        })
+    }
+
     /// Returns the next time at which a pending downlink times out. Also returns a label that says
     /// whether the downlink is waiting for a disk write or for a TX_ACK.
     pub(crate) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
@@ -451,11 +461,14 @@ impl Mac {
         self.fail(now, id, sending, (why, status), last)
     }
 
-    /// Returns whether nothing but second windows is in the way. A frame releases its second window
-    /// when the gateway has accepted the first.
+    /// Returns whether all that is in the way may still be released: a second window when the
+    /// gateway accepts the first, and a request when the gateway refuses it.
     pub(crate) fn can_become_free(&self, now: Instant, wanted: &Candidate, len: usize) -> bool {
         let mut others = self.schedule.conflicts(now, wanted.gateway, wanted.slot(len), &[]);
-        others.all(|downlink_id| self.transmissions.is_second_window(wanted.gateway, downlink_id))
+        others.all(|downlink_id| {
+            self.transmissions.is_second_window(wanted.gateway, downlink_id)
+                || self.transmissions.may_be_refused(wanted.gateway, downlink_id)
+        })
     }
 
     /// Keeps those of the `busy` windows that can become free in time. Returns false if none can.

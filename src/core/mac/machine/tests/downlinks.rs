@@ -428,3 +428,21 @@ fn a_confirmed_item_of_a_quiet_class_c_device_stays_out_of_its_receive_windows()
         assert_eq!(is_sent, goes_in_rx1, "an uplink at {second_uplink_at} ms");
     }
 }
+
+#[test]
+fn an_answer_waits_for_the_windows_that_the_gateway_may_refuse_to_another() {
+    for (rx2_ack, requests) in [(TxStatus::CollisionPacket, 3), (TxStatus::Ok, 2)] {
+        let mut world = World::new("EU868");
+        world.acks.extend([Some(TxStatus::CollisionPacket), Some(rx2_ack)]);
+        world.ack_after = Duration::from_millis(20);
+        world.hear_868(1_000, &confirmed_up(10));
+        world.hear_868(1_100, &confirmed_up(11));
+        // The first answer's RX2 overlaps both windows of the second, and its TX_ACK is slow.
+        world.run_to(1_310);
+        world.ack_after = Duration::from_millis(200);
+        world.run_to(5_000);
+        assert_eq!(world.downlinks().len(), requests, "{rx2_ack:?}");
+        let is_busy = world.seen.outcomes.contains(&FrameOutcome::NotSent(NotSent::Busy));
+        assert_eq!(is_busy, rx2_ack == TxStatus::Ok);
+    }
+}

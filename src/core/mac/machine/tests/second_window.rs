@@ -29,8 +29,8 @@ fn an_answer_gets_the_rx2_that_another_has_reserved_and_not_needed() {
 }
 
 #[test]
-fn an_answer_is_told_as_not_sent_if_the_other_needs_its_rx2() {
+fn an_answer_gets_the_rx1_that_another_has_been_refused() {
     let (world, sent) = answer_two(TxStatus::CollisionPacket, 5);
-    assert_eq!(sent, [868_100_000]);
-    assert!(world.seen.outcomes.contains(&FrameOutcome::NotSent(NotSent::Busy)));
+    assert_eq!(sent, [868_100_000, 868_100_000]);
+    assert!(!world.seen.outcomes.contains(&FrameOutcome::NotSent(NotSent::Busy)));
 }
