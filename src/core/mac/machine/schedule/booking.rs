@@ -169,11 +169,13 @@ impl Mac {
         };
         let before = counter_of(&self.gps);
         self.gps.note(now, reception);
-        if let Some((before, after)) = before.zip(counter_of(&self.gps))
-            && let step_us = after.wrapping_sub(before).cast_signed()
-            && LEAP_US.contains(&step_us.unsigned_abs())
-        {
-            self.schedule.widen_ping_slots(gateway, step_us);
+        if let Some((before, after)) = before.zip(counter_of(&self.gps)) {
+            let step_us = after.wrapping_sub(before).cast_signed();
+            if LEAP_US.contains(&step_us.unsigned_abs()) {
+                self.schedule.widen_ping_slots(gateway, step_us);
+            } else if step_us.unsigned_abs() >= LEAP_US.end {
+                self.schedule.move_ping_slots(gateway, step_us);
+            }
         }
         self.unbooked.book(now, &self.gps, &mut self.schedule);
     }

@@ -210,18 +210,31 @@ impl TxSchedule {
     /// Lets each ping slot of a gateway also take the time that lies `step_us` from it. The
     /// gateway's GPS time has stepped, before or after it has queued these frames.
     pub(super) fn widen_ping_slots(&mut self, gateway: GatewayEui, step_us: i32) {
-        for one in self.by_gateway.get_mut(&gateway).into_iter().flatten() {
-            // Only a ping slot begins with its sample of the counter.
-            if let TxTime::Slot(slot) = &mut one.time
-                && slot.tmst == slot.uplink.tmst
-            {
-                let earlier_us = step_us.min(0).unsigned_abs();
-                let at = slot.uplink.at.saturating_sub(Duration::from_micros(earlier_us.into()));
-                slot.tmst = slot.tmst.wrapping_sub(earlier_us);
-                slot.uplink = CounterSample { tmst: slot.tmst, at };
-                slot.airtime_us = slot.airtime_us.saturating_add(step_us.unsigned_abs());
-            }
+        for slot in self.ping_slots(gateway) {
+            let earlier_us = step_us.min(0).unsigned_abs();
+            let at = slot.uplink.at.saturating_sub(Duration::from_micros(earlier_us.into()));
+            slot.tmst = slot.tmst.wrapping_sub(earlier_us);
+            slot.uplink = CounterSample { tmst: slot.tmst, at };
+            slot.airtime_us = slot.airtime_us.saturating_add(step_us.unsigned_abs());
         }
+    }
+
+    /// Moves the ping slots of a gateway whose counter has jumped. They were asked for by GPS time,
+    /// so those that it has queued since its restart are still sent.
+    pub(super) fn move_ping_slots(&mut self, gateway: GatewayEui, step_us: i32) {
+        for slot in self.ping_slots(gateway) {
+            slot.tmst = slot.tmst.wrapping_add_signed(step_us);
+            slot.uplink.tmst = slot.tmst;
+        }
+    }
+
+    fn ping_slots(&mut self, gateway: GatewayEui) -> impl Iterator<Item = &mut Slot> {
+        let all = self.by_gateway.get_mut(&gateway).into_iter().flatten();
+        all.filter_map(|one| match &mut one.time {
+            // Only a ping slot begins with its sample of the counter.
+            TxTime::Slot(slot) if slot.tmst == slot.uplink.tmst => Some(slot),
+            TxTime::Slot(_) | TxTime::Immediate(_) => None,
+        })
     }
 
     /// Forgets the slots of a gateway whose counter has begun anew.
