@@ -67,6 +67,7 @@ use answer::f_cnt_allocator::FCntAllocator;
 use answer::requeue::OverduePlans;
 use buffer::buffering::LATE_AFTER;
 use buffer::channel_mask::ChannelMasks;
+use buffer::durability::DroppedFrames;
 use buffer::unverified::UnverifiedUplinks;
 use buffer::uplink_buffer::UplinkBuffer;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
@@ -161,6 +162,7 @@ pub struct Mac {
     rng: ChaCha12Rng,
     flows: Flows,
     buffer: UplinkBuffer,
+    dropped: DroppedFrames,
     unverified: UnverifiedUplinks,
     masks: ChannelMasks,
     transmissions: Transmissions,
@@ -207,6 +209,7 @@ impl Mac {
         let next_downlink_id = rng.next_u32();
         Self {
             buffer: UplinkBuffer::new(config.buffer_bytes),
+            dropped: DroppedFrames::default(),
             unverified: UnverifiedUplinks::default(),
             masks: ChannelMasks::default(),
             config,

@@ -143,7 +143,7 @@ impl Roaming {
             return;
         }
         for (request, (frame, answer)) in core::mem::take(&mut self.requests.held) {
-            match cx.mac.durability(&frame) {
+            match cx.mac.durability(now.instant, &frame) {
                 Durability::InMemory => drop(self.requests.held.insert(request, (frame, answer))),
                 Durability::Settled => drop(self.answer(cx, now, request, answer)),
                 Durability::Dropped => {

@@ -126,8 +126,13 @@ impl Mac {
         replica: Option<NodeId>,
     ) -> bool {
         let (frame, primary) = (entry.frame.clone(), entry.primary);
-        let Some(dropped) = self.buffer.insert(id, entry) else { return false };
+        let Some(dropped) = self.buffer.insert(id, entry) else {
+            self.dropped.note(now.instant, &id);
+            return false;
+        };
+        self.dropped.forget(&id);
         for (id, entry) in dropped {
+            self.dropped.note(now.instant, &id);
             self.effects
                 .push_back(Effect::Unbuffer { id, outcome: entry.announced.then_some(false) });
             // Do not report an uplink as lost if this node has only evicted a backup copy. If this
