@@ -333,6 +333,7 @@ impl Mac {
         self.retry_unverified(now, devices);
         self.propose_buffered(now, devices);
         self.handle_class_b_c_due(now, devices);
+        self.persist_airtime_after_clock_step(now);
         while let Some((request, record)) = self.records.take_due(now.instant) {
             self.effects.push_back(Effect::Record { request, record });
         }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use clock::{Duration, Instant};
+use clock::{Duration, Instant, Now};
 use lorawan::{DUTY_CYCLE_WINDOW, DutyCycle, GatewayEui};
 use minicbor::{Decode, Encode};
 use planted_bugs::Bug;
@@ -21,6 +21,8 @@ const ASSUMED_PERCENT: u32 = 25;
 /// A node writes each frame of its own to disk, and those of other nodes after this share of the
 /// limit. So a restart loses too little to need an allowance, which would add up in a crash loop.
 const PERSIST_PERCENT: u32 = 2;
+/// A smaller step of the wall clock hardly ages an account.
+const CLOCK_STEP_MIN: Duration = Duration::from_secs(60);
 /// Identifies the entry with the assumed air time. It is the same on all nodes, and counts once.
 const ASSUMED: EntryId = (0, 0);
 /// Number of bookings that are remembered until the gateway's TX_ACK.
@@ -125,6 +127,7 @@ pub(crate) struct AirtimeLedger {
     boot: u32,
     began_at: Instant,
     pruned_at: Instant,
+    last_clocks: Option<Now>,
     accounts: BTreeMap<AccountId, Account>,
     bookings: BTreeMap<(GatewayEui, u32), (DutyCycle, EntryId, Duration)>,
 }
@@ -136,6 +139,13 @@ impl AirtimeLedger {
 
     pub(crate) const fn begin(&mut self, now: Instant) {
         self.began_at = now;
+    }
+
+    /// Returns whether the wall clock has stepped forward since the last call.
+    pub(super) fn has_clock_stepped(&mut self, now: Now) -> bool {
+        self.last_clocks.replace(now).is_some_and(|last| {
+            now.wall.since(last.wall) >= now.instant.since(last.instant) + CLOCK_STEP_MIN
+        })
     }
 
     /// Returns whether a frame stays within the share of the limit that its priority may use.

@@ -100,6 +100,14 @@ impl Mac {
         }
     }
 
+    /// The accounts on disk age by the wall clock. After a step, a restart would drop them early.
+    pub(crate) fn persist_airtime_after_clock_step(&mut self, now: Now) {
+        if self.airtime.has_clock_stepped(now) {
+            let reports = self.airtime.reports(now.instant);
+            self.effects.extend(reports.into_iter().map(Effect::PersistAirtime));
+        }
+    }
+
     fn prune_airtime(&mut self, now: Instant) {
         for (gateway, sub_band) in self.airtime.prune(now) {
             self.effects.push_back(Effect::DeleteAirtime { gateway, sub_band });

@@ -1,8 +1,9 @@
 //! Tests for the choice of window, gateway and content when air time is short.
 
+use clock::Duration;
 use lorawan::{Downlink, DownlinkTiming, EU868, GatewayEui, TxStatus};
 
-use super::super::{FrameOutcome, LogLevel, NotSent};
+use super::super::{Effect, FrameOutcome, LogLevel, NotSent};
 use super::world::{GATEWAY, SECOND, World, confirmed_up, plain_up};
 use crate::fixtures::lora;
 use crate::transition::ItemState;
@@ -117,4 +118,18 @@ fn a_bare_acknowledgement_takes_rx2_if_rx1_is_refused_and_the_item_is_too_long_f
         sent(&world),
         [(GATEWAY, RX1_HZ, 113), (GATEWAY, RX1_HZ, 12), (GATEWAY, RX2_HZ, 12)]
     );
+}
+
+#[test]
+fn the_accounts_are_written_anew_after_a_step_of_the_wall_clock() {
+    let mut world = limited();
+    use_up(&mut world, GATEWAY, RX1_HZ, 50);
+    let writes = [0, 59, 72_000, 72_000].map(|ahead_s| {
+        let mut now = world.now();
+        now.wall = now.wall.saturating_add(Duration::from_secs(ahead_s));
+        world.mac.handle_timeout(now, &world.state);
+        let effects = core::iter::from_fn(|| world.mac.poll_effect());
+        effects.filter(|effect| matches!(effect, Effect::PersistAirtime(_))).count()
+    });
+    assert_eq!(writes, [0, 0, 1, 0]);
 }
