@@ -22,6 +22,9 @@ const RETENTION: Duration = Duration::from_secs(30);
 /// begins a second after the request, and a station tries for as long.
 const BEGINS_WITHIN: Duration = Duration::from_millis(1_400);
 
+/// No link that loses nothing holds a request for so long.
+const SLOW_ACK: Duration = Duration::from_millis(500);
+
 /// How long a node can count a downlink against the duty cycle.
 const COUNTED_FOR: Duration = Duration::from_secs(66 * 60);
 
@@ -98,6 +101,11 @@ impl RadioTraffic {
             }
             _ => {}
         }
+    }
+
+    /// Returns whether a request has waited in the gateway for the slow TX_ACK of its first window.
+    pub(super) fn has_waited_for_ack(&self, at: Duration, how: &Transmission) -> bool {
+        how.written_at.is_some_and(|from| from + SLOW_ACK < at && self.ack_faults.touch(from, at))
     }
 
     fn loses_acks(&self, at: Duration) -> bool {

@@ -69,6 +69,8 @@ pub struct LastOneWins {
     writes: Vec<Write>,
     /// For each member: the highest count that it must know, and since when.
     clocks: BTreeMap<MemberId, (u64, Duration)>,
+    /// The writes with too low a count, with their time and their writer.
+    clocks_behind: Vec<(Duration, MemberId, String)>,
     /// The answers to judge once all losses before them have been seen, with the time and the
     /// member of each.
     reads: Vec<(Duration, Option<MemberId>, NoteRead)>,
@@ -76,7 +78,7 @@ pub struct LastOneWins {
 }
 
 impl LastOneWins {
-    fn wrote(&mut self, at: Duration, note: &NoteWrite) -> Option<String> {
+    fn wrote(&mut self, at: Duration, note: &NoteWrite) {
         let writer = note.stamp.writer;
         let layout = self.looks.get(&writer).map(|look| &look.layout);
         let asked = layout.iter().flat_map(|one| one.members.keys().copied()).collect();
@@ -90,9 +92,19 @@ impl LastOneWins {
             ack,
         });
         let known = self.clock(writer);
-        // A write that began just after a member's removal seems to have been answered by it.
-        (note.stamp.count <= known && self.copies.layout.members.contains_key(&writer))
-            .then(|| format!("the Lamport clock has gone back: {note:?} after the count {known}"))
+        if note.stamp.count <= known {
+            let text = format!("the Lamport clock has gone back: {note:?} after the count {known}");
+            self.clocks_behind.push((at, writer, text));
+        }
+    }
+
+    /// A write that began just after a member's removal seems to have been answered by it. So this
+    /// waits until the layout of that moment has been seen.
+    fn judge_clocks(&mut self, at: Duration) -> Vec<String> {
+        let due = self.clocks_behind.extract_if(.., |(then, ..)| *then + SEEN_WITHIN <= at);
+        let of_members =
+            due.filter(|(_, writer, _)| self.copies.layout.members.contains_key(writer));
+        of_members.map(|(.., text)| text).collect()
     }
 
     fn clock(&self, member: MemberId) -> u64 {
@@ -229,7 +241,7 @@ impl Invariant for LastOneWins {
         self.copies.observe(at, fact);
         let mut wrong = Vec::new();
         match fact {
-            HistoryFact::Wrote(note) => wrong.extend(self.wrote(at, note)),
+            HistoryFact::Wrote(note) => self.wrote(at, note),
             HistoryFact::Confirmed(receipt) => self.confirmed(at, receipt),
             HistoryFact::Acknowledged(ack) => {
                 let mut stored = self.writes.iter_mut().filter(|write| write.confirmed.is_some());
@@ -243,10 +255,13 @@ impl Invariant for LastOneWins {
             }
             HistoryFact::Looked(look) => {
                 self.looked(look);
-                wrong = self.judge_older(at);
+                wrong = [self.judge_older(at), self.judge_clocks(at)].concat();
             }
             // The history is at rest, so every loss has been seen.
-            HistoryFact::Summed(_) => wrong = self.judge_older(Duration::MAX),
+            HistoryFact::Summed(_) => {
+                wrong =
+                    [self.judge_older(Duration::MAX), self.judge_clocks(Duration::MAX)].concat();
+            }
             HistoryFact::Opened(..)
             | HistoryFact::FileLost(_)
             | HistoryFact::Counted(..)

@@ -9,7 +9,8 @@
 //!   lack anything that a node added 15 s or more before it stopped.
 //!
 //! An uplink or an addition may be lost if as many members have lost their copy since as the table
-//! had holders. An addition may also be lost with the copy of the member that made it.
+//! had holders. The sum of its hour may then lack it, too, even if the event log brings it back. An
+//! addition may also be lost with the copy of the member that made it.
 //!
 //! Source: docs/guides/history.md.
 
@@ -74,10 +75,14 @@ impl Ledger {
                 ));
             }
         }
-        // A sum outlives the frames from which it was made.
-        let possible = frames.len() as u64..=logged.len().max(frames.len()) as u64;
-        for (period, sum) in sums.iter().filter(|(_, sum)| !possible.contains(sum)) {
-            wrong.push(format!("{device} has {} uplinks, {sum} by the {period}", frames.len()));
+        let sure = counts.values().filter(|[least, most, _]| least == most).count();
+        for (period, sum) in sums {
+            // A stored sum outlives its frames, and outweighs a later one that lacks some of them.
+            let is_stored = *period != "minute" && sure < counts.len();
+            let least = if is_stored { sure.min(frames.len()) } else { frames.len() };
+            if !(least as u64..=logged.len().max(frames.len()) as u64).contains(sum) {
+                wrong.push(format!("{device} has {} uplinks, {sum} by the {period}", frames.len()));
+            }
         }
         wrong
     }

@@ -43,13 +43,16 @@ impl JoinNonceRises {
     fn left(
         &mut self,
         device: DevEui,
-        nonce: JoinNonce,
-        bytes: &Bytes,
+        (nonce, bytes): (JoinNonce, &Bytes),
         owner: Option<NodeId>,
+        is_late: bool,
     ) -> Option<String> {
         let accepts = self.devices.entry(device).or_default();
         if let Some(first) = accepts.seen.insert(nonce, bytes.clone()) {
             return (first != bytes).then(|| format!("{device} gets JoinNonce {} twice", nonce.0));
+        }
+        if is_late {
+            return None;
         }
         let last = accepts.last.entry(owner).or_insert(nonce);
         *last = nonce.max(*last);
@@ -74,10 +77,9 @@ impl Invariant for JoinNonceRises {
         #[expect(clippy::wildcard_enum_match_arm, reason = "two facts concern it")]
         let wrong = match &seen.fact {
             Fact::JoinAcceptSent { how, dev_eui, join_nonce, bytes, .. } => {
-                let wrong = self.left(*dev_eui, *join_nonce, bytes, self.local.owner(&seen.fact));
                 let late = Exemption::MissedWindow.when(self.lateness.is_late(seen.at, how));
-                let applies = self.cases.applies(Rule::JoinNonces, late);
-                wrong.filter(|_| applies)
+                let is_late = !self.cases.applies(Rule::JoinNonces, late);
+                self.left(*dev_eui, (*join_nonce, bytes), self.local.owner(&seen.fact), is_late)
             }
             Fact::DiskLost { wiped: true, .. } => {
                 self.devices.clear();

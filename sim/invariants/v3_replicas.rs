@@ -10,8 +10,9 @@
 //! * Within 15 s after a node is killed or suspended, the others count it as failed.
 //!
 //! Nodes add to the minutes of gateways, nodes and tenants all the time, so those roots never rest:
-//! S30 checks their sums. A member that has given up old rows for room is not compared in that
-//! table.
+//! S30 checks their sums. Their hours, days or months do not rest either while one node's clock is
+//! in a period that is over by another's. A member that has given up old rows for room is not
+//! compared in that table.
 //!
 //! Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (2007), §4.7.
 
@@ -30,6 +31,9 @@ use crate::oracle::{Fact, HistoryFact, Look, Observation};
 pub(crate) const EQUAL_WITHIN: Duration = Duration::from_secs(60);
 /// How long the members may take to give each partition its number of copies.
 pub(crate) const PLACED_WITHIN: Duration = Duration::from_secs(120);
+
+/// The families to whose minutes the nodes add.
+const COUNTED: [tables::Family; 3] = [tables::GATEWAYS, tables::NODES, tables::TRAFFIC];
 
 /// How long a running member may take to notice that another is silent.
 const FAILED_WITHIN: Duration = Duration::from_secs(15);
@@ -92,7 +96,17 @@ impl Invariant for Replicas {
 
 /// Returns the tables of counters.
 pub(crate) fn counted_tables() -> [u8; 3] {
-    [tables::GATEWAYS, tables::NODES, tables::TRAFFIC].map(|one| one.table(Resolution::Minute))
+    COUNTED.map(|one| one.table(Resolution::Minute))
+}
+
+/// Returns the tables of sums that one node computes again and again, because another still counts
+/// in their period.
+///
+/// * `clocks`: the wall clocks of all nodes, in Unix seconds.
+pub(crate) fn restless_tables(clocks: &[u32]) -> Vec<u8> {
+    let is_split = |by: &Resolution| clocks.windows(2).any(|c| by.start(c[0]) != by.start(c[1]));
+    let split = Resolution::ALL.into_iter().skip(1).filter(is_split);
+    split.flat_map(|by| COUNTED.map(|one| one.table(by))).collect()
 }
 
 /// Returns whether a member has given up rows for room. No run is long enough for rows to age.
@@ -231,6 +245,13 @@ pub(super) mod tests {
             seen.iter().map(|one| checker.observe(one).len()).sum::<usize>()
         };
         assert_eq!([after(15), after(16)], [0, 1]);
+    }
+
+    #[test]
+    fn only_the_sums_of_a_period_that_the_clocks_disagree_on_are_restless() {
+        assert_eq!(restless_tables(&[3_600, 7_199, 4_000]), [0; 0]);
+        let hours = COUNTED.map(|one| one.table(Resolution::Hour));
+        assert_eq!(restless_tables(&[3_600, 3_599, 4_000]), hours);
     }
 
     #[test]

@@ -6,9 +6,12 @@
 //! or a device excuses only their own frames, and one of a client or of the history excuses none.
 //!
 //! * An answer may be lost if the server has sent it through a gateway whose path was disturbed.
+//! * A forged PULL_DATA diverts a gateway's downlinks until its next own one. So answers that reach
+//!   no gateway are excused for 30 s after an attack that sends those.
 //! * A join-request may go unanswered if the join server fails in the call about it, or if a
 //!   roaming partner takes the join-accept and does not send it.
-//! * A late copy of an uplink can get the answer that its retransmission should have had.
+//! * A late copy of an uplink can get the answer that its retransmission should have had, and
+//!   the gateway then finds that answer untimely.
 //! * With `skipFCntCheck`, a replay passes for a restart. The retransmissions of the uplink before
 //!   it then pass for replays.
 //! * A gateway's TOO_LATE or TOO_EARLY is a violation in itself, also with a slow disk. Where the
@@ -21,6 +24,8 @@
 //!   refusal can come late. A frame that is to be sent at once may begin 1.4 s later.
 //! * After TX_POWER, RX2 counts as busy. With more than 20 ms of latency, RX1 does. Where the duty
 //!   cycle is enforced, a sub-band that is more than half used counts as busy.
+//! * A gateway on MQTT gets both windows at once, and tries RX2 after the TX_ACK for RX1. If a
+//!   fault delays that until RX2 is too late, RX2 counts as busy.
 //! * A lossy network can delay the acknowledgement of a gateway on TCP, so the RX2 that came with
 //!   another frame's request counts as busy there.
 //!
@@ -53,8 +58,8 @@ use super::deleted::DeletedDevices;
 use super::s34_ping_slots::{BEACON_PERIOD_US, BEACON_RESERVED_US};
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{
-    DeviceFact, Fact, JoinServerFact, Observation, PartnerFact, PullRespId, Reading, Transmission,
-    UplinkId,
+    DeviceFact, Fact, JoinServerFact, Observation, PartnerFact, PullRespId, Reading,
+    ResettingDevices, Transmission, UplinkId,
 };
 
 /// The maximum length in bytes of a response to an uplink or join-request. The checker uses this
@@ -103,6 +108,8 @@ struct Answer {
     tmst: Option<u32>,
     /// `None` until the request has reached the gateway.
     status: Option<TxStatus>,
+    /// See [`RadioTraffic::has_waited_for_ack`].
+    has_waited: bool,
 }
 
 /// Tracks how the server responded to one transmission of a confirmed uplink or join-request.
@@ -144,6 +151,7 @@ enum Verdict {
 pub struct Windows {
     rough: bool,
     slow_network: bool,
+    resets: ResettingDevices,
     /// The uplinks of which a gateway forwards a late copy.
     forwarded_again: BTreeSet<UplinkId>,
     /// The uplinks that were their device's newest when a replay reset its frame counter.
@@ -179,7 +187,8 @@ impl Windows {
     }
 
     fn note_replayed_reset(&mut self, at: Duration, uplink: &AcceptUplink) {
-        if uplink.f_cnt_reset && self.disturbances.of_attacks(at, at).is_some() {
+        let is_reset = uplink.f_cnt_reset && self.resets.contains(uplink.dev_eui);
+        if is_reset && self.disturbances.of_attacks(at, at).is_some() {
             let newest = self.highest.values().map(|(_, reading)| reading);
             let newer = newest.filter(|it| it.device == uplink.dev_eui && it.f_cnt > uplink.f_cnt);
             self.behind_replay.extend(newer.cloned());
@@ -224,7 +233,13 @@ impl Windows {
     fn handed(&mut self, at: Duration, key: &Key, how: &Transmission) {
         let mut frames = self.frames.iter_mut().rev();
         if let Some(frame) = frames.find(|frame| frame.key == *key && frame.until >= at) {
-            frame.answers.push(Answer { request: how.id(), tmst: how.tmst, status: None });
+            let has_waited = self.air.has_waited_for_ack(at, how);
+            frame.answers.push(Answer {
+                request: how.id(),
+                tmst: how.tmst,
+                status: None,
+                has_waited,
+            });
         }
     }
 
@@ -262,7 +277,8 @@ impl Windows {
         let rx1_hz = uplink.and_then(|(hz, _)| region.rx1_frequency(hz)).unwrap_or(0);
         let rx1_dr = dr.and_then(|dr| region.rx1_dr(dr, 0, false));
         let [rx1, rx2] = frame.delays;
-        let lacks_rx2 = said(TxStatus::TxPower).next().is_some();
+        let lacks_rx2 = said(TxStatus::TxPower).next().is_some()
+            || said(TxStatus::TooLate).any(|one| one.has_waited);
         let lacks_rx1 = self.slow_network
             || frame.dead.iter().any(|one| mac::partner_of_gateway(*one).is_some())
             || frame.dead.iter().any(|one| self.disturbances.is_cut(*one, frame.at, frame.until));
@@ -296,8 +312,12 @@ impl Windows {
         .or(frame.failed_outside)
         .or_else(|| self.disturbances.of_frame(device, frame.at, frame.until))
         .or_else(|| of_path(frame.live[0].0).filter(|_| undisturbed().next().is_none()));
-        let mut untimely = frame.said(TxStatus::TooLate).chain(frame.said(TxStatus::TooEarly));
+        let too_late = frame.said(TxStatus::TooLate).filter(|answer| !answer.has_waited);
+        let mut untimely = too_late.chain(frame.said(TxStatus::TooEarly));
+        let has_late_copy =
+            matches!(&frame.key, Key::Data(one) if self.forwarded_again.contains(&one.into()));
         if !self.rough
+            && !has_late_copy
             && exemption.is_none_or(|one| one == Exemption::SlowDisk)
             && let Some(answer) = untimely.find(|answer| of_path(answer.request.1).is_none())
         {
@@ -312,13 +332,16 @@ impl Windows {
             Verdict::Excused(exemption)
         } else if undisturbed().all(|heard| self.is_busy(frame, *heard)) {
             Verdict::Excused(Exemption::BusyGateway)
-        } else if matches!(&frame.key, Key::Data(one) if self.forwarded_again.contains(&one.into()))
-        {
+        } else if has_late_copy {
             Verdict::Excused(Exemption::LateCopy)
         } else if matches!(&frame.key, Key::Data(one) if self.behind_replay.contains(one)) {
             Verdict::Excused(Exemption::Tampered)
         } else if frame.answers.is_empty() {
             Verdict::Missed("no gateway was given an answer".to_owned())
+        } else if frame.answers.iter().all(|one| one.status.is_none())
+            && self.disturbances.may_divert(frame.at, frame.until)
+        {
+            Verdict::Excused(Exemption::Tampered)
         } else {
             Verdict::Missed(format!("no gateway took {:?}", frame.answers))
         }
@@ -363,6 +386,7 @@ impl Invariant for Windows {
         match &seen.fact {
             Fact::Begins(setting) => {
                 (self.rough, self.slow_network) = (setting.rough, setting.slow_network);
+                self.resets = setting.resets;
                 (self.region, self.epoch) = (Some(setting.region), Some(setting.epoch));
             }
             Fact::UplinkSent { reading, .. } => self.sent(reading),

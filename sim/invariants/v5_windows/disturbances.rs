@@ -133,6 +133,12 @@ impl Disturbances {
         Exemption::Tampered.when(is_attacked).or(self.tampering.during(from, until, &ATTACKS))
     }
 
+    /// Returns whether a forged PULL_DATA may divert a gateway's downlinks between two times.
+    pub(super) fn may_divert(&self, from: Duration, until: Duration) -> bool {
+        let harmless = [FaultKind::Replay, FaultKind::BitFlips, FaultKind::JoinFlood];
+        self.tampering.during(from, until, &harmless).is_some()
+    }
+
     /// Returns whether the link to a gateway is cut between two times.
     pub(super) fn is_cut(&self, gateway: GatewayEui, from: Duration, until: Duration) -> bool {
         self.queues.is_cut(gateway, from, until)

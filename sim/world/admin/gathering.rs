@@ -38,6 +38,10 @@ impl Reader {
             let uplinks = traffic.minutes.iter().map(|minute| minute.uplinks).sum();
             Some((traffic.unreachable, GatheredContent::Traffic(uplinks)))
         } else if let Outcome::Members(cluster) = outcome {
+            // A node that joins knows no cluster until it gets the log.
+            if cluster.cluster_name.is_empty() && cluster.members.is_empty() {
+                return None;
+            }
             let members = cluster.members.into_iter();
             let silent = members.filter(|one| one.contact != MemberContact::Answered);
             Some((silent.map(|one| one.info.name).collect(), GatheredContent::Members))

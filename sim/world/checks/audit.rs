@@ -68,6 +68,11 @@ pub(crate) fn audit(
     let mut remains = DiskContent::read(&database, is_common.then_some(log))?;
     let replay = log.replay(remains.last)?;
     let mut wrong = Vec::new();
+    // A node that has left is a cluster of its own, and may have taken a snapshot of that.
+    let clusters = [&remains.state, &replay.state].map(|state| state.cluster().map(|one| one.id));
+    if shown.is_none() && matches!(clusters, [Some(own), Some(common)] if own != common) {
+        return Ok(Findings { permits: replay.permits, through: 0, wrong });
+    }
     if remains.state.state_hash() != replay.state.state_hash() {
         let last = remains.last;
         wrong.push(format!("snapshot and log give another state than the whole log up to {last}"));

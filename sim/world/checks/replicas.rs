@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::{ApiError, ops};
+use clock::WallTime;
 use scenario::{Fault, FaultKind, SpanRange};
 
-use crate::clocks::virtual_now;
-use crate::invariants::v3_replicas::{EQUAL_WITHIN, PLACED_WITHIN, are_equal, are_placed};
+use crate::clocks::{Clocks, virtual_now};
+use crate::invariants::v3_replicas::{
+    EQUAL_WITHIN, PLACED_WITHIN, are_equal, are_placed, restless_tables,
+};
 use crate::marks::Mark;
 use crate::oracle::Look;
 use crate::runtime::{locked, sleep_virtual};
@@ -128,6 +131,15 @@ impl World {
         }
     }
 
+    fn without_restless_tables(&self, look: &Look) -> Arc<Look> {
+        let clock = |one: &Machine| Clocks::current().wall(one.id()).since(WallTime::UNIX_EPOCH);
+        let seconds = self.machines.iter().filter_map(|one| clock(one).as_secs().try_into().ok());
+        let restless = restless_tables(&seconds.collect::<Vec<_>>());
+        let mut look = look.clone();
+        look.status.tables.retain(|one| !restless.contains(&one.table.id));
+        Arc::new(look)
+    }
+
     /// Waits until the looks at these nodes pass `check`, for at most `limit` after `since`.
     async fn reach(
         &self,
@@ -137,6 +149,7 @@ impl World {
     ) -> Result<(), String> {
         let look = |one: &Machine| {
             let look = one.history_look().filter(|look| look.at + LOOK_AGE_MAX > virtual_now());
+            let look = look.map(|look| self.without_restless_tables(&look));
             look.ok_or_else(|| format!("the history of {} does not run", one.name()))
         };
         loop {

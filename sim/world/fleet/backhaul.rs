@@ -139,9 +139,10 @@ impl Backhaul {
         self.machine(Socket::Down)
     }
 
-    /// Returns whether that node is reachable, and still in the given boot.
-    pub(super) fn reaches_server(&self, boot: u32) -> bool {
-        self.server().boot_number() == boot && self.reaches(self.server())
+    /// Returns whether that node is reachable, and is still the given one in the given boot.
+    pub(super) fn reaches_server(&self, (name, boot): &(String, u32)) -> bool {
+        let server = self.server();
+        server.name() == name && server.boot_number() == *boot && self.reaches(server)
     }
 
     pub(crate) fn sockets(&self) -> [Arc<UdpSocket>; 2] {

@@ -30,6 +30,8 @@ pub(crate) struct SimClient {
     server: (String, u32),
     /// Whether a connection has just opened. The node may have started since it was asked for.
     has_connected: bool,
+    /// Whether it has sent a frame into a cut link, and has had no news from the node since.
+    is_stalled: bool,
     /// When the node has written the last bytes that were read.
     written_at: Duration,
     orders: UnboundedSender<Order>,
@@ -53,6 +55,7 @@ impl SimClient {
             is_on: true,
             server: (String::new(), 0),
             has_connected: false,
+            is_stalled: false,
             written_at: Duration::ZERO,
             orders,
             unread: Some(unread),
@@ -66,12 +69,14 @@ impl SimClient {
     /// Whether an answer may be demanded of it. Never of a station, which blocks its own bands.
     pub(super) fn is_live(&self, now: Instant, backhaul: &Backhaul) -> bool {
         let is_known = self.program.ready_since().is_some_and(|at| now.since(at) >= KNOWN_AFTER);
-        !self.is_station && is_known && backhaul.reaches_server(self.server.1)
+        !self.is_station && is_known && backhaul.reaches_server(&self.server)
     }
 
-    /// Whether it has a connection, and cannot reach the node.
-    pub(super) fn is_cut_off(&self, backhaul: &Backhaul) -> bool {
-        self.program.ready_since().is_some() && !backhaul.reaches_server(self.server.1)
+    /// Returns whether a frame that it sends now waits in its connection. After a cut, it does so
+    /// until TCP has backed off and tried again.
+    pub(super) fn holds_next_frame(&mut self, backhaul: &Backhaul) -> bool {
+        self.is_stalled |= !backhaul.reaches_server(&self.server);
+        self.program.ready_since().is_some() && self.is_stalled
     }
 
     pub(super) fn due(&self) -> Option<Instant> {
@@ -91,6 +96,7 @@ impl SimClient {
     }
 
     pub(super) fn handle_news(&mut self, now: Instant, news: News) {
+        self.is_stalled = false;
         match news {
             News::Connected => {
                 self.has_connected = true;

@@ -343,7 +343,7 @@ impl SimGateway {
         let held_for = self.backlog.holds(carried);
         let live = self.is_live(now) && held_for.is_none();
         record.heard((&self.name, text), self.address(), carried, tmst, live);
-        if self.client.as_ref().is_some_and(|client| client.is_cut_off(&self.backhaul))
+        if self.client.as_mut().is_some_and(|client| client.holds_next_frame(&self.backhaul))
             && let FrameContent::Data { reading, .. } = carried.as_ref()
         {
             record.observe(Fact::HeldInStream(reading.into()));

@@ -142,7 +142,7 @@ impl Partner {
             return;
         }
         if !answer["DLMetaData"].is_null() {
-            match is_success(&self.take_downlink(&node, &answer).await) {
+            match is_success(&self.take_downlink(&node, &answer, virtual_now()).await) {
                 true => self.0.record.hit(Mark::JoinedAbroad),
                 false => self.drop_join_accept(&answer),
             }
@@ -161,8 +161,15 @@ impl Partner {
     }
 
     /// Tries both windows, and answers with the one that its gateway has taken.
-    pub(super) async fn take_downlink(&self, node: &str, message: &Value) -> Value {
-        let (meta, asked_at) = (&message["DLMetaData"], virtual_now());
+    ///
+    /// * `asked_at`: when the node has sent the message.
+    pub(super) async fn take_downlink(
+        &self,
+        node: &str,
+        message: &Value,
+        asked_at: Duration,
+    ) -> Value {
+        let meta = &message["DLMetaData"];
         let token = bytes_of(&meta["FNSULToken"]);
         let uplink = locked(&self.0.state).gateway.uplinks.get(&token).copied();
         let uplink = uplink.filter(|_| bytes_of(&meta["GWInfo"][0]["ULToken"]) == token);

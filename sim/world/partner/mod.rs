@@ -231,6 +231,7 @@ impl Partner {
         let failure = (fails && virtual_now() < self.0.well_from)
             .then_some([NoConnection, ErrorPage, AnswerLost][kind]);
         self.note_call(&message, failure.is_some());
+        let asked_at = virtual_now();
         self.travel().await;
         match failure {
             Some(NoConnection) => return Err("the connection is refused".to_owned()),
@@ -246,10 +247,10 @@ impl Partner {
             return Ok(empty);
         }
         if self.0.is_asynchronous {
-            madsim::task::spawn(self.answer_later(node, message, failure.is_some()));
+            madsim::task::spawn(self.answer_later(node, message, asked_at, failure.is_some()));
             return Ok(empty);
         }
-        let answer = self.answer(&node, &message).await;
+        let answer = self.answer(&node, &message, asked_at).await;
         self.travel().await;
         if failure.is_some() {
             return Err("the connection is reset".to_owned());
@@ -270,8 +271,8 @@ impl Partner {
         }
     }
 
-    async fn answer_later(self, node: String, request: Value, is_lost: bool) {
-        let answer = self.answer(&node, &request).await;
+    async fn answer_later(self, node: String, request: Value, asked_at: Duration, is_lost: bool) {
+        let answer = self.answer(&node, &request, asked_at).await;
         let copies = if is_lost { 0 } else { self.draw(|rng| 1 + rng.index(8) / 7) };
         for _ in 0..copies {
             let taker = self.post(&self.0.token, &answer).await;
@@ -283,9 +284,9 @@ impl Partner {
         }
     }
 
-    async fn answer(&self, node: &str, request: &Value) -> Value {
+    async fn answer(&self, node: &str, request: &Value, asked_at: Duration) -> Value {
         let mut answer = match request["ULMetaData"].is_null() {
-            true => self.take_downlink(node, request).await,
+            true => self.take_downlink(node, request, asked_at).await,
             false => self.take_uplink(request),
         };
         let kind = request["MessageType"].as_str().unwrap_or_default().replace("Req", "Ans");
