@@ -77,6 +77,9 @@ pub trait BackendLink: Send + Sync + std::fmt::Debug {
     ) -> Pin<Box<dyn Future<Output = Result<HttpAnswer, String>> + Send + '_>>;
 }
 
+/// The content of each file that a node keeps beside its database.
+pub type StateFiles = BTreeMap<StateFile, Vec<u8>>;
+
 /// How long a problem must last before a simulated node raises an alert.
 const ALERT_DELAY: Duration = Duration::from_secs(9);
 
@@ -89,7 +92,7 @@ pub struct NodeWorld {
     seeds: Arc<Mutex<Rng>>,
     /// Small values that the node stores outside its database. Examples are the node's private key
     /// and the key that encrypts secrets in the database. This data survives a restart of the node.
-    state_files: Arc<Mutex<BTreeMap<StateFile, Vec<u8>>>>,
+    state_files: Arc<Mutex<StateFiles>>,
     apply_observer: Option<Arc<dyn ApplyObserver>>,
     onlooker: Option<Arc<dyn Onlooker>>,
     /// The handle to the history's file; `None` if the history lies in memory.
@@ -178,6 +181,16 @@ impl NodeWorld {
     /// keys.
     pub fn forget(&self) {
         locked(&self.state_files).clear();
+    }
+
+    /// Returns a copy of the files that lie beside the node's database.
+    pub fn copy_state_files(&self) -> StateFiles {
+        locked(&self.state_files).clone()
+    }
+
+    /// Replaces the files that lie beside the node's database.
+    pub fn restore_state_files(&self, copy: StateFiles) {
+        *locked(&self.state_files) = copy;
     }
 }
 

@@ -1,7 +1,18 @@
 //! The faults that start a node on a copy of its disk.
 
 use super::Machine;
+use crate::disk::Image;
+use crate::node_world::StateFiles;
 use crate::runtime::locked;
+
+/// A copy of all that lies in a node's data folder.
+#[derive(Debug)]
+pub(super) struct DataFolder {
+    storage: Image,
+    state_files: StateFiles,
+    /// Whether the node was a member of the cluster under test when the copy was made.
+    is_of_member: bool,
+}
 
 impl Machine {
     /// Simulates replacing the machine: cuts the power, and copies the old disk's content to a new
@@ -32,7 +43,12 @@ impl Machine {
         if !self.stop_for_copy().await {
             return;
         }
-        locked(&self.0.boot).backup = Some(self.0.disk.image());
+        let folder = DataFolder {
+            storage: self.0.disk.image(),
+            state_files: self.0.outside.copy_state_files(),
+            is_of_member: !self.is_outside(),
+        };
+        locked(&self.0.boot).backup = Some(folder);
         self.0.record.note(&self.0.name, "its data folder is copied");
         self.start();
     }
@@ -47,9 +63,13 @@ impl Machine {
         }
         let backup = locked(&self.0.boot).backup.take();
         if let Some(backup) = backup.filter(|_| may_restore()) {
-            self.0.disk.restore_copies(&backup);
+            self.0.disk.restore_copies(&backup.storage);
+            self.0.outside.restore_state_files(backup.state_files);
             self.disk_lost("the data folder is the copy", false);
             locked(&self.0.boot).on_copy = true;
+            if backup.is_of_member && self.is_alone() {
+                self.expect_removal_again();
+            }
         }
         self.start();
     }

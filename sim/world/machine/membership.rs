@@ -118,6 +118,12 @@ impl Machine {
         boot.standalone = if alone { Standalone::Next } else { Standalone::Never };
     }
 
+    /// Records that a removed node has its old data again, and must learn of its removal anew.
+    pub(super) fn expect_removal_again(&self) {
+        let mut boot = locked(&self.0.boot);
+        (boot.membership, boot.standalone) = (Membership::Going, Standalone::Next);
+    }
+
     /// Returns whether the node has formed its own one-node cluster and has not yet rejoined the
     /// main cluster. A node can form a one-node cluster when it restarts after being removed.
     pub(super) fn is_alone(&self) -> bool {

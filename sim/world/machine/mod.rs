@@ -111,7 +111,7 @@ struct Boot {
     /// old snapshot.
     images: Vec<Image>,
     /// A backup of the node's data folder, if the simulated operator has made one.
-    backup: Option<Image>,
+    backup: Option<copies::DataFolder>,
 }
 
 pub(crate) struct Inner {
