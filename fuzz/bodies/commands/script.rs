@@ -123,11 +123,13 @@ pub(crate) enum Submission {
 /// Decodes test steps from the fuzzer's input bytes.
 pub(crate) struct Script<'a> {
     rest: &'a [u8],
+    /// How many of the commands so far could have put a queue item in flight.
+    flights: u32,
 }
 
 impl<'a> Script<'a> {
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes }
+        Self { rest: bytes, flights: 0 }
     }
 
     /// Reads the next step, or returns `None` if the input is exhausted. The caller must already
@@ -170,6 +172,8 @@ impl<'a> Script<'a> {
             let back = usize::from(self.byte());
             return Submission::Again(if back < 240 { back } else { (back - 239) * 300 });
         }
+        let flies = matches!(opcode, op::PLAN | op::UPLINK | op::ENQUEUE | op::PUT_DEVICE);
+        self.flights += u32::from(flies);
         Submission::New(self.command(opcode, model))
     }
 

@@ -273,6 +273,10 @@ impl Script<'_> {
             2 => next.saturating_sub(2),
             _ => 0,
         };
+        // A real node gives each downlink its own ID, for each item and each time that it is sent.
+        let of_item = item_id.map_or(0, |id| u32::from(id[0]));
+        let downlink_id =
+            (self.flights << 20) ^ (of_item << 12) ^ (f_cnt_down << 1) ^ u32::from(a_counter);
         Command::RecordTxAck(RecordTxAck {
             dev_eui,
             session_epoch: known.epoch(two(flags, 4)),
@@ -281,8 +285,7 @@ impl Script<'_> {
             item_id,
             status: STATUSES[usize::from(two(flags, 0))],
             gateway: gateway(u8::from(bit(flags, 7))),
-            // Give each downlink a distinct ID, as a real node would.
-            downlink_id: f_cnt_down << 1 | u32::from(a_counter),
+            downlink_id,
             frequency_hz: 868_100_000,
             eirp_dbm: 14,
             modulation: lora(),
