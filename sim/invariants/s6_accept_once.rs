@@ -41,7 +41,7 @@ pub struct AcceptOnce {
     delayed: BTreeSet<UplinkId>,
     /// When frames were replayed, or waited in the sockets of a paused node.
     replays: Periods,
-    /// A clock that has jumped or stood still stays wrong, and gives one uplink two times.
+    /// A clock that has jumped stays wrong, and gives one uplink two times.
     has_wrong_clock: bool,
     /// Maps each accepted uplink to the index of its record in the event log. The key consists of
     /// the DevEUI, DevAddr, session number and frame counter.
@@ -131,9 +131,7 @@ impl Invariant for AcceptOnce {
                 begins,
                 ..
             } => self.replays.switch(seen.at, *begins),
-            Fact::Fault { kind: FaultKind::ClockJump, .. } | Fact::ClockStopped => {
-                self.has_wrong_clock = true;
-            }
+            Fact::Fault { kind: FaultKind::ClockJump, .. } => self.has_wrong_clock = true,
             Fact::Begins(setting) => self.resets = setting.resets,
             Fact::DiskLost { wiped: true, .. } => self.reset(),
             Fact::Accepted { index, session_epoch, event } => {

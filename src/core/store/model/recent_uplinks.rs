@@ -19,6 +19,8 @@ const AFTER_RESTART_MAX: u32 = 16;
 const ARRIVALS_APART_MAX: Duration = Duration::from_secs(2);
 /// Two frames that arrive within this time have waited on their way, as RX1 opens after a second.
 const TOGETHER_WITHIN: Duration = Duration::from_millis(500);
+/// A device waits for RX1 after each uplink, so its uplinks are at least so far apart.
+const RX1_DELAY: Duration = Duration::from_secs(1);
 /// No receive window opens so long after an uplink.
 const MISDATED_AFTER: Duration = Duration::from_secs(20);
 
@@ -49,8 +51,7 @@ struct RecentUplink {
     index: u64,
     #[n(5)]
     is_late: bool,
-    /// When a gateway has heard it, if that is long before `received_at`. The node's clock was
-    /// then ahead, or the node has not noticed a backlog.
+    /// When a gateway with a right clock has heard it.
     #[n(6)]
     heard_at: Option<WallTime>,
 }
@@ -84,6 +85,19 @@ impl Arrival {
 }
 
 impl RecentUplink {
+    /// Returns the gateway's time if it is long before `received_at`. The node's clock was then
+    /// ahead, or the node has not noticed a backlog.
+    fn corrected_time(&self) -> Option<WallTime> {
+        self.heard_at.filter(|at| self.received_at.since(*at) > MISDATED_AFTER)
+    }
+
+    /// Returns whether gateways have heard another uplink at the same moment as this one.
+    fn was_heard_at(&self, heard_at: Option<WallTime>) -> bool {
+        let is_same =
+            |(own, other): (WallTime, WallTime)| own.since(other).max(other.since(own)) < RX1_DELAY;
+        self.heard_at.zip(heard_at).is_some_and(is_same)
+    }
+
     /// Returns whether an uplink with the same bytes is the same reception, or a retransmission
     /// from the same backlog. Live uplinks can arrive between those of a backlog.
     fn has_arrived_with(&self, uplink: &AcceptUplink, repeats_for: Duration) -> bool {
@@ -110,7 +124,7 @@ impl RecentUplinks {
             arrival: Arrival::of(uplink),
             index: horizon.index,
             is_late: uplink.late,
-            heard_at: heard_at.filter(|at| uplink.received_at.since(*at) > MISDATED_AFTER),
+            heard_at,
         });
         let unsettled = self.uplinks.iter().filter(|one| one.index > horizon.settled).count();
         let excess = self.uplinks.len().saturating_sub(unsettled.clamp(UPLINKS_MIN, UPLINKS_MAX));
@@ -145,7 +159,14 @@ impl RecentUplinks {
 
     /// Returns whether the uplink is a copy or a retransmission of an accepted one. A device
     /// retransmits a frame for at most `repeats_for`, and sends no other one meanwhile.
-    pub(crate) fn has(&self, uplink: &AcceptUplink, repeats_for: Duration) -> bool {
+    ///
+    /// * `heard_at`: its time by a gateway's clock, which shows a copy where the nodes' differ.
+    pub(crate) fn has(
+        &self,
+        uplink: &AcceptUplink,
+        heard_at: Option<WallTime>,
+        repeats_for: Duration,
+    ) -> bool {
         let is_equal = |one: &&RecentUplink| {
             one.f_cnt == uplink.f_cnt && one.content == uplink.digest.content()
         };
@@ -157,7 +178,8 @@ impl RecentUplinks {
                     && one.received_at < to
                     && !self.was_held_up(one, uplink.f_cnt, (from, to))
             };
-            known.has_arrived_with(uplink, repeats_for)
+            known.was_heard_at(heard_at)
+                || known.has_arrived_with(uplink, repeats_for)
                 || to.since(from) < repeats_for && !self.uplinks.iter().any(is_between)
         })
     }
@@ -186,7 +208,7 @@ impl RecentUplinks {
         heard_at: Option<WallTime>,
         now: WallTime,
     ) -> bool {
-        self.uplinks.iter().any(|one| match heard_at.zip(one.heard_at) {
+        self.uplinks.iter().any(|one| match heard_at.zip(one.corrected_time()) {
             Some((heard_at, own)) => heard_at < own,
             None => time < one.received_at && one.received_at <= now,
         })

@@ -16,6 +16,13 @@ fn late_at(f_cnt: u32, seconds: i64) -> AcceptUplink {
     AcceptUplink { received_at: wall(seconds), ..late(f_cnt) }
 }
 
+/// Returns the uplink as a gateway with a clock has heard it, so many seconds after the log began.
+fn heard(frame: AcceptUplink, seconds: u32) -> AcceptUplink {
+    let (gw_time, tmst) = (Some(wall(seconds.into())), seconds * 1_000_000);
+    let one = mac::Reception { gw_time, tmst, ns_time: frame.received_at, ..reception(1) };
+    AcceptUplink { receptions: vec![one], ..frame }
+}
+
 impl Log {
     /// Returns a log with an ABP device that may restart its frame counter.
     fn with_restarts() -> Self {
@@ -157,11 +164,6 @@ fn a_backlog_goes_on_in_the_session_although_the_nodes_clock_is_ahead() {
     const AHEAD_S: i64 = 72_000;
     let mut log = Log::with_restarts();
     log.done(Command::PutGateway(Box::new(create(registry::gateway(1, TENANT)))));
-    let heard = |frame: AcceptUplink, seconds: u32| {
-        let (gw_time, tmst) = (Some(wall(seconds.into())), seconds * 1_000_000);
-        let one = mac::Reception { gw_time, tmst, ns_time: frame.received_at, ..reception(1) };
-        AcceptUplink { receptions: vec![one], ..frame }
-    };
     assert!(log.takes(heard(uplink(20), 0)));
     log.now = AHEAD_S + 100;
     assert!(log.takes(heard(AcceptUplink { received_at: wall(AHEAD_S + 40), ..uplink(22) }, 40)));
@@ -169,6 +171,17 @@ fn a_backlog_goes_on_in_the_session_although_the_nodes_clock_is_ahead() {
     assert_eq!(log.session().uplink.last, Some(23), "only the last uplink can be answered");
     assert!(log.takes(heard(late_at(21, 20), 20)));
     assert_eq!(log.session().uplink.last, Some(23));
+}
+
+#[test]
+fn the_time_of_a_gateway_shows_the_copy_of_a_node_whose_clock_is_behind() {
+    let mut log = Log::with_restarts();
+    log.done(Command::PutGateway(Box::new(create(registry::gateway(1, TENANT)))));
+    assert!(log.takes(heard(uplink(20), 0)));
+    log.now = 100;
+    assert!(log.takes(heard(late_at(21, 60), 60)));
+    assert!(!log.takes(heard(late_at(21, 32), 60)), "the same transmission");
+    assert!(log.takes(heard(late_at(21, 90), 90)), "the same bytes after a restart");
 }
 
 #[test]

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use clock::WallTime;
 use lorawan::DevAddr;
 use mac::transition::{gap_of, is_past_repeats_at, repeats_for};
 use mac::{AcceptUplink, DeviceSession, SessionEpoch, UplinkReply};
@@ -23,7 +22,7 @@ pub(super) fn apply_unchecked(
     time: &FrameTime,
     horizon: GapHorizon,
 ) -> (UplinkReply, Option<Accepted>) {
-    if let Some(refusal) = refuse_copy(device, uplink) {
+    if let Some(refusal) = refuse_copy(device, uplink, time) {
         return (refusal, None);
     }
     let mut recent = device.recent_uplinks.take().unwrap_or_default();
@@ -36,7 +35,7 @@ pub(super) fn apply_unchecked(
             accept_late(device, &recent, profile, uplink, time, horizon)
         } else {
             if let Some(session) = &mut device.session
-                && is_same_bytes_anew(session, &recent, uplink, time.now)
+                && is_same_bytes_anew(session, &recent, uplink, time)
             {
                 session.uplink.digest = None;
             }
@@ -57,7 +56,7 @@ pub(super) fn apply_unchecked(
 }
 
 /// Refuses a copy of an accepted uplink, unless it is one of the last and may still get an answer.
-fn refuse_copy(device: &Device, uplink: &AcceptUplink) -> Option<UplinkReply> {
+fn refuse_copy(device: &Device, uplink: &AcceptUplink, time: &FrameTime) -> Option<UplinkReply> {
     let session = device.session.as_ref()?;
     // The first uplink after an activation is new, also if an earlier session had the same keys.
     if session.uplink.at.is_none() && session.epoch == uplink.session_epoch {
@@ -66,7 +65,7 @@ fn refuse_copy(device: &Device, uplink: &AcceptUplink) -> Option<UplinkReply> {
     let last = session.uplink.last.unwrap_or(uplink.f_cnt);
     let is_last = last == uplink.f_cnt && session.uplink.digest == Some(uplink.digest);
     let recent = device.recent_uplinks.as_ref().filter(|_| uplink.late || !is_last)?;
-    let is_copy = recent.has(uplink, repeats_for(session, uplink.confirmed));
+    let is_copy = recent.has(uplink, time.heard_at, repeats_for(session, uplink.confirmed));
     is_copy.then_some(UplinkReply::FCntTooLow { last })
 }
 
@@ -76,13 +75,13 @@ fn is_same_bytes_anew(
     session: &DeviceSession,
     recent: &RecentUplinks,
     uplink: &AcceptUplink,
-    now: WallTime,
+    time: &FrameTime,
 ) -> bool {
     uplink.f_cnt_reset
         && session.epoch == uplink.session_epoch
         && session.uplink.last == Some(uplink.f_cnt)
-        && is_past_repeats_at(session, uplink.confirmed, now)
-        && !recent.has(uplink, repeats_for(session, uplink.confirmed))
+        && is_past_repeats_at(session, uplink.confirmed, time.now)
+        && !recent.has(uplink, time.heard_at, repeats_for(session, uplink.confirmed))
 }
 
 /// Accepts a late uplink that is no copy, unless nothing is known of its session.
