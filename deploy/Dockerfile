@@ -1,5 +1,5 @@
 # The image of a Tern node; see docs/operate/containers.md. In the root of the repository:
-#   docker build -f deploy/Dockerfile -t localhost/tern:0.4.0 .
+#   docker build -f deploy/Dockerfile -t localhost/tern:0.5.0 .
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .

@@ -1,4 +1,4 @@
-# Builds, tests and publishes a release when a tag like v0.4.0 is pushed.
+# Builds, tests and publishes a release when a tag like v0.5.0 is pushed.
 #
 # Optional settings of the repository:
 #   variable DEB_MAINTAINER     "Name <address>" in the Debian packages

@@ -3,7 +3,7 @@ name: tern
 
 services:
   tern:
-    image: ${IMAGE:-localhost/tern:0.4.0}
+    image: ${IMAGE:-localhost/tern:0.5.0}
     # With `on-failure`, the node would stay down after a reboot.
     restart: unless-stopped
     # A stop can take 25 seconds, and Docker waits only 10 by default.

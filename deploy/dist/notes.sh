@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the section of CHANGELOG.md for a version tag. Fails unless the tree has that version.
-#   deploy/dist/notes.sh TAG    like v0.4.0
+#   deploy/dist/notes.sh TAG    like v0.5.0
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 [ $# -eq 1 ] || usage

@@ -73,7 +73,7 @@ spec:
                     app.kubernetes.io/name: tern
       containers:
         - name: tern
-          image: tern:0.4.0
+          image: tern:0.5.0
           env:
             - name: TERN_REGION
               value: EU868

@@ -17,10 +17,11 @@ pub const RESTORED_LEVEL: u32 = 5;
 pub const LEVEL_V0_2: u32 = 9;
 /// The level of Tern 0.3.0.
 pub const LEVEL_V0_3: u32 = 10;
-/// The level of Tern 0.4.0. It is not released, so every new feature belongs to it.
+/// The level of Tern 0.4.0.
 pub const LEVEL_V0_4: u32 = 11;
 /// Every level at which a cluster can be, lowest first.
-pub const LEVELS: [u32; 5] = [RELEASED_LEVEL, RESTORED_LEVEL, LEVEL_V0_2, LEVEL_V0_3, LEVEL_V0_4];
+pub const LEVELS: [u32; 6] =
+    [RELEASED_LEVEL, RESTORED_LEVEL, LEVEL_V0_2, LEVEL_V0_3, LEVEL_V0_4, FEATURE_LEVEL];
 
 /// The instruction shown to an operator who tries to use a feature that the cluster has not enabled
 /// yet.
@@ -226,6 +227,10 @@ features! {
         Roaming: "passive roaming",
         /// See `apply/cluster/merge.rs`.
         MergeEndsPendingSession: "ending an unused session that a recovered node has outlived",
+    }
+    FEATURE_LEVEL {
+        /// What `apply` has to say is stored as a code, and is worded when it is read.
+        Codes: "codes in place of texts in the stored events and replies",
     }
 }
 

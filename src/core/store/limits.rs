@@ -11,7 +11,9 @@ use clock::Duration;
 /// how nodes apply them. A node shuts down if it reads a log entry that needs a feature level it
 /// does not support. A new rule or limit takes effect only after the cluster's feature level has
 /// been raised (see [`crate::Feature`]).
-pub const FEATURE_LEVEL: u32 = 11;
+pub const FEATURE_LEVEL: u32 = 12;
+/// The feature level of the release before this one, and the lowest at which a node serves.
+pub const PREVIOUS_LEVEL: u32 = 11;
 /// The feature level of a cluster that was bootstrapped by Tern 0.1.0. Tern 0.1.0 does not write a
 /// feature level into the cluster's first log entry.
 pub const RELEASED_LEVEL: u32 = 2;

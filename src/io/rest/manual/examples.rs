@@ -354,7 +354,7 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
     ("updatedAt", r#""2026-11-20T12:00:00Z""#),
     ("uptime", "86400"),
     ("writtenAt", r#""2026-11-20T12:00:00Z""#),
-    ("version", r#""0.4.0""#),
+    ("version", r#""0.5.0""#),
     ("votes", "true"),
     ("waits", "[]"),
     ("works", "[]"),
