@@ -263,8 +263,8 @@ bugs! {
 
     /// A batch moves each device as soon as it has checked that one.
     BatchHalfDone: "batch-half-done", ["S25"], "admins_netsplit";
-    /// A logout holds only on the node that has handled it.
-    LogoutOnOneNode: "logout-on-one-node", ["S26"], "admins_netsplit";
+    /// A node acknowledges a logout, and does not put it into the log.
+    LogoutUncommitted: "logout-uncommitted", ["S26"], "admins_netsplit";
     /// A change of several devices leaves no record in the audit log.
     BatchNotAudited: "batch-not-audited", ["S38"], "admins_netsplit";
     /// A node does not say who has asked for a command.

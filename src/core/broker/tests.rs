@@ -51,21 +51,13 @@ struct Fixture {
 impl Fixture {
     /// Creates a fixture whose broker is ready to accept clients.
     fn serving() -> Self {
-        Self::serving_at(store::limits::FEATURE_LEVEL)
-    }
-
-    fn serving_at(feature_level: u32) -> Self {
-        let mut bench = Self::at_level(feature_level);
+        let mut bench = Self::starting();
         bench.broker.set_serving(true);
         bench.broker.set_quorum(true);
         bench
     }
 
     fn starting() -> Self {
-        Self::at_level(store::limits::FEATURE_LEVEL)
-    }
-
-    fn at_level(feature_level: u32) -> Self {
         let mut bench = Self {
             broker: Broker::new(BrokerConfig::new(NODE), 1, [7; 32]),
             state: State::new(),
@@ -109,7 +101,7 @@ impl Fixture {
             admin,
             tenant,
             initial_members: Vec::new(),
-            feature_level: Some(feature_level),
+            feature_level: Some(store::limits::FEATURE_LEVEL),
         };
         let put = Command::PutMqttAccount(Put { must_exist: Some(false), value: account });
         for (number, command) in (0..).zip([found, put]) {

@@ -13,7 +13,7 @@ pub const ACKNOWLEDGEMENTS: TableId = 1;
 pub const AUDIT: TableId = 2;
 /// The downlinks and refusals of the audit log.
 pub const AUDIT_FREQUENT: TableId = 3;
-/// Both tables of the audit log. Programs before feature level 11 lack them.
+/// Both tables of the audit log.
 pub const AUDITS: [TableId; 2] = [AUDIT, AUDIT_FREQUENT];
 /// Frames, and what else the event log says about devices.
 pub const FRAMES: TableId = DEVICES.0;

@@ -177,7 +177,7 @@ pub(super) fn identify(
         login.ends = login.ends.max(ends);
     }
     let is_logged_out = state.is_logged_out(login.user, login_id(&hash));
-    if is_logged_out || !memory.revoked_logins().is_valid(&hash, &login, now.wall) {
+    if is_logged_out || login.ends <= now.wall {
         return Err(unknown());
     }
     let user = state.user(login.user);

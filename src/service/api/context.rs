@@ -15,7 +15,7 @@ use secrets::Vault;
 use store::audit::Subject;
 use store::levels::FINISH_FIRST;
 use store::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
-use store::{Command, Feature, Id, Reply, State, Update};
+use store::{Command, Id, Reply, State, Update};
 use user_text::Natural;
 
 use crate::audit_trail::Trail;
@@ -130,11 +130,13 @@ impl RequestContext {
         }
         // A read may be retried, and a local operation passes no read barrier.
         debug_assert_eq!(self.kind, Kind::Write, "only a write proposes commands");
-        if self.allows_equal_name && self.state.supports(Feature::EqualNames) {
+        if self.allows_equal_name {
             commands = commands.into_iter().map(Command::allowing_equal_name).collect();
         }
+        // A member that runs the previous version could not decode the entry.
         if !commands.iter().all(|command| self.state.may_propose(command)) {
-            return Err(unfinished_upgrade());
+            let why = format!("this is switched off until an upgrade is finished: {FINISH_FIRST}");
+            return Err(ApiError::Conflict(why));
         }
         if planted_bugs::planted(Bug::ResponseBeforeCommit)
             && let Some(Command::Enqueue { .. }) = commands.last()
@@ -207,11 +209,6 @@ impl RequestContext {
         Err(denied("a global administrator"))
     }
 
-    /// Returns an error until the cluster has switched a feature on.
-    pub(super) fn need_feature(&self, feature: Feature) -> Result<(), ApiError> {
-        if self.state.supports(feature) { Ok(()) } else { Err(unfinished_upgrade()) }
-    }
-
     /// Generates random bytes.
     pub(super) fn random_bytes<const N: usize>(&self) -> [u8; N] {
         let mut bytes = [0; N];
@@ -224,24 +221,16 @@ impl RequestContext {
         Id::from_random(self.random_bytes())
     }
 
-    /// Checks the version `if_updated_at`, if the caller has given one. Returns the version that
-    /// `apply` must check again, because another node can accept a change at the same moment.
-    ///
-    /// Before an upgrade is finished, `apply` cannot do that, and only this check is made.
+    /// Checks the version `if_updated_at`, if the caller has given one. `apply` must check it
+    /// again, because another node can accept a change at the same moment.
     pub(super) fn check_version(
         &self,
         update: &Update,
         if_updated_at: Option<WallTime>,
-    ) -> Result<Option<WallTime>, ApiError> {
-        let Some(read) = if_updated_at else { return Ok(None) };
-        let state = &self.state;
-        let is_supported = state.supports(update.feature());
-        if !is_supported && matches!(update, Update::MqttAccount(_)) {
-            return Err(unfinished_upgrade());
-        }
-        let checked = state.check_unchanged(update, read);
-        checked.map_err(|refusal| ApiError::Conflict(refusal.to_string()))?;
-        Ok(is_supported.then_some(read))
+    ) -> Result<(), ApiError> {
+        let Some(read) = if_updated_at else { return Ok(()) };
+        let checked = self.state.check_unchanged(update, read);
+        checked.map_err(|refusal| ApiError::Conflict(refusal.to_string()))
     }
 
     /// Returns the command for a change that must not overwrite one after `if_updated_at`.
@@ -250,8 +239,8 @@ impl RequestContext {
         update: Update,
         if_updated_at: Option<WallTime>,
     ) -> Result<Command, ApiError> {
-        let version = self.check_version(&update, if_updated_at)?;
-        Ok(update.into_command(version))
+        self.check_version(&update, if_updated_at)?;
+        Ok(update.into_command(if_updated_at))
     }
 
     /// Finds a tenant by its id or name, if the caller can see it. If `text` is empty and the
@@ -391,12 +380,6 @@ pub(super) fn missing(kind: &str, text: &str) -> ApiError {
 /// The error for a caller that lacks the role `role`.
 pub(super) fn denied(role: &str) -> ApiError {
     ApiError::PermissionDenied(format!("this needs {role} (and no read-only key)"))
-}
-
-/// Returns the error for a change that has to wait until the cluster upgrade is finished. Nodes
-/// that run an older Tern version could not decode the resulting Raft log entry.
-pub(super) fn unfinished_upgrade() -> ApiError {
-    ApiError::Conflict(format!("this is switched off until an upgrade is finished: {FINISH_FIRST}"))
 }
 
 /// Checks that a number is at most `max`.

@@ -1,8 +1,8 @@
 //! Converts the rights in a tenant between the API and the replicated state.
 
+use store::Id;
 use store::access::{Grants, Maker};
 use store::model::TenantUser;
-use store::{Feature, Id};
 
 use crate::context::{RequestContext, denied, missing, only};
 use crate::endpoint::ApiResult;
@@ -38,9 +38,6 @@ impl RequestContext {
             grants.device_profiles = all.map(read).collect::<ApiResult<_>>()?;
         }
         let is_limited = grants != Grants::default() || given.is_limited.unwrap_or(old.is_some());
-        if is_limited {
-            self.need_feature(Feature::AccessControl)?;
-        }
         Ok(is_limited.then_some(grants))
     }
 

@@ -7,10 +7,9 @@
 //!
 //! Changing a password revokes all of that user's login tokens on all nodes. Deactivating a user
 //! also revokes all of that user's tokens. A logout goes through the Raft log, and holds on all
-//! nodes. Until an upgrade has enabled [`store::Feature::Logouts`], it holds only on the node that
-//! handled it, and only until that node restarts.
+//! nodes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -20,9 +19,6 @@ use store::Id;
 
 /// How long a login is valid.
 pub const LOGIN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// Maximum number of logged-out tokens in a node's revocation list. When the revocation list is
-/// full, the node evicts the token that expires first.
-const LOGOUTS_MAX: usize = 10_000;
 /// How many of its latest logins a node remembers. Older ones end by the wall clock alone.
 const ISSUED_MAX: usize = 256;
 
@@ -111,34 +107,6 @@ impl IssuedLogins {
     }
 }
 
-/// The login tokens that have been revoked by logging out on this node.
-#[derive(Debug, Default)]
-pub(super) struct RevokedLogins {
-    ended: BTreeMap<[u8; 32], WallTime>,
-}
-
-impl RevokedLogins {
-    /// Returns whether a login is valid: it has not expired, and the user has not logged out on
-    /// this node.
-    pub(super) fn is_valid(&self, hash: &[u8; 32], login: &Login, now: WallTime) -> bool {
-        login.ends > now && !self.ended.contains_key(hash)
-    }
-
-    /// Revokes a login token on this node only.
-    pub(super) fn end(&mut self, hash: [u8; 32], ends: WallTime, now: WallTime) {
-        if self.ended.len() >= LOGOUTS_MAX {
-            self.ended.retain(|_, ends| *ends > now);
-        }
-        if self.ended.len() >= LOGOUTS_MAX {
-            let first = self.ended.iter().min_by_key(|(_, ends)| **ends);
-            if let Some(hash) = first.map(|(hash, _)| *hash) {
-                self.ended.remove(&hash);
-            }
-        }
-        self.ended.insert(hash, ends);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,28 +143,5 @@ mod tests {
             assert_eq!(Login::of_token(&vault, &token[..cut]), None);
         }
         assert_eq!(Login::of_token(&vault, &format!("{token}AA")), None);
-    }
-
-    #[test]
-    fn a_token_ends_by_itself_or_by_a_logout_here() {
-        let mut logins = RevokedLogins::default();
-        let login = Login { user: Id([3; 16]), generation: 7, ends: at(1_000) };
-        assert!(logins.is_valid(&[1; 32], &login, at(999)));
-        assert!(!logins.is_valid(&[1; 32], &login, at(1_000)));
-        logins.end([1; 32], login.ends, at(10));
-        assert!(!logins.is_valid(&[1; 32], &login, at(11)));
-        assert!(logins.is_valid(&[2; 32], &login, at(11)));
-    }
-
-    #[test]
-    fn memory_is_bounded_whatever_tokens_come() {
-        let mut logins = RevokedLogins::default();
-        for n in 0..LOGOUTS_MAX as u64 + 10 {
-            let mut hash = [0; 32];
-            hash[..8].copy_from_slice(&n.to_be_bytes());
-            logins.end(hash, at(1_000 + n as i64), at(0));
-        }
-        assert_eq!(logins.ended.len(), LOGOUTS_MAX);
-        assert!(!logins.ended.contains_key(&[0; 32]), "the first to end went");
     }
 }

@@ -8,7 +8,7 @@ use clock::Instant;
 use node::alerts::Findings;
 use store::Id;
 
-use crate::login::{IssuedLogins, RevokedLogins};
+use crate::login::IssuedLogins;
 use crate::login_throttle::LoginLimiter;
 use crate::passwords::PasswordQueue;
 use crate::rate_limits::RateLimits;
@@ -16,7 +16,6 @@ use crate::rate_limits::RateLimits;
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
     issued: Mutex<IssuedLogins>,
-    revoked: Mutex<RevokedLogins>,
     failures: Mutex<LoginLimiter>,
     /// The last search for problems, and when the next is due.
     findings: Mutex<Option<(Instant, Findings)>>,
@@ -43,10 +42,6 @@ impl Memory {
 
     pub(crate) fn issued_logins(&self) -> MutexGuard<'_, IssuedLogins> {
         self.issued.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn revoked_logins(&self) -> MutexGuard<'_, RevokedLogins> {
-        self.revoked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn failed_logins(&self) -> MutexGuard<'_, LoginLimiter> {

@@ -4,7 +4,7 @@ use core::fmt::Display;
 use core::str::FromStr;
 
 use mac::DevAddrPrefix;
-use store::{Feature, ForeignSource};
+use store::ForeignSource;
 
 use crate::ApiError;
 use crate::context::RequestContext;
@@ -40,15 +40,11 @@ where
     Ok(Some(entries).filter(|entries| !entries.is_empty()))
 }
 
-impl RequestContext {
-    pub(crate) fn read_prefixes(&self, texts: &[String]) -> ApiResult<Option<Vec<DevAddrPrefix>>> {
-        let prefixes = read("devAddrPrefixes", texts)?;
-        if prefixes.is_some() {
-            self.need_feature(Feature::DevAddrPrefixes)?;
-        }
-        Ok(prefixes)
-    }
+pub(crate) fn read_prefixes(texts: &[String]) -> ApiResult<Option<Vec<DevAddrPrefix>>> {
+    read("devAddrPrefixes", texts)
+}
 
+impl RequestContext {
     /// Refuses a new port on which this node does not listen, because nothing would arrive.
     pub(crate) fn read_foreign_sources(
         &self,
@@ -56,7 +52,6 @@ impl RequestContext {
     ) -> ApiResult<Option<Vec<ForeignSource>>> {
         const FIELD: &str = "foreignGateways";
         let Some(sources) = read(FIELD, texts)? else { return Ok(None) };
-        self.need_feature(Feature::ForeignGateways)?;
         for source in sources.iter().filter(|one| !self.state.foreign_sources().contains(one)) {
             if let ForeignSource::Listener(port) = source
                 && !self.settings.udp_ports.contains(port)

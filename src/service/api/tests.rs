@@ -52,7 +52,7 @@ struct Fixture {
 
 const ADMIN_PASSWORD: &str = "first password";
 
-fn config(feature_level: u32, vault: Vault) -> Config {
+fn config(vault: Vault) -> Config {
     let admin = User {
         id: store::Id([0xAD; 16]),
         email: "admin".into(),
@@ -84,7 +84,7 @@ fn config(feature_level: u32, vault: Vault) -> Config {
             cluster_id: Some(store::Id([9; 16])),
             founders: Vec::new(),
             cluster_name: "test".into(),
-            feature_level,
+            feature_level: store::limits::FEATURE_LEVEL,
             admin,
             tenant,
         }),
@@ -97,22 +97,18 @@ fn config(feature_level: u32, vault: Vault) -> Config {
 
 impl Fixture {
     fn new() -> Self {
-        Self::at_level(store::limits::FEATURE_LEVEL)
-    }
-
-    fn at_level(level: u32) -> Self {
-        let mut world = Self::starting(level, BareBackend::default());
+        let mut world = Self::starting(BareBackend::default());
         world.find_quorum();
         world
     }
 
     /// Creates a node that has no cluster yet.
-    fn starting(level: u32, backend: BareBackend) -> Self {
+    fn starting(backend: BareBackend) -> Self {
         let (backend, vault) = (Arc::new(backend), Vault::new(1, &[3; 32]));
         Self {
             api: Api::new(backend.clone()),
             backend,
-            node: Node::new(config(level, vault.clone()), 1, [7; 32]),
+            node: Node::new(config(vault.clone()), 1, [7; 32]),
             state: State::new(),
             vault,
             index: 0,

@@ -8,7 +8,7 @@ use clock::Duration;
 use mqtt::{Qos, ReasonCode};
 use planted_bugs::Bug;
 use rand_chacha::rand_core::Rng;
-use store::{Feature, MemberStatus, MqttMessage, NodeId, RequestId, Stamp};
+use store::{MemberStatus, MqttMessage, NodeId, RequestId, Stamp};
 
 use crate::cluster::deferred::Deferred;
 use crate::delivery::deliver::Source;
@@ -23,9 +23,8 @@ impl Broker {
     /// Updates the broker's set of peers after the cluster membership has changed.
     pub fn handle_members(&mut self, view: BrokerView<'_>) {
         let others = view.state.live_members().filter(|(id, _)| *id != self.config.node);
-        let able = others.filter(|(_, one)| Feature::ClusteredBroker.is_in(one.feature_level));
         let is_down = |status| matches!(status, MemberStatus::Down | MemberStatus::Cleaned);
-        let peers = able.map(|(id, one)| (id, is_down(one.status))).collect();
+        let peers = others.map(|(id, member)| (id, is_down(member.status))).collect();
         self.relay.set_peers(&peers, || self.rng.next_u64());
     }
 

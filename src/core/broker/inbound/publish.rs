@@ -51,7 +51,7 @@ impl Broker {
         }
         let replicated = packet_id.filter(|id| {
             qos == mqtt::Qos::ExactlyOnce
-                && qos2::is_replicated(view.state, client)
+                && qos2::is_replicated(client)
                 && !is_of_gateway(view.state, publish.topic.as_str())
                 && !client.session.state().awaiting_rel.contains(id)
         });

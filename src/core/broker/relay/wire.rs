@@ -149,8 +149,7 @@ pub(crate) struct Forwarded {
     /// that subscribers get the topic's messages in order.
     #[n(4)]
     pub(crate) behind: Option<RequestId>,
-    /// The index of the Raft log entry that also carries this message, if there is one. Only used
-    /// from feature level 10 on.
+    /// The index of the Raft log entry that also carries this message, if there is one.
     #[n(5)]
     pub(crate) copy_of: Option<u64>,
 }

@@ -10,14 +10,13 @@
 //! | PUBREC | that the message leaves the queue, and that its packet id needs a PUBREL | PUBREL |
 //! | PUBCOMP | later, in a batch: that no PUBREL is needed any more | |
 //!
-//! A transient session, and any session without [`Feature::ReplicatedQos2`], keeps this state in
-//! the memory of the client's node. An exchange that has begun there also ends there. Source:
-//! MQTT 5.0 §4.3.3, §4.4.
+//! A transient session keeps this state in the memory of the client's node. Source: MQTT 5.0
+//! §4.3.3, §4.4.
 
 use std::collections::BTreeSet;
 
 use mqtt::{Ack, Inflight, Packet, PacketId, Qos, Queued, ReasonCode, SessionState, Stage};
-use store::{Command, Feature, Qos2Ack, Reply, State};
+use store::{Command, Qos2Ack, Reply, State};
 
 use crate::cluster::pending::Waiter;
 use crate::connection::client::Client;
@@ -34,9 +33,9 @@ pub(crate) struct Uncommitted {
     pubcomps: Vec<Qos2Ack>,
 }
 
-/// Whether the cluster replicates the QoS 2 exchanges that this client begins now.
-pub(crate) fn is_replicated(state: &State, client: &Client) -> bool {
-    client.persistent && client.fence.is_some() && state.supports(Feature::ReplicatedQos2)
+/// Whether the cluster replicates the QoS 2 exchanges of this client.
+pub(crate) fn is_replicated(client: &Client) -> bool {
+    client.persistent && client.fence.is_some()
 }
 
 /// Whether the cluster has a message of this client that is not released yet.
@@ -63,7 +62,7 @@ impl Broker {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let is_local = client.session.state().awaiting_rel.contains(&id);
         let is_in_log = !is_local
-            && is_replicated(view.state, client)
+            && is_replicated(client)
             && (awaits_rel(view.state, client, id) || client.unacknowledged_qos2.is_pending(id));
         if !is_in_log {
             let pubcomp = client.session.handle_pubrel(id);
@@ -76,7 +75,7 @@ impl Broker {
     pub(crate) fn handle_pubrec(&mut self, view: BrokerView<'_>, stream: StreamId, ack: &Ack) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let id = ack.packet_id;
-        if is_replicated(view.state, client) && !ack.reason.is_error() {
+        if is_replicated(client) && !ack.reason.is_error() {
             let is_unsent = |queued: &Queued<QueuedMessage>| {
                 queued.qos == Qos::ExactlyOnce && queued.message.stable_packet_id() == Some(id)
             };
@@ -105,7 +104,7 @@ impl Broker {
 
     pub(crate) fn handle_pubcomp(&mut self, view: BrokerView<'_>, stream: StreamId, id: PacketId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
-        if client.session.handle_pubcomp(id).is_ok() && is_replicated(view.state, client) {
+        if client.session.handle_pubcomp(id).is_ok() && is_replicated(client) {
             client.qos2.pubcomps.push(Qos2Ack::Pubcomp(id.get()));
             client.dequeue_at.get_or_insert(view.now.instant + DEQUEUE_AFTER);
         }

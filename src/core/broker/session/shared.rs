@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mqtt::{Event, Qos, ReasonCode, SubscribeEvent};
-use store::{ANONYMOUS, ClientSession, Command, Feature, MqttLimit, Reply, ShareGroup, State};
+use store::{ANONYMOUS, ClientSession, Command, MqttLimit, Reply, ShareGroup, State};
 
 use crate::cluster::pending::Waiter;
 use crate::connection::client::Client;
@@ -23,9 +23,8 @@ use crate::message::Message;
 use crate::{Broker, BrokerView, StreamId, Token};
 
 /// Whether a client is allowed to use shared subscriptions.
-pub(crate) fn may_share(view: BrokerView<'_>, client: &Client) -> bool {
-    let has_account = client.identity.as_ref().is_some_and(|one| one.account.name != ANONYMOUS);
-    has_account && view.state.supports(Feature::ClusteredBroker)
+pub(crate) fn may_share(client: &Client) -> bool {
+    client.identity.as_ref().is_some_and(|one| one.account.name != ANONYMOUS)
 }
 
 /// Tracks when each member of a shared subscription was last chosen as a recipient by this
@@ -67,7 +66,7 @@ impl Broker {
             // MQTT 5.0 §3.8.3.1 forbids the No Local option in a shared subscription.
             return self.end(view, stream, ReasonCode::ProtocolError);
         }
-        if shared.next().is_none() || client.fence.is_some() || !may_share(view, client) {
+        if shared.next().is_none() || client.fence.is_some() || !may_share(client) {
             return self.subscribe(view, stream, event);
         }
         let command = Command::OpenClientSession {

@@ -7,7 +7,7 @@ use mqtt::{
     Packet, PacketId, Qos, ReasonCode, RetainHandling, Suback, SubscribeEvent, SubscribeOptions,
     Subscription, TopicError, TopicFilter,
 };
-use store::{Command, Feature, MqttLimit, MqttSubscription, Reply, RetainedScan, is_shared};
+use store::{Command, MqttLimit, MqttSubscription, Reply, RetainedScan, is_shared};
 
 use crate::cluster::pending::Waiter;
 use crate::connection::client::ClientSubscription;
@@ -17,8 +17,6 @@ use crate::relay::Item;
 use crate::session::shared::may_share;
 use crate::{Broker, BrokerView, Incident, StreamId};
 
-/// Maximum number of subscriptions of a transient session without [`Feature::MqttLimits`].
-const TRANSIENT_MAX: usize = 10_000;
 /// Maximum number of shared subscriptions of a session. When a client leaves, the cluster goes
 /// through its queue once for each of them.
 const SHARED_MAX: usize = 100;
@@ -37,7 +35,7 @@ impl Broker {
                 Ok(wanted) => wanted.to_string(),
                 Err(error) => error.to_string(),
             };
-            let granted = self.grant(view, stream, wanted);
+            let granted = self.grant(stream, wanted);
             let granted = granted.and_then(|filter| self.with_room(view, stream, &text, filter));
             reasons.push(match &granted {
                 Ok(_) => options.qos.granted(),
@@ -162,13 +160,12 @@ impl Broker {
 
     fn grant(
         &self,
-        view: BrokerView<'_>,
         stream: StreamId,
         wanted: Result<Subscription, TopicError>,
     ) -> Result<TopicFilter, ReasonCode> {
         let subscription = wanted.map_err(|error| error.suback_reason())?;
         let client = self.clients.get(&stream).ok_or(ReasonCode::UnspecifiedError)?;
-        if subscription.group.is_some() && !may_share(view, client) {
+        if subscription.group.is_some() && !may_share(client) {
             return Err(ReasonCode::SharedSubscriptionsNotSupported);
         }
         let identity = client.identity.as_ref().ok_or(ReasonCode::NotAuthorized)?;
@@ -187,11 +184,7 @@ impl Broker {
         filter: TopicFilter,
     ) -> Result<TopicFilter, ReasonCode> {
         let Some(client) = self.clients.get(&stream) else { return Ok(filter) };
-        let limit = if client.persistent || view.state.supports(Feature::MqttLimits) {
-            view.state.mqtt_count_limit(MqttLimit::SessionSubscriptions)
-        } else {
-            TRANSIENT_MAX
-        };
+        let limit = view.state.mqtt_count_limit(MqttLimit::SessionSubscriptions);
         let is_stored = client.persistent || is_shared(text);
         let known = client.subscriptions.contains_key(text);
         let from_shared = || client.subscriptions.range("$share/".to_owned()..);

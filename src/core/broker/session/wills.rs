@@ -13,7 +13,7 @@ use clock::{Duration, Instant};
 use integration::command_down;
 use mqtt::{ReasonCode, Will};
 use planted_bugs::Bug;
-use store::{Command, Feature, MqttMessage, MqttWill, NodeId, Stamp};
+use store::{Command, MqttMessage, MqttWill, NodeId, Stamp};
 
 use crate::cluster::pending::Waiter;
 use crate::connection::client::Identity;
@@ -154,7 +154,7 @@ impl Broker {
     ) -> Option<Command> {
         let client = self.clients.get(&stream)?;
         let Identity { account, name, stamp, .. } = &**client.identity.as_ref()?;
-        if !self.quorum || !view.state.supports(Feature::ClusteredBroker) {
+        if !self.quorum {
             return None;
         }
         // Publishing to a `command/down` topic normally enqueues a downlink. If the replicated
@@ -175,8 +175,7 @@ impl Broker {
             boot: self.boot,
             delay_s: will.delay_secs.min(client.expiry_s),
             expiry_s: will.properties.message_expiry_secs,
-            keep_alive_s: Some(client.connection.keep_alive_secs())
-                .filter(|secs| *secs > 0 && view.state.supports(Feature::WillKeepAlive)),
+            keep_alive_s: Some(client.connection.keep_alive_secs()).filter(|secs| *secs > 0),
         });
         Some(Command::SetWill { will, resumes })
     }

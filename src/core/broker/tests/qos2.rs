@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use store::Feature;
-
 use super::*;
 use crate::delivery::deliver::Source;
 use crate::message::Message;
@@ -11,8 +9,8 @@ use crate::message::Message;
 const NOTHING: [&str; 0] = [];
 
 /// Returns a fixture in which client 1, `books`, has a persistent QoS 2 subscription to `pay`.
-fn with_books(feature_level: u32) -> Fixture {
-    let mut bench = Fixture::serving_at(feature_level);
+fn with_books() -> Fixture {
+    let mut bench = Fixture::serving();
     bench.resume(1, "books");
     bench.send(1, &["subscribe pay 2"]);
     bench.commit();
@@ -23,7 +21,7 @@ fn with_books(feature_level: u32) -> Fixture {
 #[test]
 fn a_message_that_is_resent_after_a_crash_is_delivered_once() {
     for is_committed in [false, true] {
-        let mut bench = with_books(Feature::ReplicatedQos2.level());
+        let mut bench = with_books();
         bench.resume(2, "till");
         bench.dial(8, config(Version::V311, "watcher"));
         bench.send(8, &["subscribe pay 0"]);
@@ -47,7 +45,7 @@ fn a_message_that_is_resent_after_a_crash_is_delivered_once() {
 
 #[test]
 fn a_packet_id_is_free_on_every_node_when_the_pubcomp_comes() {
-    let mut bench = with_books(Feature::ReplicatedQos2.level());
+    let mut bench = with_books();
     bench.resume(2, "till");
     bench.send(2, &["publish pay m1 2 7"]);
     bench.commit();
@@ -68,7 +66,7 @@ fn a_packet_id_is_free_on_every_node_when_the_pubcomp_comes() {
 #[test]
 fn a_subscriber_gets_the_pubrel_again_and_never_the_message_after_it() {
     for crashes in [false, true] {
-        let mut bench = with_books(Feature::ReplicatedQos2.level());
+        let mut bench = with_books();
         let back = |bench: &mut Fixture, number| {
             if crashes {
                 bench.crash()
@@ -97,7 +95,7 @@ fn a_subscriber_gets_the_pubrel_again_and_never_the_message_after_it() {
 
 #[test]
 fn a_publisher_whose_message_is_not_committed_resends_it_in_order() {
-    let mut bench = with_books(Feature::ReplicatedQos2.level());
+    let mut bench = with_books();
     bench.resume(2, "till");
     bench.send(2, &["publish pay m1 2 1", "publish pay m2 2 2"]);
     let request = bench.proposed.remove(0).request;
@@ -108,28 +106,6 @@ fn a_publisher_whose_message_is_not_committed_resends_it_in_order() {
     bench.send(3, &["publish pay m1 2 1", "publish pay m2 2 2"]);
     bench.commit();
     assert_eq!(bench.read(1), ["publish m1 32769", "publish m2 32770"]);
-}
-
-#[test]
-fn an_exchange_that_began_before_the_upgrade_ends_on_its_node() {
-    let mut bench = with_books(Feature::ReplicatedQos2.level_before());
-    bench.send(1, &["publish pay m1 2 7"]);
-    bench.commit();
-    bench.send(1, &["pubrec 32769"]);
-    assert!(bench.proposed.is_empty(), "an older node could not read the command");
-    assert_eq!(bench.read(1), ["publish m1 32769", "pubrec 7", "pubrel 32769"]);
-    let feature_level = Feature::ReplicatedQos2.level();
-    let boot = Command::Boot { node: NODE, boot: 1, feature_level, identity: None };
-    for (number, command) in [(98, boot), (99, Command::RaiseFeatureLevel(feature_level))] {
-        bench.apply(vec![Proposal::new(RequestId([number; 16]), command)]);
-    }
-    assert_eq!(bench.state.feature_level(), Feature::ReplicatedQos2.level());
-    bench.send(1, &["publish pay m1 2 7", "pubrel 7", "pubcomp 32769"]);
-    bench.pass(50);
-    bench.commit();
-    assert_eq!(bench.read(1), ["pubrec 7", "pubcomp 7"]);
-    bench.crash();
-    assert_eq!(bench.resume(2, "books"), NOTHING);
 }
 
 #[test]

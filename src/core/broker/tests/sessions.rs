@@ -3,8 +3,8 @@
 
 use bytes::BytesMut;
 use mqtt::{Disconnect, encode};
+use store::MqttSubscription;
 use store::limits::{CLIENT_SESSIONS_MAX, SUBSCRIPTIONS_MAX};
-use store::{Feature, MqttSubscription};
 
 use super::*;
 
@@ -149,35 +149,6 @@ fn news_of_the_cluster_reach_persistent_sessions_and_others() {
         (bench.received(1), bench.received(2)),
         (vec!["n2".to_owned()], vec!["n2".to_owned()])
     );
-}
-
-#[test]
-fn a_client_that_moves_before_a_pubrel_gets_each_message_once() {
-    let mut bench = Fixture::serving_at(Feature::ReplicatedQos2.level_before());
-    bench.connect(1, lasting("listener"));
-    bench.act(1, |peer, now| assert!(peer.subscribe(now, &[("a", Qos::ExactlyOnce)]).is_ok()));
-    bench.connect(2, config(Version::V5, "publisher"));
-    bench.say(2, "a", "m1", Qos::ExactlyOnce, false);
-    let (now, proposals) = (bench.now(), core::mem::take(&mut bench.proposed));
-    bench.index += 1;
-    let entry = Entry { wall: now.wall, elapsed_micros: 0, proposals };
-    let applied = bench.state.apply(bench.index, &entry).unwrap();
-    let Fixture { broker, state, peers, .. } = &mut bench;
-    let (view, peer) = (BrokerView { now, state }, peers.get_mut(&StreamId(1)).unwrap());
-    applied.changes.iter().for_each(|change| broker.handle_change(view, change));
-    let Some(Effect::Write { bytes, .. }) = broker.poll_effect() else { panic!("no PUBLISH") };
-    peer.handle_bytes(now.instant, &bytes);
-    broker.handle_bytes(view, StreamId(1), &peer.poll_transmit().unwrap());
-    assert!(matches!(broker.poll_effect(), Some(Effect::Write { .. })), "the PUBREL is lost");
-    bench.with(|broker, view| broker.handle_closed(view, StreamId(1)));
-    bench.say(2, "a", "m2", Qos::ExactlyOnce, false);
-    bench.commit();
-    assert_eq!(bench.received(1), ["m1"]);
-    bench.broker = Broker::new(BrokerConfig::new(NODE), 2, [8; 32]);
-    bench.broker.set_serving(true);
-    bench.broker.set_quorum(true);
-    bench.reconnect(1, 3);
-    assert_eq!(bench.received(3), ["m2"]);
 }
 
 #[test]

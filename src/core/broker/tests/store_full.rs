@@ -4,8 +4,6 @@
 //! it and there is still no room. A message that can never be stored must not trap its publisher in
 //! a loop of disconnects and retries.
 
-use store::Feature;
-
 use super::*;
 
 /// Returns a fixture in which the cluster already stores the maximum number of retained messages.
@@ -114,7 +112,7 @@ fn a_message_that_is_refused_after_its_client_has_gone_is_new_when_it_comes_agai
 
 #[test]
 fn a_message_that_is_resent_before_its_commit_is_acknowledged_after_it() {
-    let mut bench = Fixture::serving_at(Feature::ReplicatedQos2.level_before());
+    let mut bench = Fixture::serving();
     bench.connect(1, lasting("publisher"));
     bench.say(1, "plant/a", "m1", Qos::ExactlyOnce, true);
     bench.fail(ProposalError::NoQuorum);

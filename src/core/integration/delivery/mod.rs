@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use clock::{Duration, Instant, WallTime};
 use planted_bugs::Bug;
 use store::integrations::{DeliveryStep, Integration, Progress};
-use store::{Event, EventRecord, Feature, NodeId, State};
+use store::{Event, EventRecord, NodeId, State};
 
 use self::gaps::Gaps;
 pub use self::local::{LocalDelivery, LocalStep};
@@ -206,7 +206,7 @@ impl Delivery {
             || self.read_to < state.next_event();
         progress.waiting_since = oldest.map(|(_, time)| time).filter(|_| waits);
         let stored = &one.progress;
-        let changes = self.set_aside.changes(state.supports(Feature::SetAside));
+        let changes = self.set_aside.changes();
         let is_news = *stored != Progress { next: stored.next, ..progress.clone() };
         let is_due = is_news || idle >= IDLE_RECORD_EVERY && stored != progress;
         match changes {

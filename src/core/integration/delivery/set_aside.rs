@@ -109,12 +109,7 @@ impl SetAsideLog {
     }
 
     /// Returns the changes for the next record.
-    ///
-    /// * `has_list`: false during an upgrade, when such events are only counted and named.
-    pub(super) fn changes(&mut self, has_list: bool) -> Option<Changes> {
-        if !has_list {
-            (self.unrecorded, self.listed) = Default::default();
-        }
+    pub(super) fn changes(&self) -> Option<Changes> {
         let changes: Vec<_> = self.unrecorded.iter().take(RECORD_MAX).cloned().collect();
         (!changes.is_empty()).then_some(Changes { first: self.first, changes })
     }

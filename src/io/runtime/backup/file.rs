@@ -30,7 +30,7 @@ use super::secrets::SealedSecrets;
 const MAGIC: [u8; 8] = *b"\x8Btern\r\n\x1A";
 /// The newest backup format that this version of Tern can read and write.
 const FORMAT: u8 = 2;
-/// The format of a backup without the history, which older versions read, too.
+/// The format of a backup without the history.
 const FORMAT_WITHOUT_HISTORY: u8 = 1;
 /// Maximum size of the content of one chunk in a backup file, in bytes. A chunk must be able to
 /// hold the largest value in the replicated state, and one value can be as large as a Raft log

@@ -10,7 +10,6 @@ use host::history::HistoryHandle;
 use host::recovery::backup::BackupSource;
 use host::storage::StorageError;
 use secrets::Secret;
-use store::Feature;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use zeroize::Zeroizing;
 
@@ -76,7 +75,7 @@ fn write(
     chunks: &Sender<io::Result<Bytes>>,
 ) -> Result<(), Option<io::Error>> {
     let send = |bytes: Vec<u8>| chunks.blocking_send(Ok(bytes.into())).map_err(|_| None);
-    let store = options.history.as_ref().filter(|_| frozen.state.supports(Feature::History));
+    let store = options.history.as_ref();
     let about = Metadata { history: store.is_some(), ..metadata(frozen, options) };
     let (mut writer, head) = Writer::begin(&about);
     send(head)?;

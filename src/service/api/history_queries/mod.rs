@@ -15,10 +15,9 @@ mod remedy;
 pub(crate) mod series;
 
 use backend::History;
-use store::Feature;
 
 pub(crate) use self::coverage::Gaps;
-use crate::context::{RequestContext, unfinished_upgrade};
+use crate::context::RequestContext;
 use crate::{ApiError, Unavailable};
 
 impl RequestContext {
@@ -26,12 +25,8 @@ impl RequestContext {
     ///
     /// * Errors: the cluster has no history yet.
     pub(crate) fn history(&self) -> Result<&dyn History, ApiError> {
-        let state = &self.state;
-        if state.cluster().is_none() {
+        if self.state.cluster().is_none() {
             return Err(ApiError::Unavailable(Unavailable::Starting));
-        }
-        if !state.supports(Feature::History) {
-            return Err(unfinished_upgrade());
         }
         self.backend.history()
     }

@@ -3,7 +3,7 @@
 use clock::WallTime;
 use lorawan::DevEui;
 use store::model::Application;
-use store::{Command, Feature, Id, Put, Update};
+use store::{Command, Id, Put, Update};
 
 use super::devices::values::thresholds_to_wire;
 use crate::context::{RequestContext, check_text, checked_name, contains, created, denied, page};
@@ -162,7 +162,7 @@ impl RequestContext {
         let all: Vec<(Id, Vec<DevEui>)> =
             ids.into_iter().map(|id| (id, state.dev_euis_of(id).collect())).collect();
         let count: usize = all.iter().map(|(_, dev_euis)| dev_euis.len()).sum();
-        if count <= DELETED_AT_ONCE || !state.supports(Feature::BulkDevices) {
+        if count <= DELETED_AT_ONCE {
             return Vec::new();
         }
         let parts = all.iter().flat_map(|(id, dev_euis)| {

@@ -40,7 +40,7 @@ impl History for LargeHistory {
 #[test]
 fn a_search_ends_after_twelve_reads_and_its_cursor_names_no_device() {
     let backend = BareBackend::with_history(Box::new(LargeHistory::default()));
-    let mut world = Fixture::starting(store::limits::FEATURE_LEVEL, backend);
+    let mut world = Fixture::starting(backend);
     world.find_quorum();
     let response = world.call(&Credentials::Local, ops::ListPastFrames::default());
     let Ok(Outcome::PastFrames(page)) = response else { panic!("{response:?}") };

@@ -157,32 +157,3 @@ fn a_profile_with_class_b_gets_defaults_and_asks_for_beacons_in_its_region() {
         assert_eq!(config.matches("beacon_freq_hz").count(), files, "{config}");
     }
 }
-
-#[test]
-fn nothing_of_level_10_is_stored_before_the_upgrade_is_finished() {
-    let mut world = Fixture::at_level(9);
-    world.network();
-    world.device(EUI, "otaa");
-    world.refuses(ops::CreateMulticastGroup(group(json!({}))), "upgrade");
-    world.refuses(
-        ops::CreateFuotaDeployment(merged(json!({}), json!({"applicationId": "app"}))),
-        "upgrade",
-    );
-    let profile =
-        |changes| ops::CreateDeviceProfile(merged(json!({"name": "p", "macVersion": 5}), changes));
-    world.refuses(profile(json!({"supportsClassB": true})), "upgrade");
-    world.refuses(profile(json!({"rejoin": {"maxTimeN": 0}})), "upgrade");
-
-    world.ok(profile(json!({"appLayerParams": {"ts003Version": 1}, "rejoin": {}})));
-    let keys = |byte: &str| {
-        ops::CreateDeviceKeys(merged(
-            json!({"devEui": EUI, "nwkKey": "11".repeat(16)}),
-            json!({"genAppKey": byte.repeat(16)}),
-        ))
-    };
-    world.ok(keys("22"));
-    let (state, dev_eui) = (&world.state, EUI.parse().unwrap());
-    assert_eq!(state.device(dev_eui).unwrap().keys.as_ref().unwrap().gen_app_key, None);
-    let mut profiles = state.tenants().flat_map(|tenant| state.profiles_of(tenant.id));
-    assert!(profiles.all(|one| one.app_layer.is_none()));
-}

@@ -1,7 +1,6 @@
 //! Tests the DevAddr prefixes of the cluster and of tenants, and the sources of foreign gateways.
 
 use serde_json::json;
-use store::Feature;
 
 use super::*;
 
@@ -67,15 +66,4 @@ fn entries_are_shown_in_one_spelling_and_a_wrong_one_changes_nothing() {
     let settings = world.ok(ops::GetClusterSettings);
     assert_eq!(settings["devAddrPrefixes"], json!(["48000800/29"]));
     assert_eq!(settings["foreignGateways"], json!(["192.0.2.0/24", "any"]));
-}
-
-#[test]
-fn during_an_upgrade_only_empty_lists_are_taken() {
-    let mut world = Fixture::at_level(Feature::DevAddrPrefixes.level_before());
-    world.ok(set_prefixes(&[]));
-    world.ok(set_sources(&[]));
-    world.ok(update_home(Some(Vec::new())));
-    world.refuses(set_prefixes(&["48000800/29"]), "upgrade");
-    world.refuses(set_sources(&["any"]), "upgrade");
-    world.refuses(update_home(Some(list(&["48000800/29"]))), "upgrade");
 }

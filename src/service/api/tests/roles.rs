@@ -199,7 +199,7 @@ fn a_node_that_cannot_commit_says_so_and_an_unknown_outcome_is_not_a_refusal() {
         world.fail = Some(why);
         assert_eq!(world.error(&Credentials::Local, tenant()), expected);
     }
-    let mut world = Fixture::starting(store::limits::FEATURE_LEVEL, BareBackend::default());
+    let mut world = Fixture::starting(BareBackend::default());
     let starting = world.error(&Credentials::Local, ops::ListTenants(all()));
     assert_eq!(starting, ApiError::Unavailable(Unavailable::Starting));
     let health = json(world.call(&Credentials::Anonymous, ops::GetHealth));

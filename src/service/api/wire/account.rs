@@ -286,8 +286,7 @@ pub struct MqttUser {
     /// When the account was created. The server sets this field.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the account was last changed, or null until an upgrade is finished. The server sets
-    /// this field.
+    /// When the account was last changed. The server sets this field.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
 }

@@ -4,7 +4,7 @@ use clock::{Duration, WallTime};
 use store::access::AccessCommand;
 use store::audit::Caller;
 use store::model::{ApiKey, PasswordHash};
-use store::{Command, Feature, Id};
+use store::{Command, Id};
 
 use crate::ApiError;
 use crate::auth::{API_KEY_PREFIX, digest};
@@ -51,7 +51,7 @@ async fn create_api_key(cx: RequestContext, key: wire::ApiKey) -> ApiResult<ApiK
         is_read_only: key.is_read_only,
         secret: PasswordHash::Sha256(digest(secret.as_bytes())),
         created_at: cx.now.wall,
-        maker: cx.state.supports(Feature::AccessControl).then(|| cx.maker()),
+        maker: Some(cx.maker()),
         expires_at,
         grants,
         last_used_at: None,
@@ -134,9 +134,6 @@ impl RequestContext {
         if wanted.is_some_and(|end| end <= self.now.wall) {
             return Err(ApiError::invalid("expiresAt", "a time in the future is needed"));
         }
-        if wanted.is_some() {
-            self.need_feature(Feature::AccessControl)?;
-        }
         let own = self.caller.key.and_then(|id| self.state.api_key(id)?.expires_at);
         Ok(wanted.into_iter().chain(own).min())
     }
@@ -149,7 +146,7 @@ impl RequestContext {
             let mut limits = self.memory.rate_limits();
             limits.take(Limit::KeyUses, &key.id.to_string(), 1, self.now.instant).is_ok()
         };
-        if is_due && !self.is_stale && self.state.supports(Feature::AccessControl) && is_first() {
+        if is_due && !self.is_stale && is_first() {
             let commands = vec![AccessCommand::NoteKeyUse(key.id).into()];
             self.backend.run_in_loop(Box::new(|node, now| {
                 drop(node.propose_all(now, commands, Caller::default()));

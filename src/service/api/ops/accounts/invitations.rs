@@ -2,9 +2,9 @@
 //! as the user who is logged in.
 
 use reports::alert_text::one_line;
+use store::Id;
 use store::access::{AccessCommand, Invitation};
 use store::model::{PasswordHash, TenantUser};
-use store::{Feature, Id};
 
 use super::links::LINK_LIFETIME;
 use crate::ApiError;
@@ -124,7 +124,6 @@ impl RequestContext {
         rights: TenantUser,
         is_mailed: bool,
     ) -> ApiResult<wire::Link> {
-        self.need_feature(Feature::AccessControl)?;
         let email = checked_name("email", email)?;
         if is_mailed {
             self.need_mail()?;

@@ -6,7 +6,7 @@ use secrets::Secret;
 use store::access::{AccessCommand, LocalLogin, Proof};
 use store::audit::{Origin, Subject};
 use store::model::{PasswordHash, TenantUser, User};
-use store::{Command, Feature, Id};
+use store::{Command, Id};
 
 use super::users::user_to_wire;
 use crate::ApiError;
@@ -102,12 +102,10 @@ async fn logout(cx: RequestContext) -> ApiResult<Empty> {
     };
     // The cluster may forget a logout once the wall clock has passed `ends`.
     cx.memory.issued_logins().remove(&hash);
-    let command = Command::LogOut { user_id, login: login_id(&hash), ends };
-    if !cx.state.may_propose(&command) || planted_bugs::planted(Bug::LogoutOnOneNode) {
-        cx.memory.revoked_logins().end(hash, ends, cx.now.wall);
+    if planted_bugs::planted(Bug::LogoutUncommitted) {
         return Ok(Empty {});
     }
-    cx.commit([command]).await
+    cx.commit([Command::LogOut { user_id, login: login_id(&hash), ends }]).await
 }
 
 impl RequestContext {
@@ -128,13 +126,12 @@ impl RequestContext {
         let Origin { address, channel, .. } = self.trail.origin();
         let login = store::access::Login { generation, began_at, ends, address, channel };
         let (user_id, id) = (user.id, login_id(&hash));
-        let is_listed = self.state.supports(Feature::AccessControl);
-        if is_listed && self.is_stale {
+        if self.is_stale {
             let factor = if proof.is_some() { "with a second factor, " } else { "" };
             self.trail.details(format!("{factor}without a quorum"));
             let local = LocalLogin { user_id, id, login, proof };
             self.backend.with_node(|node, _| node.note_login(local)).await?;
-        } else if is_listed {
+        } else {
             let command = AccessCommand::LogIn { user_id, id, login, proof };
             match self.backend.propose(vec![command.into()], self.trail.caller()).await {
                 Ok(_) => self.trail.set_recorded(true),

@@ -9,7 +9,7 @@ use secrets::Secret;
 use store::access::AccessCommand;
 use store::audit::{Channel, Subject};
 use store::model::{PasswordHash, User};
-use store::{Command, Feature, Id};
+use store::{Command, Id};
 
 use super::links::LINK_LIFETIME;
 use crate::ApiError;
@@ -95,7 +95,6 @@ async fn create_password_link(
     user: String,
     by_mail: bool,
 ) -> ApiResult<wire::Link> {
-    cx.need_feature(Feature::AccessControl)?;
     let user = cx.password_owner(&user)?;
     let ends = cx.now.wall.saturating_add(LINK_LIFETIME);
     let mut link = cx.password_link(user, ends);

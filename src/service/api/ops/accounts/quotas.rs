@@ -3,8 +3,8 @@
 use clock::Duration;
 use eventual_store::Counts;
 use history::{Owner, Resolution, field};
+use store::Id;
 use store::access::Quotas;
-use store::{Feature, Id};
 
 use crate::context::RequestContext;
 use crate::endpoint::{ApiResult, endpoint};
@@ -57,21 +57,14 @@ pub(super) fn quotas_to_wire(quotas: Quotas) -> wire::Quotas {
 }
 
 impl RequestContext {
-    pub(super) fn quotas_of_wire(
-        &self,
-        tenant: Id,
-        given: Option<wire::Quotas>,
-    ) -> ApiResult<Option<Quotas>> {
+    pub(super) fn quotas_of_wire(&self, tenant: Id, given: Option<wire::Quotas>) -> Option<Quotas> {
         let quotas = given.map_or(self.state.quotas(tenant), |given| Quotas {
             calls_per_minute: given.calls_per_minute,
             downlinks_per_hour: given.downlinks_per_hour,
             codec_ms_per_minute: given.codec_ms_per_minute,
             integrations: Some(given.integrations).filter(|most| *most > 0),
         });
-        if quotas == Quotas::default() {
-            return Ok(None);
-        }
-        self.need_feature(Feature::AccessControl).map(|()| Some(quotas))
+        (quotas != Quotas::default()).then_some(quotas)
     }
 
     /// Counts a call against the quota of the caller's tenant. A user of several tenants has a

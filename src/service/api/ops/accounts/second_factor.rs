@@ -4,7 +4,6 @@ use integration::url::encode;
 use qrcode::{Color, QrCode};
 use schemars::{Schema, SchemaGenerator, json_schema};
 use secrets::{Secret, aad_second_factor};
-use store::Feature;
 use store::access::{AccessCommand, SecondFactor};
 
 use crate::ApiError;
@@ -27,7 +26,6 @@ const SECRET_BYTES: usize = 20;
 })]
 async fn begin_second_factor(cx: RequestContext) -> ApiResult<wire::SecondFactorOffer> {
     let user = cx.own_password_user()?;
-    cx.need_feature(Feature::AccessControl)?;
     let secret = totp_rs::Secret::new_stack(cx.random_bytes::<SECRET_BYTES>()).to_base32();
     let cluster = cx.state.cluster().map_or("tern", |cluster| &cluster.name);
     // The form of Google Authenticator's "Key Uri Format". A long name would not fit a QR code.

@@ -1,7 +1,7 @@
 //! Operations on the rights of users in a tenant.
 
 use store::model::{TenantUser, User};
-use store::{Command, Feature, Id};
+use store::{Command, Id};
 
 use crate::ApiError;
 use crate::context::{RequestContext, contains, missing, page};
@@ -23,7 +23,7 @@ async fn add_tenant_user(cx: RequestContext, row: wire::TenantUser) -> ApiResult
         return Err(ApiError::AlreadyExists(format!("`{named}` is a user of this tenant already")));
     }
     let rights = cx.rights_of_wire(tenant_id, &row, None)?;
-    let is_discreet = !cx.caller.is_admin && cx.state.supports(Feature::AccessControl);
+    let is_discreet = !cx.caller.is_admin;
     // Anybody can have chosen a name that nobody has verified.
     let user =
         cx.user(named).map(|user| Some(user).filter(|it| !is_discreet || !it.is_name_unverified()));

@@ -12,6 +12,7 @@ use crate::context::{
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
+use crate::network_lists::read_prefixes;
 use crate::network_lists::texts;
 use crate::wire::{self, Created, Empty, List, ListQuery};
 
@@ -155,7 +156,7 @@ async fn delete_tenant(cx: RequestContext, id: String) -> ApiResult<Empty> {
 pub(crate) fn tenant_of_wire(cx: &RequestContext, id: Id, one: wire::Tenant) -> ApiResult<Tenant> {
     check_text(&one.description, &[("tags", &one.tags)])?;
     let dev_addr_prefixes = match &one.dev_addr_prefixes {
-        Some(texts) => cx.read_prefixes(texts)?,
+        Some(texts) => read_prefixes(texts)?,
         None => cx.state.tenant(id).and_then(|old| old.dev_addr_prefixes.clone()),
     };
     Ok(Tenant {
@@ -169,7 +170,7 @@ pub(crate) fn tenant_of_wire(cx: &RequestContext, id: Id, one: wire::Tenant) -> 
         private_gateways_down: one.private_gateways_down,
         tags: one.tags,
         dev_addr_prefixes,
-        quotas: cx.quotas_of_wire(id, one.quotas)?,
+        quotas: cx.quotas_of_wire(id, one.quotas),
         ..Tenant::default()
     })
 }

@@ -1,10 +1,10 @@
 //! Operations on the copies of tables: where they lie, and how many there are.
 
 pub use backend::SetCopy;
-use store::{Command, Feature};
+use store::Command;
 
 use crate::ApiError;
-use crate::context::{RequestContext, unfinished_upgrade};
+use crate::context::RequestContext;
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
 use crate::wire::{self, CopyRequest, CopyType, Empty, ReplicationRequest};
@@ -27,9 +27,6 @@ async fn get_db_info(cx: RequestContext) -> ApiResult<wire::DbInfo> {
     },
 })]
 async fn set_copy(cx: RequestContext, change: SetCopy) -> ApiResult<wire::CopyChange> {
-    if !cx.state.supports(Feature::History) {
-        return Err(unfinished_upgrade());
-    }
     cx.membership()?.set_copy(change).await
 }
 
@@ -58,9 +55,6 @@ fn copy_type(text: &str) -> ApiResult<Option<CopyType>> {
     parse: |params| Ok(Self(params.whole::<ReplicationRequest>()?.factor)),
 })]
 async fn set_replication_factor(cx: RequestContext, factor: u8) -> ApiResult<Empty> {
-    if !cx.state.supports(Feature::History) {
-        return Err(unfinished_upgrade());
-    }
     let checked = cx.state.history_layout().check_factor(factor);
     checked.map_err(|why| ApiError::invalid("factor", why.to_string()))?;
     cx.commit([Command::SetReplicationFactor(factor)]).await

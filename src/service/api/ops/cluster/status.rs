@@ -1,12 +1,13 @@
 //! Operations that show the cluster, and on the settings that it keeps.
 
 use store::limits::MEMBERS_MAX;
-use store::{Command, Feature, Retention, ShareStrategy};
+use store::{Command, Retention, ShareStrategy};
 
 use crate::ApiError;
-use crate::context::{RequestContext, unfinished_upgrade};
+use crate::context::RequestContext;
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
+use crate::network_lists::read_prefixes;
 use crate::network_lists::texts;
 use crate::wire::{self, ClusterSettings, Empty};
 
@@ -81,7 +82,6 @@ async fn set_cluster_settings(
         now.min_members = Some(least);
     }
     if let Some(text) = &settings.shared_strategy {
-        cx.need_broker_level()?;
         let name = text.trim().to_lowercase().replace('-', "_");
         let known = ShareStrategy::ALL.map(ShareStrategy::name).join(", ");
         let unknown = ApiError::invalid("sharedStrategy", format!("one of {known} is needed"));
@@ -90,7 +90,7 @@ async fn set_cluster_settings(
     }
     if let Some(text) = &settings.late_max {
         let seconds = read_late_max(text).map_err(|why| ApiError::invalid("lateMax", why))?;
-        // A client may write back what it has read, also during an upgrade.
+        // A client that writes back what it has read must not pin the default.
         if seconds != cx.state.late_max_s() {
             now.late_max_s = Some(seconds);
         }
@@ -99,18 +99,14 @@ async fn set_cluster_settings(
         let region = (!name.is_empty()).then(|| cx.region_named(name, "cluster")).transpose()?;
         now.region = region.map(|region| region.name.to_owned());
     }
-    if now.region.is_some() {
-        cx.need_feature(Feature::DefaultRegion)?;
-    }
     if let Some(texts) = &settings.dev_addr_prefixes {
-        now.dev_addr_prefixes = cx.read_prefixes(texts)?;
+        now.dev_addr_prefixes = read_prefixes(texts)?;
     }
     if let Some(texts) = &settings.foreign_gateways {
         now.foreign_sources = cx.read_foreign_sources(texts)?;
     }
     let retention = read_retention(&settings, cx.state.retention())?;
     if retention != cx.state.retention() {
-        cx.need_feature(Feature::EventRetention)?;
         now.retention = Some(retention);
     }
     for (limit, field, value) in settings.limits() {
@@ -121,15 +117,6 @@ async fn set_cluster_settings(
             return Err(ApiError::invalid(field, why));
         }
         now.mqtt_limits.get_or_insert_default().insert(limit, value);
-    }
-    // An older version of Tern exits when it encounters a Raft log entry that it cannot decode.
-    let needed = match (now.late_max_s, &now.mqtt_limits) {
-        (Some(_), _) => Feature::GatewayBacklogs,
-        (None, Some(_)) => Feature::MqttLimits,
-        (None, None) => Feature::ClusterSettings,
-    };
-    if !cx.state.supports(needed) {
-        return Err(unfinished_upgrade());
     }
     cx.commit([Command::SetClusterSettings(now)]).await
 }

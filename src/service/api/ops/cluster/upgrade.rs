@@ -4,10 +4,9 @@ use cluster::cookie::check_cookie;
 use cluster::cookie_rotation::{Cookie, RotationRequest};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use store::Feature;
 
 use crate::ApiError;
-use crate::context::{RequestContext, unfinished_upgrade};
+use crate::context::RequestContext;
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
 use crate::wire::{self, Empty};
@@ -48,17 +47,6 @@ async fn rotate_cookie(
     order: RotationRequest,
 ) -> ApiResult<wire::CookieRotation> {
     cx.membership()?.rotate_cookie(order).await
-}
-
-impl RequestContext {
-    /// Rejects a change that cluster members running an older version of Tern would be unable to
-    /// decode.
-    pub(crate) fn need_broker_level(&self) -> ApiResult<()> {
-        if self.state.supports(Feature::ClusteredBroker) {
-            return Ok(());
-        }
-        Err(unfinished_upgrade())
-    }
 }
 
 /// A request to replace the cluster cookie (the nodes' shared secret) while the cluster is running.

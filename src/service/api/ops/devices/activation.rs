@@ -4,8 +4,8 @@ use lorawan::{DevAddr, DevEui, Key, ParseIdError};
 use mac::transition::AbpActivation;
 use mac::{DevAddrPrefix, DeviceSession, MacProfile, MacVersion, Sealed, SessionKeys};
 use secrets::aad_session;
+use store::Command;
 use store::model::{Device, DeviceProfile};
-use store::{Command, Feature};
 
 use super::join_server_context::context_to_wire;
 use super::keys::parse_key;
@@ -43,7 +43,7 @@ async fn activate_device(cx: RequestContext, given: wire::DeviceActivation) -> A
     let abp = !mac.supports_otaa;
     let texts = [&given.f_nwk_s_int_key, &given.s_nwk_s_int_key, &given.nwk_s_enc_key];
     let mac_version = session_version(mac, &keys, texts);
-    cx.check_session_version(mac_version, &keys, texts)?;
+    check_session_version(mac_version, &keys, texts)?;
     let activation = AbpActivation {
         dev_addr: parse_dev_addr(&given.dev_addr)?,
         mac_version,
@@ -127,31 +127,27 @@ async fn get_next_f_cnt_down(cx: RequestContext, id: String) -> ApiResult<wire::
     Ok(wire::NextFCntDown { f_cnt_down })
 }
 
+/// Refuses a LoRaWAN 1.1 session that could not work. `texts` are the network keys as given.
+pub(crate) fn check_session_version(
+    version: MacVersion,
+    keys: &SessionKeys,
+    texts: [&String; 3],
+) -> ApiResult<()> {
+    if !version.is_1_1() {
+        return Ok(());
+    }
+    let mut fields = ["fNwkSIntKey", "sNwkSIntKey", "nwkSEncKey"].into_iter().zip(texts);
+    if let Some((field, _)) = fields.find(|(_, text)| text.is_empty() && !keys.is_v1_0()) {
+        return Err(ApiError::invalid(field, "a session of LoRaWAN 1.1 has three network keys"));
+    }
+    Ok(())
+}
+
 impl RequestContext {
     /// Returns the profile of a device.
     pub(crate) fn profile_of(&self, device: &Device) -> ApiResult<&DeviceProfile> {
         let profile = self.state.device_profile(device.device_profile_id);
         profile.ok_or_else(|| missing("device profile", &device.device_profile_id.to_string()))
-    }
-
-    /// Refuses a LoRaWAN 1.1 session that could not work. `texts` are the network keys as given.
-    pub(crate) fn check_session_version(
-        &self,
-        version: MacVersion,
-        keys: &SessionKeys,
-        texts: [&String; 3],
-    ) -> ApiResult<()> {
-        if !version.is_1_1() {
-            return Ok(());
-        }
-        let mut fields = ["fNwkSIntKey", "sNwkSIntKey", "nwkSEncKey"].into_iter().zip(texts);
-        if let Some((field, _)) = fields.find(|(_, text)| text.is_empty() && !keys.is_v1_0()) {
-            return Err(ApiError::invalid(
-                field,
-                "a session of LoRaWAN 1.1 has three network keys",
-            ));
-        }
-        self.need_feature(Feature::LoRaWan1_1)
     }
 
     /// Encrypts the session keys of a device. If the device already uses the same session keys,

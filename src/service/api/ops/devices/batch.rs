@@ -4,10 +4,10 @@
 use lorawan::DevEui;
 use store::limits::DEVICE_BATCH_MAX;
 use store::model::{Application, Device, DeviceProfile};
-use store::{Command, Feature, Id, State};
+use store::{Command, Id, State};
 
 use crate::ApiError;
-use crate::context::{RequestContext, counted, denied, unfinished_upgrade};
+use crate::context::{RequestContext, counted, denied};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
 use crate::wire::{self, BatchReport};
@@ -74,7 +74,7 @@ impl RequestContext {
             let why = format!("1 to {DEVICE_BATCH_MAX} devices at once, not {}", names.len());
             return Err(ApiError::invalid("devEuis", why));
         }
-        if state.supports(Feature::DeviceBatches) { Ok(()) } else { Err(unfinished_upgrade()) }
+        Ok(())
     }
 
     /// Returns the application to which a batch is limited, if it names one.

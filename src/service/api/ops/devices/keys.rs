@@ -5,7 +5,7 @@ use lorawan::{DevEui, Key, ParseIdError};
 use mac::{MacVersion, Sealed};
 use secrets::aad_root;
 use store::model::Device;
-use store::{Command, Feature, RootKeys, Update};
+use store::{Command, RootKeys, Update};
 
 use crate::ApiError;
 use crate::context::RequestContext;
@@ -134,8 +134,7 @@ impl RequestContext {
 
     /// Clients that do not know the GenAppKey leave it out, which must not delete it.
     fn gen_app_key(&self, dev_eui: DevEui, text: &str) -> ApiResult<Option<Sealed>> {
-        // Released versions ignore the field, and their clients must work during an upgrade.
-        if text.is_empty() || !self.state.supports(Feature::Fuota) {
+        if text.is_empty() {
             let stored = self.state.device(dev_eui).and_then(|one| one.keys.as_ref());
             return Ok(stored.and_then(|keys| keys.gen_app_key.as_deref().cloned()));
         }

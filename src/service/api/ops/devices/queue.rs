@@ -7,7 +7,7 @@ use integration::payload_codec::{self, NO_CODEC};
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 use store::model::{ItemState, QueueItem};
-use store::{Command, Feature, Id, Lifetime, Reply};
+use store::{Command, Id, Lifetime, Reply};
 
 use crate::ApiError;
 use crate::context::{RequestContext, missing};
@@ -216,7 +216,7 @@ impl RequestContext {
             data: Bytes::from(data),
             encrypted_f_cnt: item.is_encrypted.then_some(item.f_cnt_down),
             expires_at: lifetime.map(|one| one.end(self.now.wall)).or(item.expires_at),
-            lifetime: lifetime.filter(|_| self.state.supports(Feature::ClockSteps)),
+            lifetime,
             state: ItemState::Queued,
             created_at: self.now.wall,
             timeouts: None,

@@ -1,10 +1,10 @@
 //! Converts a device's latest values and its position, and the thresholds of an application.
 
 use reports::position::{decoded_position, position};
+use store::State;
 use store::model::{Application, Device, LatestValue, Measurement, Number, Threshold};
-use store::{Feature, State};
 
-use crate::context::{RequestContext, unfinished_upgrade};
+use crate::context::RequestContext;
 use crate::endpoint::ApiResult;
 use crate::{ApiError, wire};
 
@@ -66,9 +66,6 @@ impl RequestContext {
         let Some(given) = given else { return Ok(old.and_then(|old| old.thresholds.clone())) };
         if given.is_empty() {
             return Ok(None);
-        }
-        if !self.state.supports(Feature::LatestValues) {
-            return Err(unfinished_upgrade());
         }
         if given.len() > THRESHOLDS_MAX {
             return Err(ApiError::invalid("thresholds", format!("at most {THRESHOLDS_MAX}")));

@@ -5,7 +5,7 @@
 use clock::WallTime;
 use sha2::{Digest as _, Sha256};
 use store::fuota::{Deployment, FuotaCommand, Settings};
-use store::{Command, Feature, Update};
+use store::{Command, Update};
 
 use super::progress::progress_of;
 use super::settings::{deployment_to_wire, settings_of_wire};
@@ -30,7 +30,6 @@ async fn create_fuota_deployment(
     deployment: Box<wire::FuotaDeployment>,
 ) -> ApiResult<Created> {
     let application = cx.application_to_change(&deployment.application_id)?;
-    cx.need_feature(Feature::Fuota)?;
     let blank = Settings {
         application_id: application.id,
         device_profile_id: cx

@@ -2,11 +2,11 @@
 
 use gateway::certificate_authority::{Authority, pem};
 use sha2::{Digest as _, Sha256};
+use store::Command;
 use store::model::{Credential, CredentialChange, CredentialKind, Gateway, GatewayCredentials};
-use store::{Command, Feature};
 
 use crate::ApiError;
-use crate::context::{RequestContext, text_of_secret, unfinished_upgrade};
+use crate::context::{RequestContext, text_of_secret};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::gateway_setup::{Secret, Setups};
 use crate::http::schema;
@@ -41,7 +41,7 @@ async fn create_gateway_credentials(
     id: String,
     request: wire::CredentialRequest,
 ) -> ApiResult<wire::GatewayConfig> {
-    let mut gateway = cx.gateway_with_credentials(&id)?;
+    let mut gateway = cx.gateway_to_change(&id)?.clone();
     if request.by_cups && request.replace {
         return Err(ApiError::invalid("replace", "with byCups the old credentials must go on"));
     }
@@ -102,7 +102,7 @@ async fn revoke_gateway_credentials(
     id: String,
     is_open: bool,
 ) -> ApiResult<Empty> {
-    let id = cx.gateway_with_credentials(&id)?.gateway_id;
+    let id = cx.gateway_to_change(&id)?.gateway_id;
     let change = if is_open { CredentialChange::Remove } else { CredentialChange::Revoke };
     cx.commit([Command::SetGatewayCredentials(id, Box::new(change))]).await
 }
@@ -117,14 +117,6 @@ pub(super) fn credential_of(gateway: &Gateway) -> GatewayCredential {
 }
 
 impl RequestContext {
-    fn gateway_with_credentials(&self, id: &str) -> ApiResult<Gateway> {
-        let gateway = self.gateway_to_change(id)?.clone();
-        self.state
-            .supports(Feature::GatewayCredentials)
-            .then_some(gateway)
-            .ok_or_else(unfinished_upgrade)
-    }
-
     async fn gateway_config(
         &self,
         gateway: &Gateway,

@@ -3,12 +3,10 @@
 use clock::WallTime;
 use lorawan::GatewayEui;
 use store::model::{Gateway, GatewayPlan, Location};
-use store::{Command, Feature, Put, SiteName, Update};
+use store::{Command, Put, SiteName, Update};
 
 use crate::ApiError;
-use crate::context::{
-    RequestContext, check_text, checked_name, denied, page, parse_eui, unfinished_upgrade,
-};
+use crate::context::{RequestContext, check_text, checked_name, denied, page, parse_eui};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::wrapped;
 use crate::search::{Search, has_tags};
@@ -218,27 +216,15 @@ impl RequestContext {
         let channel_plan = match one.channel_plan.as_deref().map(str::trim) {
             None => old.channel_plan.clone(),
             Some("") => None,
-            Some(_) if !self.state.supports(Feature::ChannelPlans) => {
-                return Err(unfinished_upgrade());
-            }
             Some(name) => {
                 let (plan, name) = self.channel_plan(name)?;
                 Some(GatewayPlan { plan: name, region: plan.region })
             }
         };
         let enforce_duty_cycle = one.enforce_duty_cycle.or(old.enforce_duty_cycle).filter(|is| !is);
-        if enforce_duty_cycle.is_some() && !self.state.supports(Feature::ChannelPlans) {
-            return Err(unfinished_upgrade());
-        }
         let is_location_locked = one.is_location_locked.or(old.is_location_locked).filter(|is| *is);
-        if is_location_locked.is_some() && !self.state.supports(Feature::GatewayReports) {
-            return Err(unfinished_upgrade());
-        }
         let site = one.site.as_deref().map(str::trim).map_or(Ok(old.site), SiteName::optional);
         let site = site.map_err(|why| ApiError::invalid("site", why.to_string()))?;
-        if site.is_some() && !self.state.supports(Feature::Sites) {
-            return Err(unfinished_upgrade());
-        }
         gateway_of_wire(
             one,
             Gateway { channel_plan, enforce_duty_cycle, is_location_locked, site, ..old },

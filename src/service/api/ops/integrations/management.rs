@@ -5,12 +5,11 @@ use clock::WallTime;
 use integration::target::{self, Target};
 use integration::test_event::IntegrationTest;
 use store::integrations::{DeliveryStep, Integration, Progress};
-use store::{Command, Feature, Id, Put, SiteName, Update};
+use store::{Command, Id, Put, SiteName, Update};
 
 use crate::ApiError;
 use crate::context::{
     RequestContext, checked_name, contains, created, denied, missing, page_by_name,
-    unfinished_upgrade,
 };
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::{schema, wrapped};
@@ -109,9 +108,6 @@ async fn replay_integration(
     let (id, since) = (cx.integration_to_change(&id)?.id, cx.past_time(replay.since)?);
     let step = match &replay.redecode {
         None => DeliveryStep::Replay(since),
-        Some(_) if !cx.state.supports(Feature::Redecode) => {
-            return Err(unfinished_upgrade());
-        }
         Some(subject) => DeliveryStep::Redecode(cx.codec_subject(subject)?, since),
     };
     cx.commit([Command::StepDelivery(id, step)]).await
@@ -190,7 +186,6 @@ impl RequestContext {
         given: wire::Integration,
     ) -> ApiResult<Command> {
         let application = self.application_to_change(&given.application_id)?.id;
-        self.need_feature(Feature::Integrations)?;
         let value = self.integration_of_wire(id, application, given)?;
         Ok(Command::PutIntegration(Box::new(Put { must_exist: Some(false), value })))
     }
@@ -251,12 +246,6 @@ impl RequestContext {
         let old = self.state.integration(id).and_then(|old| old.site);
         let site = one.site.as_deref().map(str::trim).map_or(Ok(old), SiteName::optional);
         let site = site.map_err(|why| ApiError::invalid("site", why.to_string()))?;
-        if site.is_some() {
-            self.need_feature(Feature::Sites)?;
-        }
-        if target.is_home_assistant {
-            self.need_feature(Feature::HomeAssistant)?;
-        }
         let nonce = self.random_bytes();
         Ok(Integration {
             id,

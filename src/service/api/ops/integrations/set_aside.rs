@@ -1,11 +1,11 @@
 //! Operations on the events that an integration has set aside.
 
+use store::Command;
 use store::integrations::DeliveryStep;
 use store::set_aside::SetAsideEvent;
-use store::{Command, Feature};
 
 use crate::ApiError;
-use crate::context::{RequestContext, contains, page, unfinished_upgrade};
+use crate::context::{RequestContext, contains, page};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
 use crate::wire::{self, Empty, List, ListQuery, SetAsideChoice};
@@ -69,9 +69,6 @@ async fn discard_set_aside(
 
 fn command(cx: &RequestContext, id: &str, step: DeliveryStep) -> ApiResult<Command> {
     let integration = cx.integration_to_change(id)?;
-    if !cx.state.supports(Feature::SetAside) {
-        return Err(unfinished_upgrade());
-    }
     if integration.set_aside.as_ref().is_none_or(|list| list.is_empty()) {
         let name = &integration.name;
         return Err(ApiError::NotFound(format!("integration `{name}` has set no events aside")));

@@ -15,14 +15,16 @@ use mac::{DeviceSession, MacProfile};
 use secrets::aad_root;
 use store::limits::IMPORT_DEVICES_MAX;
 use store::model::{Device, ItemState, QueueItem};
-use store::{Command, Feature, Id, ImportGuard, ImportedDevice, ImportedKeys, Put, RootKeys};
+use store::{Command, Id, ImportGuard, ImportedDevice, ImportedKeys, Put, RootKeys};
 
 use crate::ApiError;
-use crate::context::{RequestContext, denied, parse_eui, unfinished_upgrade};
+use crate::context::{RequestContext, denied, parse_eui};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::frequency_plan;
 use crate::http::schema;
-use crate::ops::devices::activation::{activated, parse_dev_addr, session_keys, session_version};
+use crate::ops::devices::activation::{
+    activated, check_session_version, parse_dev_addr, session_keys, session_version,
+};
 use crate::ops::devices::batch::{check_region, is_activated};
 use crate::ops::devices::join_server_context::context_of_wire;
 use crate::ops::profiles::device_profiles::parse_channels;
@@ -73,7 +75,7 @@ async fn import_device(
     };
     let mut verdict = DeviceVerdict::default();
     match cx.import_of(given, &options, &mut verdict)? {
-        Some(one) => cx.commit(cx.import_commands(vec![one])).await.map(|_| verdict),
+        Some(one) => cx.commit([Command::ImportDevices(vec![one])]).await.map(|_| verdict),
         None => Ok(verdict),
     }
 }
@@ -96,9 +98,7 @@ async fn import_devices(cx: RequestContext, mut import: DevicesImport) -> ApiRes
     if let Some(nonce) = import.join_nonce {
         // That of a deleted device becomes the lowest for all new ones.
         cx.need_admin()?;
-        if !cx.state.supports(Feature::ImportedJoinNonce) {
-            return Err(unfinished_upgrade());
-        } else if nonce > JOIN_NONCE_MAX {
+        if nonce > JOIN_NONCE_MAX {
             return Err(ApiError::invalid("joinNonce", format!("at most {JOIN_NONCE_MAX}")));
         }
     }
@@ -132,7 +132,7 @@ async fn import_devices(cx: RequestContext, mut import: DevicesImport) -> ApiRes
     if dry_run || wanted.is_empty() {
         return Ok(report);
     }
-    cx.commit(cx.import_commands(wanted)).await?;
+    cx.commit([Command::ImportDevices(wanted)]).await?;
     Ok(report)
 }
 
@@ -176,30 +176,9 @@ impl RequestContext {
         };
         let queue = import.queue.into_iter().map(|item| self.imported_item(item));
         let queue = queue.collect::<Result<_, _>>()?;
-        let state = &self.state;
-        let read = state.device(dev_eui).map(|old| old.updated_at);
-        let put = Put { must_exist: Some(read.is_some()), value: new };
-        let updated_at = read.filter(|_| state.supports(Feature::ConditionalUpdates));
+        let updated_at = self.state.device(dev_eui).map(|old| old.updated_at);
+        let put = Put { must_exist: Some(updated_at.is_some()), value: new };
         Ok(ImportedDevice { put, keys, session, queue, guard: None, updated_at })
-    }
-
-    /// Builds the commands that store the imported devices. Usually, one command imports all
-    /// devices. The `ImportDevices` command requires a minimum feature level. If the cluster's
-    /// feature level is too low, each device is written with several separate Raft commands.
-    fn import_commands(&self, devices: Vec<ImportedDevice>) -> Vec<Command> {
-        let state = &self.state;
-        if state.supports(Feature::BulkDevices) {
-            return vec![Command::ImportDevices(devices)];
-        }
-        let waits = |one: &ImportedDevice| {
-            let old = state.device(one.put.value.dev_eui);
-            !one.queue.is_empty() && old.is_some_and(|old| !old.queue.is_empty())
-        };
-        let commands = |one: ImportedDevice| {
-            let flush = waits(&one);
-            one.commands(flush)
-        };
-        devices.into_iter().flat_map(commands).collect()
     }
 
     fn imported_keys(
@@ -237,7 +216,7 @@ impl RequestContext {
                 ApiError::invalid("session.macVersion", error.to_string())
             })?,
         };
-        self.check_session_version(mac_version, &keys, texts)?;
+        check_session_version(mac_version, &keys, texts)?;
         let region = profile
             .region_table()
             .map_err(|error| ApiError::invalid("deviceProfileId", error.to_string()))?;
@@ -262,12 +241,11 @@ impl RequestContext {
         };
         let mut session = activated(activation, profile)?;
         if let Some(context) = given.join_server_context.as_ref().filter(|_| keys.app_s.is_none()) {
-            self.need_feature(Feature::JoinServers)?;
             session.join_server = Some(Box::new(context_of_wire(context)?));
         }
         let has_keys = joins || holder.keys.is_some() || session.join_server.is_some();
         session.abp = given.abp.unwrap_or(!has_keys && !self.state.may_join_outside(holder));
-        if session.abp && self.state.supports(Feature::AbpRestart) {
+        if session.abp {
             let boot = profile.boot_windows(region);
             session.boot_windows = (boot != session.windows()).then_some(boot);
         }
@@ -462,7 +440,7 @@ impl RequestContext {
         let relies_on_state = (one.keys.is_some() && old.keys.is_some() && !options.replace_keys)
             || ((one.session.is_some() || !one.queue.is_empty())
                 && (same.is_some() || !options.replace_session));
-        if relies_on_state && self.state.supports(Feature::ImportGuard) {
+        if relies_on_state {
             one.guard = Some(ImportGuard::of(old));
         }
         kept.into_iter().map(str::to_owned).collect()

@@ -4,10 +4,10 @@
 use clock::WallTime;
 use store::model::{Application, DeviceProfile, Gateway, Tenant};
 use store::multicast::MulticastGroup;
-use store::{Feature, Id, Put, Update};
+use store::{Id, Put, Update};
 
 use crate::ApiError;
-use crate::context::{RequestContext, check_text, checked_name, unfinished_upgrade};
+use crate::context::{RequestContext, check_text, checked_name};
 use crate::endpoint::{ApiResult, endpoint};
 use crate::http::schema;
 use crate::ops::accounts::tenants::tenant_of_wire;
@@ -32,9 +32,6 @@ type Compared = ApiResult<(Update, Option<(WallTime, bool)>)>;
 })]
 async fn import_object(cx: RequestContext, call: ImportObject) -> ApiResult<ObjectVerdict> {
     let ImportObject(import) = call;
-    if !cx.state.supports(Feature::EqualNames) {
-        return Err(unfinished_upgrade());
-    }
     let ObjectImport {
         tenant,
         application,

@@ -13,8 +13,7 @@ use node::alerts::{Notification, Settings, TEST_TOPIC, View};
 use reports::alert_text::{channel_name, describe, id_of, is_critical};
 use store::alert_recipients::TenantDelivery;
 use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
-use store::levels::FINISH_FIRST;
-use store::{Feature, Id, NodeId, State};
+use store::{Id, NodeId, State};
 
 use super::alerts::ListAlerts;
 use crate::context::{PAGE_MAX, RequestContext};
@@ -80,10 +79,8 @@ pub(super) fn warning(view: &View, is_enabled: bool) -> Option<String> {
         Some("this node looks for no problems: alerts.enabled is false".to_owned())
     } else if view.leader.is_none() {
         Some("this node has no majority: the cluster's alerts may be outdated".to_owned())
-    } else if view.state.supports(Feature::Alerts) {
-        None
     } else {
-        Some(format!("most alerts are switched off until an upgrade is finished: {FINISH_FIRST}"))
+        None
     }
 }
 

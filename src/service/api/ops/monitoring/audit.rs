@@ -10,8 +10,8 @@ use eventual_store::{Key, Query, Span, Subject};
 use history::tables::AUDITS;
 use integration::target::{AUDIT_TARGET, Target};
 use reports::audit::outcome_name;
+use store::Id;
 use store::audit::{self, AuditCommand, Filter, Outcome, Record};
-use store::{Feature, Id};
 
 use super::history::time_range;
 use crate::ApiError;
@@ -84,7 +84,6 @@ async fn list_audit_records(
     call: ListAuditRecords,
 ) -> ApiResult<wire::AuditPage> {
     let filter = cx.audit_filter(&call)?;
-    cx.need_feature(Feature::AuditLog)?;
     if call.is_export {
         let tenant =
             filter.tenants.as_deref().and_then(|ids| ids.first().filter(|_| ids.len() == 1));

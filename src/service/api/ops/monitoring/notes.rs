@@ -4,7 +4,6 @@
 
 use history::{NoteVersions, Owner};
 use planted_bugs::Bug;
-use store::Feature;
 
 use crate::ApiError;
 use crate::context::{RequestContext, denied};
@@ -117,11 +116,6 @@ async fn write(
     let value = note.as_ref().map(history::Note::to_bytes).transpose();
     let value = value.map_err(|error| ApiError::invalid("text", error.to_string()))?;
     let (table, key) = history::Note::key(owner);
-    if !cx.state.supports(Feature::NoteConflicts) {
-        let receipt = cx.history()?.write(table, key, value).await?;
-        let coverage = Gaps::of_write(receipt).coverage(&cx.state);
-        return Ok(NoteDetails { note: note.map(shown), conflicts: Vec::new(), coverage });
-    }
     // The read also raises this member's clock, so the edit wins against all that it replaces.
     let before = cx.history()?.read(NoteVersions::query(owner)).await?;
     let mut receipt = cx.history()?.write(table, key, value.clone()).await?;

@@ -5,7 +5,7 @@ use mqtt::TopicFilter;
 use secrets::KnownHash;
 use store::limits::MQTT_RULES_MAX;
 use store::model::{MqttAccount, MqttScope, PasswordHash};
-use store::{Command, Feature, MqttRule, Put, State, Update};
+use store::{Command, MqttRule, Put, Update};
 
 use crate::ApiError;
 use crate::auth::digest;
@@ -51,7 +51,7 @@ async fn create_mqtt_user(cx: RequestContext, user: MqttUser) -> ApiResult<MqttU
         rules,
         created_at: cx.now.wall,
         updated_at: None,
-        is_strict: cx.strictness(user.is_strict)?,
+        is_strict: user.is_strict.filter(|is| *is),
     };
     let mut made =
         MqttUserCreated { name, password: String::new(), topic, port: cx.settings.mqtt_port };
@@ -81,7 +81,7 @@ async fn list_mqtt_users(cx: RequestContext, query: ListQuery) -> ApiResult<List
         .mqtt_accounts()
         .filter(|account| contains(&query.search, &[&account.name]) && cx.may_manage(account));
     let (total_count, items) = page_by_name(&query, all, |one| &one.name);
-    let result = items.into_iter().map(|one| mqtt_to_wire(&cx.state, one)).collect();
+    let result = items.into_iter().map(mqtt_to_wire).collect();
     Ok(List { total_count, result })
 }
 
@@ -91,7 +91,7 @@ async fn list_mqtt_users(cx: RequestContext, query: ListQuery) -> ApiResult<List
     parse: |params| Ok(Self(params.path("name"))),
 })]
 async fn get_mqtt_user(cx: RequestContext, name: String) -> ApiResult<MqttUser> {
-    let user = mqtt_to_wire(&cx.state, cx.mqtt_account(&name)?);
+    let user = mqtt_to_wire(cx.mqtt_account(&name)?);
     Ok(user)
 }
 
@@ -119,14 +119,13 @@ async fn update_mqtt_user(
     let imported = cx.imported_hash(&user)?;
     // What the caller leaves out is written back, and must not undo another change.
     let writes_back = user.rules.is_none() || (imported.is_none() && user.password.is_empty());
-    let is_guarded = writes_back && cx.state.supports(Feature::ConditionalUpdates);
-    let version = version.or(is_guarded.then_some(old.changed_at()));
+    let version = version.or(writes_back.then_some(old.changed_at()));
     let password = imported.unwrap_or(old.password);
-    let (can_publish, is_strict) =
-        (user.can_publish, cx.strictness(user.is_strict.or(old.is_strict))?);
+    let can_publish = user.can_publish;
+    let is_strict = user.is_strict.or(old.is_strict).filter(|is| *is);
     let mut account = MqttAccount { scope, rules, password, can_publish, is_strict, ..old };
     let update = |value| Update::MqttAccount(Put { must_exist: Some(true), value });
-    let version = cx.check_version(&update(account.clone()), version)?;
+    cx.check_version(&update(account.clone()), version)?;
     if !user.password.is_empty() {
         account.password = cx.hash_password(checked_password(user.password)?).await?;
     }
@@ -207,7 +206,6 @@ impl RequestContext {
             return Ok(None);
         }
         self.need_admin()?;
-        self.need_broker_level()?;
         if !user.password.is_empty() {
             return Err(ApiError::invalid("passwordHash", "give a password or its hash, not both"));
         }
@@ -217,13 +215,6 @@ impl RequestContext {
         Ok(Some(PasswordHash::Phc(text.to_owned())))
     }
 
-    /// Returns the stored form of `isStrict`.
-    fn strictness(&self, is_strict: Option<bool>) -> ApiResult<Option<bool>> {
-        let stored = is_strict.filter(|is| *is);
-        let is_known = stored.is_none() || self.state.supports(Feature::StrictMqttAccounts);
-        if is_known { Ok(stored) } else { Err(crate::context::unfinished_upgrade()) }
-    }
-
     /// Parses the access rules of an MQTT account. Only global administrators can set rules,
     /// because a rule can grant access to other tenants' topics.
     fn read_rules(&self, texts: &[String]) -> ApiResult<Option<Vec<MqttRule>>> {
@@ -231,7 +222,6 @@ impl RequestContext {
             return Ok(None);
         }
         self.need_admin()?;
-        self.need_broker_level()?;
         if texts.len() > MQTT_RULES_MAX {
             return Err(ApiError::invalid("rules", format!("at most {MQTT_RULES_MAX} rules")));
         }
@@ -242,14 +232,14 @@ impl RequestContext {
     }
 }
 
-fn mqtt_to_wire(state: &State, account: &MqttAccount) -> MqttUser {
+fn mqtt_to_wire(account: &MqttAccount) -> MqttUser {
     let mut user = MqttUser {
         name: account.name.clone(),
         can_publish: account.can_publish,
         is_strict: Some(account.is_strict.is_some()),
         rules: Some(account.rules.iter().flatten().map(rule_text).collect()),
         created_at: Some(account.created_at),
-        updated_at: state.supports(Feature::ConditionalUpdates).then_some(account.changed_at()),
+        updated_at: Some(account.changed_at()),
         ..MqttUser::default()
     };
     match account.scope {

@@ -7,7 +7,7 @@ use lorawan::{Key, ParseIdError};
 use mac::multicast::{MulticastChannel, MulticastKeys};
 use secrets::aad_multicast;
 use store::multicast::{MulticastCommand, MulticastGroup};
-use store::{Command, Feature, Id, Put, Update};
+use store::{Command, Id, Put, Update};
 
 use crate::ApiError;
 use crate::context::{
@@ -160,7 +160,6 @@ impl RequestContext {
         application_id: Id,
         one: &wire::MulticastGroup,
     ) -> ApiResult<MulticastGroup> {
-        self.need_feature(Feature::Multicast)?;
         let name = checked_name("name", &one.name)?;
         let old = self.state.multicast_group(id);
         let old_keys = old.and_then(|old| self.keys_of_group(old));

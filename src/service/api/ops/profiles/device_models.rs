@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use store::Id;
 use store::model::{DeviceModel, DeviceProfile};
-use store::{Feature, Id};
 
 use crate::ApiError;
 use crate::context::{RequestContext, checked_name, missing, page};
@@ -97,8 +97,7 @@ impl RequestContext {
         one: &wire::DeviceProfile,
         old: Option<&DeviceProfile>,
     ) -> ApiResult<Option<DeviceModel>> {
-        let id = one.device_id.parse().ok();
-        let Some(id) = id.filter(|_| self.state.supports(Feature::DeviceModels)) else {
+        let Ok(id) = one.device_id.parse() else {
             return Ok(None);
         };
         let firmware_version = match one.firmware_version.trim() {

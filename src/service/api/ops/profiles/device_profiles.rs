@@ -6,11 +6,11 @@ use clock::WallTime;
 use lorawan::Region;
 use mac::{ChannelSet, MacProfile, MacVersion};
 use store::model::{DeviceModel, DeviceProfile, PayloadCodec, UnusedSettings};
-use store::{Command, Feature, Id, Put, Update};
+use store::{Command, Id, Put, Update};
 
 use super::codecs::{codec_of_wire, codec_to_wire};
 use super::device_models::{id_text, model_of, vendor_of};
-use super::measurements::measurements_to_wire;
+use super::measurements::{measurements_of_wire, measurements_to_wire};
 use super::packages::{packages_of_wire, packages_to_wire};
 use super::radio::revision_text;
 use super::saved_downlinks::saved_downlinks_to_wire;
@@ -203,32 +203,17 @@ impl RequestContext {
             one.region_config_id.clear();
         }
         let codec = codec_of_wire(&one.payload_codec_runtime, &one.payload_codec_script)?;
-        if codec.is_some() && !self.state.supports(Feature::Codecs) {
-            return Err(crate::context::unfinished_upgrade());
-        }
         if let Some(PayloadCodec::JavaScript(_)) = codec {
             one.payload_codec_script.clear();
         }
-        let measurements = self.measurements_of_wire(&one.measurements, old)?;
-        if measurements.is_some() {
-            one.measurements.clear();
-        }
+        let measurements = measurements_of_wire(&one.measurements, old)?;
         let saved_downlinks = self.saved_downlinks_of_wire(one.saved_downlinks.as_deref(), old)?;
-        let unused = if self.state.supports(Feature::ExtendedMetadata) {
-            unused_of_wire(&one, self.model_of_wire(&one, old)?)
-        } else {
-            None
-        };
+        let unused = unused_of_wire(&one, self.model_of_wire(&one, old)?);
         let app_layer = match &one.app_layer_params {
             Some(given) => packages_of_wire(given)?,
             None => old.and_then(|old| old.app_layer),
         };
-        // Released versions ignore the field, and their clients must work during an upgrade.
-        let app_layer = app_layer.filter(|_| self.state.supports(Feature::Fuota));
         let local_downlinks = one.local_downlinks.or_else(|| old?.local_downlinks).filter(|on| *on);
-        if local_downlinks.is_some() && !self.state.supports(Feature::LocalDownlinks) {
-            return Err(crate::context::unfinished_upgrade());
-        }
         let revision = revision_text(&one, &mac).to_owned();
         if !REVISIONS.contains(&revision.as_str()) {
             let why = format!("one of {}", REVISIONS.join(", "));
@@ -273,7 +258,7 @@ impl RequestContext {
         Region::from_name(region).map_err(|error| ApiError::invalid("region", error.to_string()))
     }
 
-    /// Converts the fields that every feature level has.
+    /// Converts the LoRaWAN fields, without the radio settings and the channel plan.
     pub(super) fn mac_profile_of_wire(&self, one: &wire::DeviceProfile) -> ApiResult<MacProfile> {
         let region = self.region_of_wire(one)?;
         let extra_channels_hz = one.extra_channels.clone().unwrap_or_default();
@@ -300,9 +285,7 @@ impl RequestContext {
             Some(_) => Some(0).filter(|dr| rx_windows::is_downlink_dr(region, *dr)),
             None => None,
         };
-        let boots_apart = abp
-            && ![0, delay].contains(&one.abp_rx1_delay)
-            && self.state.supports(Feature::AbpRestart);
+        let boots_apart = abp && ![0, delay].contains(&one.abp_rx1_delay);
         let boot_delay_s = boots_apart.then(|| small("abpRx1Delay", one.abp_rx1_delay, 15));
         let offset = if abp { one.abp_rx1_dr_offset } else { 0 };
         let mac = MacProfile {
@@ -357,16 +340,13 @@ impl RequestContext {
 /// Extracts the profile settings that the server stores and reports but never acts on. Returns
 /// `None` if all these settings are at their defaults.
 fn unused_of_wire(one: &wire::DeviceProfile, model: Option<DeviceModel>) -> Option<UnusedSettings> {
-    let measurements = one.measurements.iter();
-    let measurements =
-        measurements.map(|(key, of)| (key.clone(), (of.name.clone(), of.kind.clone())));
     let unused = UnusedSettings {
         region_config_id: one.region_config_id.clone(),
         payload_codec_script: one.payload_codec_script.clone(),
         auto_detect_measurements: one.auto_detect_measurements,
         allow_roaming: one.allow_roaming,
-        measurements: measurements.collect(),
         model: model.map(Box::new),
+        ..UnusedSettings::default()
     };
     Some(unused).filter(|unused| *unused != UnusedSettings::default())
 }

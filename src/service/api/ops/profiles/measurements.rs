@@ -2,42 +2,33 @@
 
 use std::collections::BTreeMap;
 
-use store::Feature;
 use store::model::{DeviceProfile, Measurement};
 
-use crate::context::{RequestContext, check_text, unfinished_upgrade};
+use crate::context::check_text;
 use crate::endpoint::ApiResult;
 use crate::{ApiError, wire};
 
 const UNIT_CHARS_MAX: usize = 16;
 
-impl RequestContext {
-    /// Returns `None` below [`Feature::LatestValues`], where the profile's `unused` has them.
-    pub(super) fn measurements_of_wire(
-        &self,
-        given: &BTreeMap<String, wire::Measurement>,
-        old: Option<&DeviceProfile>,
-    ) -> ApiResult<Option<BTreeMap<String, Measurement>>> {
-        let names = given.iter().map(|(key, of)| (key.clone(), of.name.clone())).collect();
-        check_text("", &[("measurements", &names)])?;
-        let mut all = BTreeMap::new();
-        for (key, wire::Measurement { name, kind, unit }) in given {
-            // ChirpStack's clients do not know the unit, and must not remove it.
-            let stored = || Some(old?.measurement(key)?.unit);
-            let unit = unit.as_deref().map(|unit| unit.trim().to_owned()).or_else(stored);
-            let unit = unit.unwrap_or_default();
-            if unit.chars().count() > UNIT_CHARS_MAX || unit.contains(char::is_control) {
-                let why = format!("a unit is one line of at most {UNIT_CHARS_MAX} characters");
-                return Err(ApiError::invalid("measurements", why));
-            }
-            all.insert(key.clone(), Measurement { name: name.clone(), kind: kind.clone(), unit });
+pub(super) fn measurements_of_wire(
+    given: &BTreeMap<String, wire::Measurement>,
+    old: Option<&DeviceProfile>,
+) -> ApiResult<Option<BTreeMap<String, Measurement>>> {
+    let names = given.iter().map(|(key, of)| (key.clone(), of.name.clone())).collect();
+    check_text("", &[("measurements", &names)])?;
+    let mut all = BTreeMap::new();
+    for (key, wire::Measurement { name, kind, unit }) in given {
+        // ChirpStack's clients do not know the unit, and must not remove it.
+        let stored = || Some(old?.measurement(key)?.unit);
+        let unit = unit.as_deref().map(|unit| unit.trim().to_owned()).or_else(stored);
+        let unit = unit.unwrap_or_default();
+        if unit.chars().count() > UNIT_CHARS_MAX || unit.contains(char::is_control) {
+            let why = format!("a unit is one line of at most {UNIT_CHARS_MAX} characters");
+            return Err(ApiError::invalid("measurements", why));
         }
-        let is_on = self.state.supports(Feature::LatestValues);
-        if !is_on && all.values().any(|one| !one.unit.is_empty()) {
-            return Err(unfinished_upgrade());
-        }
-        Ok(Some(all).filter(|all| is_on && !all.is_empty()))
+        all.insert(key.clone(), Measurement { name: name.clone(), kind: kind.clone(), unit });
     }
+    Ok(Some(all).filter(|all| !all.is_empty()))
 }
 
 pub(super) fn measurements_to_wire(profile: &DeviceProfile) -> BTreeMap<String, wire::Measurement> {

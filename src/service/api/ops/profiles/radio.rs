@@ -9,11 +9,10 @@ use mac::{
     AdrBackOff, AdrSettings, ChannelPlan, ClassBSettings, MacProfile, MacVersion, PlanName,
     RejoinParams,
 };
-use store::Feature;
 use store::model::DeviceProfile;
 
 use crate::ApiError;
-use crate::context::{RequestContext, small, unfinished_upgrade};
+use crate::context::{RequestContext, small};
 use crate::rx_windows::{check_channel, is_downlink_dr};
 use crate::wire;
 
@@ -37,23 +36,6 @@ impl RequestContext {
         one: &wire::DeviceProfile,
         old: Option<&DeviceProfile>,
     ) -> Result<MacProfile, ApiError> {
-        if one.supports_class_b {
-            self.need_feature(Feature::ClassB)?;
-        }
-        if one.is_relay || one.is_relay_ed {
-            self.need_feature(Feature::Relays)?;
-        }
-        if one.rejoin.is_some_and(|rejoin| rejoin != wire::RejoinSettings::default()) {
-            self.need_feature(Feature::LoRaWan1_1)?;
-        }
-        if !self.state.supports(Feature::ChannelPlans) {
-            let has_plan = one.channel_plan.as_ref().is_some_and(|name| !name.is_empty());
-            let has_adr = one.adr.is_some_and(|adr| adr.enabled);
-            if has_plan || has_adr || one.max_duty_cycle > Some(0) || one.supports_class_c {
-                return Err(unfinished_upgrade());
-            }
-            return self.mac_profile_of_wire(one);
-        }
         let stored = old.map(|old| &old.mac);
         let mut mac = match self.choose_plan(one, old)? {
             Some(chosen) => self.with_plan(one, stored, chosen)?,

@@ -2,10 +2,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use store::Feature;
 use store::model::{DeviceProfile, SavedDownlink};
 
-use crate::context::{RequestContext, checked_name, unfinished_upgrade};
+use crate::context::{RequestContext, checked_name};
 use crate::endpoint::ApiResult;
 use crate::{ApiError, wire};
 
@@ -23,9 +22,6 @@ impl RequestContext {
         let Some(given) = given else { return Ok(old.and_then(|old| old.saved_downlinks.clone())) };
         if given.is_empty() {
             return Ok(None);
-        }
-        if !self.state.supports(Feature::SavedDownlinks) {
-            return Err(unfinished_upgrade());
         }
         if given.len() > SAVED_MAX {
             return Err(ApiError::invalid(FIELD, format!("at most {SAVED_MAX}")));
