@@ -70,12 +70,6 @@ install -m 644 "$tree"/{README,CHANGELOG,SECURITY}.md debian/changelog "$doc"
 # Links to files that only the source has become plain text.
 perl -0pi -e 's{\[([^][]*)\]\((?!docs/|CHANGELOG|SECURITY|#|\w+://)[^)]*\)}{$1}g' "$doc"/*.md
 cp -R --no-preserve=mode "$tree/docs" "$doc"
-# Earlier releases had all pages in one folder, and print those paths. A symbolic link would break
-# the relative links of its page.
-sed -n 's|^"/\(.*\)\.html" = "\(.*\)\.html"$|\1.md \2.md|p' "$tree/docs/book.toml" |
-  while read -r old new; do
-    [ -e "$doc/docs/$old" ] || echo "This page has moved to [$new]($new)." >"$doc/docs/$old"
-  done
 install -D -m 644 -t "$doc/examples" "$tree"/deploy/{keepalived,nginx,nginx-web}.conf \
   "$tree/deploy/haproxy.cfg"
 install -m 644 -t "$doc/examples" "$tree"/deploy/{prometheus/rules.yml,grafana/tern.json}

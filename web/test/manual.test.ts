@@ -13,9 +13,6 @@ test.firstTier('a view links to its section, and the search finds a symptom', as
   await manual.getByRole('searchbox').pressSequentially('MIC error');
   await manual.locator('#mdbook-searchresults li:first-child a', { hasText: 'MIC error' }).click();
   await manual.waitForURL(/operate\/troubleshooting\.html.*#mic-error/);
-
-  await manual.goto(`${world.node.url}manual/cluster.html`);
-  await manual.waitForURL(/manual\/operate\/cluster\.html/);
 });
 
 test.firstTier('every link of the manual leads to a file and a heading', async ({ node }) => {

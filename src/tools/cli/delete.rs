@@ -4,9 +4,9 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 
 use api::ops;
-use api::wire::{List, ListQuery, MqttUser};
+use api::wire::{ListQuery, MqttUser};
 use clap::Args;
-use client::{Call, CliError, Client, Reply};
+use client::{Call, CliError, Client};
 
 use crate::print::{Printer, clean, counted};
 
@@ -136,9 +136,8 @@ pub(crate) fn in_use(message: &str, name: &str) -> CliError {
 /// Describes the side effects of deleting a user, such as ending the user's login sessions.
 pub(crate) fn with_user(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
     client.call(ops::GetUser(name.into()))?;
-    // An older server knows no makers.
-    let keys = client.call(ops::ListKeysOfUser(name.into())).map(|reply| reply.body.api_keys);
-    let kept = keys.into_iter().flatten().map(|key| format!("not its API key {}", key.name));
+    let keys = client.call(ops::ListKeysOfUser(name.into()))?.body.api_keys;
+    let kept = keys.iter().map(|key| format!("not its API key {}", key.name));
     Ok(["every login under this name".to_owned()].into_iter().chain(kept).collect())
 }
 
@@ -148,20 +147,12 @@ fn first_page() -> ListQuery {
 
 /// Lists the devices, multicast groups and firmware deployments of an application or a tenant.
 fn devices_and_groups(client: &Client, own: &ListQuery) -> Result<Vec<String>, CliError> {
-    let groups = rows_if_supported(client.call(ops::ListMulticastGroups(own.clone(), "".into())))?;
-    let deployments = rows_if_supported(client.call(ops::ListFuotaDeployments(own.clone())))?;
+    let groups = client.call(ops::ListMulticastGroups(own.clone(), "".into()))?.body.result;
+    let deployments = client.call(ops::ListFuotaDeployments(own.clone()))?.body.result;
     let mut lost = Vec::from_iter(devices(count_devices(client, own.clone())?));
     lost.extend(named("multicast group", &groups, |group| &group.name));
     lost.extend(named("firmware deployment", &deployments, |deployment| &deployment.name));
     Ok(lost)
-}
-
-/// Takes a list that a server of an earlier version lacks as empty.
-fn rows_if_supported<T>(page: Result<Reply<List<T>>, CliError>) -> Result<Vec<T>, CliError> {
-    match page {
-        Err(CliError::Refused { status: 404 | 501, .. }) => Ok(Vec::new()),
-        page => Ok(page?.body.result),
-    }
 }
 
 fn count_devices(client: &Client, filter: ListQuery) -> Result<u32, CliError> {

@@ -16,8 +16,7 @@ function List({ title, lines }: { title: string; lines: readonly string[] }) {
 }
 
 export function Services({ cluster }: { cluster: Cluster }) {
-  // Behind a load balancer, a node of an older version may answer without the lists.
-  if (!cluster.works?.length) return null;
+  if (cluster.works.length === 0) return null;
   return (
     <div class="columns">
       <List title="Works on this node" lines={cluster.works} />

@@ -74,8 +74,7 @@ function Gaps({ feed }: { feed: Frames }) {
       )}
       {isOpen && unreachable.length > 0 && (
         <Notice tone="warning" title={`No answer from ${unreachable.join(', ')}`}>
-          Frames that were decided there are missing from this list. A node that runs an older
-          version does not answer either.
+          Frames that were decided there are missing from this list.
         </Notice>
       )}
       {missed > 0 && (

@@ -46,7 +46,6 @@ export function valuesOf({ values = [] }: Frame): string {
 export function summaryOf(frame: Frame): string {
   if (frame.answer?.sent === false) return frame.answer.verdict;
   if (frame.reason !== 'accepted') return frame.verdict;
-  // A node of an older version sends no values.
   const { data, fPort, values = [] } = frame;
   if (values.length > 0) return valuesOf(frame);
   const payload = data ? `port ${fPort}: ${hexOfBase64(data)}${asText(data)}` : 'no payload';

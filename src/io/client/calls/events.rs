@@ -17,11 +17,6 @@ calls! {
         .query("event", &filter.event)
         .query("newestFirst", filter.newest_first)
         .query("wait", filter.wait);
-    Watch(filter) => request()
-        .query("after", filter.after)
-        .query("devEui", &filter.dev_eui)
-        .query("gatewayId", &filter.gateway_id)
-        .query("wait", filter.wait);
     WatchCluster(filter) => frames(filter);
     ListFrames(filter) => frames(filter);
     GetFrame(id) => request().at(id);

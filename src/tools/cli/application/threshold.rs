@@ -118,9 +118,7 @@ fn change(
 ) -> Result<(), CliError> {
     let reply = client.update(ops::GetApplication(subject.application.clone()), |read| {
         let ApplicationDetails { mut application, updated_at, .. } = read;
-        // An older node would ignore the field.
-        let too_old = || CliError::Usage("the node's version has no thresholds".to_owned());
-        edit(application.thresholds.as_mut().ok_or_else(too_old)?)?;
+        edit(application.thresholds.get_or_insert_default())?;
         Ok(ops::UpdateApplication(application, updated_at))
     })?;
     out.done(&format!("threshold of {} {done}", subject.key), &reply.json)

@@ -64,9 +64,9 @@ pub(crate) fn past_time(text: &str) -> Result<WallTime, String> {
 /// When a downlink expires.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Expiry {
-    /// By this machine's clock. An older server reads only this.
+    /// By this machine's clock.
     pub(crate) at: WallTime,
-    /// Set if it was given as a duration.
+    /// Set if it was given as a duration. The server then counts from its own clock.
     pub(crate) in_seconds: Option<u32>,
 }
 

@@ -17,7 +17,6 @@ use zeroize::Zeroizing;
 
 use crate::Common;
 use crate::cluster::netsplit::names;
-use crate::cluster::upgrade::if_older;
 use crate::print::Printer;
 
 /// Maximum number of bytes to read from a cookie file.
@@ -120,7 +119,7 @@ fn rotate(
 ) -> Result<(), CliError> {
     let advance = |phase| {
         let rotation = RotationRequest { cookie: cookie.cloned(), until: Some(phase), force };
-        client.call(ops::RotateCookie(rotation)).map_err(if_older)
+        client.call(ops::RotateCookie(rotation))
     };
     let first = advance(Phase::Accept)?;
     if first.resumed {

@@ -10,7 +10,6 @@ use client::{CliError, Client};
 
 use crate::args::values;
 use crate::cluster::db_info;
-use crate::cluster::upgrade::if_older;
 use crate::print::{Printer, clean};
 
 pub(crate) const HELP: &str = "\
@@ -57,7 +56,7 @@ pub(crate) enum DbCommand {
 pub(crate) fn run(command: DbCommand, client: &Client, out: &Printer) -> Result<(), CliError> {
     match command {
         DbCommand::Info { node } => {
-            let info = client.call(ops::GetDbInfo).map_err(if_older)?;
+            let info = client.call(ops::GetDbInfo)?;
             let member = member(&info, node.as_deref().unwrap_or(THIS_NODE))?;
             out.done(&db_info::lines(&info, member).join("\n"), &info.json)?;
             if !member.error.is_empty() {
@@ -67,7 +66,7 @@ pub(crate) fn run(command: DbCommand, client: &Client, out: &Printer) -> Result<
             Ok(())
         }
         DbCommand::SetCopy { table, node, kind, timeout } => {
-            let before = client.call(ops::GetDbInfo).map_err(if_older)?;
+            let before = client.call(ops::GetDbInfo)?;
             let node = member(&before, &node)?.node_id;
             if table != "schema" && start_progress(&before, node).is_some() {
                 // If the time runs out, the server says why it refuses.
@@ -83,7 +82,7 @@ pub(crate) fn run(command: DbCommand, client: &Client, out: &Printer) -> Result<
             out.done(if timeout.is_zero() { begun } else { "{atomic,ok}" }, &change.json)
         }
         DbCommand::SetFactor { factor } => {
-            let reply = client.call(ops::SetReplicationFactor(factor)).map_err(if_older)?;
+            let reply = client.call(ops::SetReplicationFactor(factor))?;
             let text =
                 format!("the replication factor is {factor}; `tern db info` shows what moves");
             out.done(&text, &reply.json)

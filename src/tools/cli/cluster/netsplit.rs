@@ -74,7 +74,6 @@ pub(crate) fn set(change: ClusterSettings, client: &Client, out: &Printer) -> Re
     out.done(&lines.join("\n"), &now.json)
 }
 
-/// An older server does not tell these.
 fn event_log_lines(settings: &ClusterSettings) -> Option<[String; 3]> {
     let usage = settings.event_log?;
     let covers = match usage.covers_seconds {

@@ -32,22 +32,12 @@ pub(crate) fn upgrade(
     out: &Printer,
 ) -> Result<(), CliError> {
     if let Some(UpgradeCommand::Finish) = command {
-        let info = client.call(ops::FinishUpgrade).map_err(if_older)?;
+        let info = client.call(ops::FinishUpgrade)?;
         let level = info.feature_level;
         return out.done(&format!("the upgrade is finished: feature level {level}"), &info.json);
     }
-    let info = client.call(ops::GetUpgrade).map_err(if_older)?;
+    let info = client.call(ops::GetUpgrade)?;
     out.done(&status(&info).join("\n"), &info.json)
-}
-
-/// Turns a 404 response into an error that tells the user to upgrade the server. A 404 means that
-/// the server is too old to have the requested endpoint.
-pub(crate) fn if_older(error: CliError) -> CliError {
-    if let CliError::Refused { status: 404, .. } = error {
-        let text = "this node runs an older version of Tern than this command: upgrade it first";
-        return CliError::Usage(text.to_owned());
-    }
-    error
 }
 
 fn status(info: &UpgradeInfo) -> Vec<String> {

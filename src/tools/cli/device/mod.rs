@@ -432,7 +432,7 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<
     }
     keys.check()?;
     let is_1_1 = is_1_1(&profile_of(device, client)?);
-    // Released versions take a lone --app-key for the only root key, whatever the profile says.
+    // A lone --app-key is the only root key, whatever the profile says.
     let note_single_key = || {
         if is_1_1 && keys.nwk_key.is_none() && keys.app_key.is_some() {
             eprintln!("note: a single root key sets the NwkKey; for 1.1 give both in one command");

@@ -230,7 +230,7 @@ impl<'a> Planner<'a> {
         let import =
             ObjectImport { gateway: Some(gateway), dry_run: true, ..ObjectImport::default() };
         match self.client.call(ops::ImportObject(Box::new(import))) {
-            // Only a global administrator has this dry run, and not on an older cluster.
+            // Only a global administrator has this dry run.
             Ok(_) | Err(CliError::Refused { status: 403..=409, .. }) => Ok(()),
             Err(error) => Err(error),
         }

@@ -41,7 +41,7 @@ pub(crate) struct ImportArgs {
     #[arg(long, conflicts_with_all = ["replace_session", "replace_keys"])]
     new_only: bool,
     /// Let the file replace the session and the queue of a device that has them here.
-    #[arg(long, alias = "replace-sessions")]
+    #[arg(long)]
     replace_session: bool,
     /// Let the file replace the root keys of a device that has been activated here.
     #[arg(long)]
@@ -185,15 +185,6 @@ fn send_batch(
     for _ in 1..TRIES_MAX {
         let Err(CliError::Refused { status: 409, .. }) = response else { break };
         response = send();
-    }
-    // A server that does not know `replaceSession` would replace sessions unasked.
-    if let Err(CliError::Refused { status, message }) = &response
-        && (matches!(status, 404 | 405)
-            || message.contains("`replace")
-            || message.contains("keysByProfile"))
-    {
-        let text = "the server is older than this command: upgrade it first";
-        return Err(CliError::Usage(text.into()));
     }
     Ok(response?.body)
 }

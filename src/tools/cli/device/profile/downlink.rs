@@ -37,9 +37,7 @@ pub(super) fn run(args: DownlinkArgs, client: &Client, out: &Printer) -> Result<
     let (data, f_port) = (payload.base64()?, fport.unwrap_or(0));
     let reply = client.update(ops::GetDeviceProfile(of.clone()), |read| {
         let mut profile = read.device_profile;
-        // An older node would ignore the field.
-        let too_old = || CliError::Usage("the node's version saves no downlinks".to_owned());
-        let all = profile.saved_downlinks.as_mut().ok_or_else(too_old)?;
+        let all = profile.saved_downlinks.get_or_insert_default();
         match (all.iter().position(|one| one.name == name), delete) {
             (Some(at), true) => drop(all.remove(at)),
             (None, false) => {

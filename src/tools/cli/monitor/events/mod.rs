@@ -5,10 +5,8 @@ mod frames;
 use std::time::Duration;
 
 use api::http::ResponseFormat;
-use api::wire::{
-    EventItem, GatewayState, ListQuery, UnknownGateway, WatchItem, WatchLevel, WatchLine,
-};
-use api::{EventFilter, FrameFilter, WatchFilter, ops};
+use api::wire::{EventItem, GatewayState, ListQuery, UnknownGateway, WatchLevel, WatchLine};
+use api::{EventFilter, FrameFilter, ops};
 use clap::Args;
 use client::{CliError, Client, Reply};
 use serde_json::Value;
@@ -179,11 +177,7 @@ pub(crate) fn watch(args: &WatchArgs, client: &Client, out: &Printer) -> Result<
     if !out.json && args.device.is_none() && args.gateway.is_none() {
         show_gateways(client, out)?;
     }
-    let mut page = match client.call(ops::WatchCluster(first)) {
-        // A server of an earlier version shows only its own lines.
-        Err(CliError::Refused { status: 404, .. }) => return watch_node(filter, client, out),
-        page => page?,
-    };
+    let mut page = client.call(ops::WatchCluster(first))?;
     let mut gaps = frames::Gaps::default();
     loop {
         gaps.report(&page.unreachable, page.missed, "lines");
@@ -194,24 +188,6 @@ pub(crate) fn watch(args: &WatchArgs, client: &Client, out: &Printer) -> Result<
         let next = FrameFilter { cursor: page.body.cursor, ..filter.clone() };
         page = client.call(ops::WatchCluster(next))?;
     }
-}
-
-/// Follows the live view of the one node that the client calls.
-fn watch_node(filter: FrameFilter, client: &Client, out: &Printer) -> Result<(), CliError> {
-    let FrameFilter { dev_eui, gateway_id, .. } = filter;
-    let mut filter = WatchFilter { after: Some(0), dev_eui, gateway_id, wait: false };
-    let mut before = Vec::new();
-    loop {
-        let page = client.call(ops::Watch(filter.clone()))?;
-        filter.after = Some(page.next);
-        if page.lines.is_empty() {
-            break;
-        }
-        before.extend(with_json(page.body.lines, &page.json["lines"]));
-    }
-    let print = |item: Reply<WatchItem>| print_line(&item.line, &item.json, out);
-    before.drain(before.len().saturating_sub(LINES_BEFORE)..).try_for_each(print)?;
-    client.follow(ops::Watch(filter), ResponseFormat::WatchStream, print)
 }
 
 /// Shows all gateways and their state. Unregistered gateways are omitted if the user lacks
