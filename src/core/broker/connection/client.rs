@@ -158,9 +158,9 @@ pub(crate) struct Client {
     /// the cluster to remove these messages from the session's queue. The cluster might not have
     /// committed the removal yet.
     pub(crate) dequeuing: BTreeSet<u64>,
-    /// The queue position of each QoS 2 message that awaits a PUBCOMP, keyed by packet id. If the
-    /// exchange is not replicated, the message stays queued until its PUBCOMP, because some clients
-    /// pass a message to the application only when the PUBREL arrives.
+    /// The queue position of each QoS 2 message that awaits the PUBCOMP of a transient session. The
+    /// message stays queued until then, because some clients pass a message to the application only
+    /// when the PUBREL arrives.
     pub(crate) releasing: BTreeMap<PacketId, u64>,
     /// The retained messages that the broker has yet to send for new subscriptions, keyed by topic
     /// filter.

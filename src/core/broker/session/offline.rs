@@ -28,7 +28,6 @@ impl OfflineSessions {
             let offline = OfflineState {
                 state: client.session.into_state(),
                 acked: client.dequeuing,
-                releasing: client.releasing,
                 elsewhere: false,
                 fence,
             };
@@ -45,15 +44,14 @@ impl OfflineSessions {
     ) {
         let name = client.name();
         let parts = self.0.remove(name).map(|offline| offline.into_parts(view.state, name));
-        let (mut state, taken, releasing) = parts.unwrap_or_default();
+        let (mut state, taken) = parts.unwrap_or_default();
         if let Some(stored) = view.state.client_session(name) {
             qos2::resume(&mut state, stored.qos2.awaiting_comp());
         }
         if let Ok(session) = Session::restore(limits, state) {
-            let last = taken.iter().chain(releasing.values()).max().copied().unwrap_or(0);
+            let last = taken.last().copied().unwrap_or(0);
             client.next_position = 1 + last_position(&session).max(last);
             client.session = session;
-            client.releasing = releasing;
         }
         for position in taken {
             mark_acked(client, Some(position), view.now.instant);
@@ -98,8 +96,6 @@ struct OfflineState {
     /// might take over the session before the cluster has committed these acknowledgements. A
     /// message stays in the queue until its acknowledgement is committed.
     acked: BTreeSet<u64>,
-    /// The position in the replicated queue of each QoS 2 message that awaits a PUBCOMP.
-    releasing: BTreeMap<PacketId, u64>,
     /// Whether the client has connected to another node after it left this node. The client might
     /// have acknowledged messages on another node, which would make this struct out of date.
     elsewhere: bool,
@@ -108,31 +104,26 @@ struct OfflineState {
 }
 
 impl OfflineState {
-    /// Returns the saved session state, together with the queue positions of acknowledged and
-    /// partly acknowledged messages. The `BTreeSet` lists the acknowledged messages, and the
-    /// `BTreeMap` lists the QoS 2 messages that await a PUBCOMP. If the client has connected to
-    /// another node in the meantime, it might have acknowledged messages there. In that case, this
-    /// method discards the saved messages that have since been removed from the session's
-    /// replicated queue.
+    /// Returns the saved session state, together with the queue positions of acknowledged messages.
+    /// If the client has connected to another node in the meantime, it might have acknowledged
+    /// messages there. In that case, this method discards the saved messages that have since been
+    /// removed from the session's replicated queue.
     fn into_parts(
         self,
         log: &State,
         client_id: &str,
-    ) -> (SessionState<QueuedMessage>, BTreeSet<u64>, BTreeMap<PacketId, u64>) {
-        let Self { mut state, acked: mut taken, mut releasing, elsewhere, .. } = self;
+    ) -> (SessionState<QueuedMessage>, BTreeSet<u64>) {
+        let Self { mut state, acked: mut taken, elsewhere, .. } = self;
         taken.retain(|position| is_queued(log, client_id, *position));
         if elsewhere {
             let is_in_memory = |position: Option<u64>| {
                 position.is_some_and(|position| is_queued(log, client_id, position))
             };
-            releasing.retain(|_, position| is_in_memory(Some(*position)));
-            state.inflight.retain(|one| {
-                is_in_memory(position_of(one)) || releasing.contains_key(&one.packet_id)
-            });
+            state.inflight.retain(|inflight| is_in_memory(position_of(inflight)));
             state.queue.retain(|queued| is_in_memory(queued.message.position));
             state.awaiting_rel.clear();
         }
-        (state, taken, releasing)
+        (state, taken)
     }
 }
 
