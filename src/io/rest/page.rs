@@ -1,13 +1,16 @@
 //! Serves the files of the web page and of the manual from memory. All links in these files are
 //! relative, so they also work below a path of a reverse proxy.
 
-use std::sync::Arc;
+use std::io::Read as _;
+use std::sync::{Arc, OnceLock};
 
 use api::wire::WebSettings;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use axum::routing::get;
+use bytes::Bytes;
+use flate2::bufread::GzDecoder;
 
 use super::handler::App;
 use super::response::{json_response, plain_error, with_type};
@@ -25,10 +28,16 @@ const FOR_ASSETS: &str = "public, max-age=31536000, immutable";
 pub struct PageFile {
     /// The path in a URL, like `/index.html`.
     pub path: &'static str,
-    /// The content.
-    pub plain: &'static [u8],
     /// The content, compressed by gzip.
     pub gzip: &'static [u8],
+}
+
+impl PageFile {
+    fn inflate(&self) -> Bytes {
+        let mut plain = Vec::new();
+        GzDecoder::new(self.gzip).read_to_end(&mut plain).expect("the build has compressed it");
+        plain.into_boxed_slice().into()
+    }
 }
 
 impl std::fmt::Debug for PageFile {
@@ -91,9 +100,10 @@ pub(super) fn add_routes(mut router: Router, app: &Arc<App>) -> Router {
     let policy = app.page.policy();
     for file in app.page.files {
         let (app, policy) = (Arc::clone(app), policy.clone());
+        let plain = Arc::new(OnceLock::new());
         let serve = get(move |request: HeaderMap| async move {
             app.counts.record_request("get", "/", StatusCode::OK.as_u16(), None);
-            respond(file, &request, policy)
+            respond(file, &plain, &request, policy)
         });
         router = router.route(file.path, serve.clone());
         let Some(folder) = file.path.strip_suffix("/index.html") else { continue };
@@ -108,9 +118,20 @@ pub(super) fn add_routes(mut router: Router, app: &Arc<App>) -> Router {
     router
 }
 
-fn respond(file: &PageFile, request: &HeaderMap, policy: HeaderValue) -> Response<Body> {
+/// * `plain`: keeps the inflated file for the few clients that do not accept gzip. They need no
+///   login, so each request must not cost the time and the memory again.
+fn respond(
+    file: &PageFile,
+    plain: &OnceLock<Bytes>,
+    request: &HeaderMap,
+    policy: HeaderValue,
+) -> Response<Body> {
     let is_gzip = accepts_gzip(request);
-    let body = Body::from(if is_gzip { file.gzip } else { file.plain });
+    let body = if is_gzip {
+        Body::from(file.gzip)
+    } else {
+        Body::from(plain.get_or_init(|| file.inflate()).clone())
+    };
     let mut response = with_type(StatusCode::OK, content_type(file.path), body);
     let headers = response.headers_mut();
     let cache = if is_asset(file.path) { FOR_ASSETS } else { "no-cache" };
@@ -149,7 +170,6 @@ fn content_type(path: &str) -> &'static str {
     match path.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",
         Some("js") => "text/javascript; charset=utf-8",
-        Some("json") => "application/json",
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",
         Some("png") => "image/png",
@@ -171,7 +191,24 @@ fn accepts_gzip(request: &HeaderMap) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write as _;
+
+    use flate2::Compression;
+    use flate2::write::GzEncoder;
+    use http_body_util::BodyExt as _;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_client_without_gzip_gets_the_inflated_file() {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+        encoder.write_all(b"<p>Tern</p>").unwrap();
+        let file = PageFile { path: "/index.html", gzip: encoder.finish().unwrap().leak() };
+        let policy = Page::default().policy();
+        let response = respond(&file, &OnceLock::new(), &HeaderMap::new(), policy);
+        assert_eq!(response.headers().get(header::CONTENT_ENCODING), None);
+        assert_eq!(response.into_body().collect().await.unwrap().to_bytes(), "<p>Tern</p>");
+    }
 
     #[test]
     fn gzip_is_sent_only_to_clients_that_accept_it() {

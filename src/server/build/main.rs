@@ -32,12 +32,9 @@ fn main() -> io::Result<()> {
 /// Writes a compressed copy of a file. Returns an expression of the type `cli::PageFile`.
 fn embed(site: &Path, plain: &Path) -> io::Result<String> {
     let gzip = plain.with_added_extension("gz");
-    let mut encoder = GzEncoder::new(fs::File::create(&gzip)?, Compression::default());
+    let mut encoder = GzEncoder::new(fs::File::create(&gzip)?, Compression::best());
     encoder.write_all(&fs::read(plain)?)?;
     encoder.finish()?;
     let path = format!("/{}", plain.strip_prefix(site).map_err(io::Error::other)?.display());
-    Ok(format!(
-        "cli::PageFile {{ path: {path:?}, plain: include_bytes!({plain:?}), \
-         gzip: include_bytes!({gzip:?}) }},\n"
-    ))
+    Ok(format!("cli::PageFile {{ path: {path:?}, gzip: include_bytes!({gzip:?}) }},\n"))
 }

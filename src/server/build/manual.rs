@@ -9,7 +9,8 @@ use mdbook_driver::MDBook;
 use crate::files::{files, remove};
 
 /// mdBook copies every file beside the pages, also an editor's backups. Only these are served.
-const EXTENSIONS: [&str; 7] = ["css", "html", "js", "json", "png", "svg", "txt"];
+/// `openapi.json` is left out, because the API serves it.
+const EXTENSIONS: [&str; 6] = ["css", "html", "js", "png", "svg", "txt"];
 
 /// Writes the manual into `folder`.
 pub(crate) fn build(docs: &Path, folder: &Path) -> io::Result<()> {
