@@ -79,10 +79,20 @@ impl Request {
         Self { body: Some(json!(value)), ..self }
     }
 
+    /// Adds the fields of `read` that are not in `known` to the objects of the body.
+    fn keep_unknown(&mut self, read: &Value, known: &Value) {
+        for (name, sent) in self.body.iter_mut().filter_map(Value::as_object_mut).flatten() {
+            // Some objects are sent in a wrapper, and read without one.
+            let (read, known) = read.get(name).zip(known.get(name)).unwrap_or((read, known));
+            keep_unknown(sent, read, known);
+        }
+    }
+
     /// Returns method, path and body for the endpoint's first chosen route that has so many
     /// parameters in its path, and this format if one is asked for.
-    fn routed<C: api::Endpoint>(
+    fn routed(
         self,
+        routes: fn() -> Vec<Route>,
         form: Option<ResponseFormat>,
     ) -> (Method, String, Option<Value>) {
         let fits = |route: &Route| {
@@ -90,7 +100,7 @@ impl Request {
                 && self.choice.is_none_or(|is_chosen| is_chosen(route))
                 && form.is_none_or(|form| form == route.form)
         };
-        let route = C::routes().into_iter().find(fits).expect("the endpoint has such a route");
+        let route = routes().into_iter().find(fits).expect("the endpoint has such a route");
         let mut given = self.path.iter();
         let segments = route.path.split('/').map(|segment| {
             if segment.starts_with('{') { given.next().map_or("", String::as_str) } else { segment }
@@ -144,8 +154,13 @@ impl Client {
         &self,
         request: Request,
     ) -> Result<Reply<C::Response>, CliError> {
-        let (method, path, body) = request.routed::<C>(None);
-        Reply::read(self.exchange(method, &path, body.as_ref())?)
+        Reply::read(self.exchange_by(C::routes, request)?)
+    }
+
+    /// Takes the routes and not the endpoint's type, so that it is compiled only once.
+    fn exchange_by(&self, routes: fn() -> Vec<Route>, request: Request) -> Result<Value, CliError> {
+        let (method, path, body) = request.routed(routes, None);
+        self.exchange(method, &path, body.as_ref())
     }
 
     /// Reads an object, and makes the call that `change` builds from it. The fields that only a
@@ -158,12 +173,7 @@ impl Client {
         let read = self.call(get)?;
         let known = json!(read.body);
         let mut request = change(read.body)?.request();
-        for (name, sent) in request.body.iter_mut().filter_map(Value::as_object_mut).flatten() {
-            // Some objects are sent in a wrapper, and read without one.
-            let (read, known) =
-                read.json.get(name).zip(known.get(name)).unwrap_or((&read.json, &known));
-            keep_unknown(sent, read, known);
-        }
+        request.keep_unknown(&read.json, &known);
         self.call_with::<U>(request)
     }
 
@@ -229,7 +239,7 @@ impl Client {
         form: ResponseFormat,
         mut each: impl FnMut(Reply<T>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
-        let (_, path, _) = call.request().routed::<C>(Some(form));
+        let (_, path, _) = call.request().routed(C::routes, Some(form));
         self.stream(&path, |line| each(Reply::read(line.clone())?))
     }
 
@@ -239,7 +249,7 @@ impl Client {
         call: C,
         each: impl FnMut(&[u8]) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
-        let (method, path, body) = call.request().routed::<C>(None);
+        let (method, path, body) = call.request().routed(C::routes, None);
         self.download(method, &path, body.as_ref(), each)
     }
 
@@ -250,7 +260,7 @@ impl Client {
         form: ResponseFormat,
         each: impl FnMut(&[u8]) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
-        let (method, path, body) = call.request().routed::<C>(Some(form));
+        let (method, path, body) = call.request().routed(C::routes, Some(form));
         self.download(method, &path, body.as_ref(), each)
     }
 }
@@ -274,7 +284,7 @@ mod tests {
     use super::*;
 
     fn line<C: Call>(call: C) -> String {
-        let (method, path, _) = call.request().routed::<C>(None);
+        let (method, path, _) = call.request().routed(C::routes, None);
         format!("{method} {path}")
     }
 

@@ -188,11 +188,15 @@ fn parse_route(input: ParseStream<'_>) -> Result<TokenStream> {
         return Err(Error::new_spanned(method, "POST and PUT need a `body`, and others have none"));
     }
     let verb = quote!(crate::http::HttpMethod::#verb);
+    let build = quote!(|params| {
+        let parse: fn(&crate::http::Params) -> Result<Self, crate::ApiError> = #parse;
+        parse(params).map(Into::into)
+    });
     Ok(quote! {
         crate::http::Route {
             #body
             #(#options,)*
-            ..crate::http::Route::new::<Self>(#verb, #path, #summary, #response, #parse)
+            ..crate::http::Route::new(#verb, #path, #summary, #response, Self::ACCESS, #build)
         }
     })
 }

@@ -5,7 +5,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
 use super::params::Params;
 use crate::ApiError;
-use crate::endpoint::{Access, Endpoint};
+use crate::endpoint::Access;
 use crate::ops::{Operation, routes};
 
 /// The query parameters of a list that has no filters of its own.
@@ -96,7 +96,7 @@ pub enum ResponseFormat {
 /// argument collects the schemas of all types that the body uses.
 pub type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
-type Build = dyn Fn(&Params) -> Result<Operation, ApiError> + Send + Sync;
+type Build = fn(&Params) -> Result<Operation, ApiError>;
 
 /// One entry of the route table.
 pub struct Route {
@@ -121,17 +121,18 @@ pub struct Route {
     /// Whether clients can call the route without authentication.
     pub is_public: bool,
     /// Builds the API operation from a request's parameters.
-    pub build: Box<Build>,
+    pub build: Build,
 }
 
 impl Route {
-    /// Creates a route to the operation `E` that takes no body and no query, and responds in JSON.
-    pub(crate) fn new<E: Endpoint>(
+    /// Creates a route that takes no body and no query, and responds in JSON.
+    pub(crate) fn new(
         verb: HttpMethod,
         path: &'static str,
         summary: &'static str,
         response: SchemaFn,
-        parse: fn(&Params) -> Result<E, ApiError>,
+        access: Access,
+        build: Build,
     ) -> Self {
         Self {
             verb,
@@ -143,8 +144,8 @@ impl Route {
             has_firmware: false,
             response,
             form: ResponseFormat::Json,
-            is_public: E::ACCESS == Access::Public,
-            build: Box::new(move |params| parse(params).map(Into::into)),
+            is_public: access == Access::Public,
+            build,
         }
     }
 
@@ -172,15 +173,20 @@ pub fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
 /// Returns the schema of a JSON object that wraps a `T` in a single field. The field is named after
 /// the type, as in `{"tenantUser": {..}}`.
 pub(crate) fn wrapped<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
-    let of_type = T::schema_name();
-    let mut letters = of_type.chars();
-    let first = letters.next().map(|letter| letter.to_ascii_lowercase());
-    let name: String = first.into_iter().chain(letters).collect();
-    wrapped_as::<T>(generator, &name)
+    wrapped_as::<T>(generator, &field_name(&T::schema_name()))
 }
 
 /// Like [`wrapped`], for a field with another name than its type.
 pub(crate) fn wrapped_as<T: JsonSchema>(generator: &mut SchemaGenerator, name: &str) -> Schema {
-    let inner = schema::<T>(generator);
-    json_schema!({"type": "object", "required": [name], "properties": {name: inner}})
+    object_with(name, &schema::<T>(generator))
+}
+
+fn field_name(type_name: &str) -> String {
+    let mut letters = type_name.chars();
+    let first = letters.next().map(|letter| letter.to_ascii_lowercase());
+    first.into_iter().chain(letters).collect()
+}
+
+fn object_with(name: &str, field: &Schema) -> Schema {
+    json_schema!({"type": "object", "required": [name], "properties": {name: field}})
 }
