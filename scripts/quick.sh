@@ -43,7 +43,7 @@ while read -r file; do
     Cargo.* | tests/main.rs) echo "$file concerns all tests: run make test" ;;
     scenarios/*.toml) if [ -f "$file" ]; then scenarios+=("$file"); fi ;;
     fuzz/*) choose tern 'test(/^fuzz_replay::/)' ;;
-    README.md | docs/*) for name in tern rest runtime; do choose "$name" 'test(/^manual::/)'; done ;;
+    README.md | docs/*) for name in tern rest settings; do choose "$name" 'test(/^manual::/)'; done ;;
     tests/support/*) choose tests ;;
     tests/tidy/* | tests/workspace-hack/*) ;;
     tests/*.rs)

@@ -1,8 +1,8 @@
 //! Fuzzes the parsers of configuration files and of Erlang's flags. They must never panic, and an
 //! error must name a line. A line without quotes must mean what it means with quotes.
 
-use runtime::config::file::{SyntaxError, parse};
-use runtime::config::{RawSettings, erlang_terms};
+use settings::file::{SyntaxError, parse};
+use settings::{RawSettings, erlang_terms};
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {

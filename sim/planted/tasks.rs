@@ -4,7 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use host::membership::bootstrap::BootstrapMode;
+use cluster::bootstrap::BootstrapMode;
 use host::peer::CookieKey;
 use host::service::{PeerSettings, Settings};
 use madsim::runtime::Handle;

@@ -87,7 +87,7 @@ fn the_examples_in_the_configuration_file_are_settings() {
     let text = super::text_of("deploy/debian/tern.toml");
     let is_example = |rest: &&str| !rest.starts_with(' ');
     let lines = text.lines().map(|line| line.strip_prefix('#').filter(is_example).unwrap_or(line));
-    let mut source = runtime::config::RawSettings::defaults();
+    let mut source = settings::RawSettings::defaults();
     source.add_toml("tern.toml", &lines.collect::<Vec<_>>().join("\n")).unwrap();
     assert_eq!(source.finish().unwrap().serve.cluster.name, "n2@192.168.0.12");
 }

@@ -1,6 +1,6 @@
 //! Renders a page of the manual from a template, and compares it with the file in `docs/`. Each
 //! `{{name}}` line in a template is a placeholder for text that is generated from the code. The
-//! crates `cli`, `rest` and `runtime` include this file.
+//! crates `cli`, `rest` and `settings` include this file.
 
 use std::fmt::Write as _;
 use std::path::Path;

@@ -136,18 +136,35 @@ fn neither_the_node_nor_its_host_reaches_the_api() {
 }
 
 #[test]
+fn a_change_in_a_handler_does_not_recompile_the_runtime() {
+    let reached = dependencies(&["runtime"]);
+    assert!(reached.contains("settings"), "the check must be able to see a dependency");
+    assert!(!reached.contains("api"), "see `cargo tree -e normal -i api`");
+}
+
+#[test]
+fn the_settings_do_not_reach_the_host() {
+    assert!(!dependencies(&["settings"]).contains("host"), "see `cargo tree -e normal -i host`");
+}
+
+#[test]
 fn the_api_does_not_reach_the_host() {
     assert!(!dependencies(&["api"]).contains("host"), "see `cargo tree -e normal -i host`");
 }
 
 #[test]
-fn only_the_runtime_and_its_connectors_import_the_host() {
+fn only_the_runtime_the_connectors_and_the_doctor_import_the_host() {
     check("src/*/Cargo.toml", |file, text| {
         let normal = text.split("[dev-dependencies]").next().unwrap_or_default();
-        // `connectors` implements two traits of `host`, and uses nothing generic.
+        // `connectors` implements two traits of `host`, and `doctor` makes its handshake.
         match (
             normal.contains("\nhost."),
-            ["src/io/runtime/Cargo.toml", "src/io/connectors/Cargo.toml"].contains(&file),
+            [
+                "src/io/runtime/Cargo.toml",
+                "src/io/connectors/Cargo.toml",
+                "src/tools/doctor/Cargo.toml",
+            ]
+            .contains(&file),
         ) {
             (true, false) => Err("imports `host`, whose generic code it would compile".into()),
             (false, true) => Err("the check itself must be able to see an import".into()),

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use api::wire::{Listen, NodeInfo};
 use broker::BrokerConfig;
 use cluster::autoclean;
-use host::membership::bootstrap::BootstrapMode;
+use cluster::bootstrap::BootstrapMode;
 use host::membership::discovery::DiscoveryHandle;
 use host::peer::CookieKey;
 use host::service::{Membership, PeerSettings, Settings};

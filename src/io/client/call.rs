@@ -5,12 +5,13 @@ use std::ops::Deref;
 
 use api::http::{HttpMethod, ResponseFormat, Route};
 use api::wire::{List, ListQuery};
+use http_client::part;
 use hyper::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::{CliError, Client, part};
+use crate::{CliError, Client};
 
 /// Rows on one page, when a whole list is read.
 const PAGE_ROWS: u32 = 1_000;

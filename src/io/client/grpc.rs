@@ -2,12 +2,12 @@
 
 use futures_util::{StreamExt as _, stream};
 use http_body_util::{BodyExt as _, Limited};
+use http_client::{HttpClient, Transport};
 use percent_encoding::percent_decode;
 use proto::framing::{frame, take_message};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use crate::http::{HttpClient, Transport};
 use crate::{CALL_TIME_MAX, CliError, Remote};
 
 const RESPONSE_BYTES_MAX: usize = 64 << 20;

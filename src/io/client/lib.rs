@@ -7,22 +7,20 @@ extern crate user_text;
 mod call;
 mod calls;
 pub mod grpc;
-pub mod http;
-pub mod proxy;
 mod remote;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use api::wire::STALE_HEADER;
+use api::wire::{Link, STALE_HEADER};
 use http_body_util::BodyExt;
+use http_client::{HttpClient, HttpError, HttpRequest, Transport};
 use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 pub use self::call::{Call, Reply, Request};
-use self::http::{HttpClient, HttpError, HttpRequest, Transport};
 pub use self::remote::Remote;
 
 /// File name of the server's Unix socket in its data folder.
@@ -165,6 +163,15 @@ impl Client {
     /// Overrides the timeout for the server's responses.
     pub fn within(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
+    }
+
+    /// Returns a link as people can open it. A server that lacks its public URL gives only the end.
+    pub fn whole_link(&self, link: &Link) -> String {
+        match (link.link.starts_with('#'), self.endpoint()) {
+            (false, _) => link.link.clone(),
+            (true, Endpoint::Tcp { remote, .. }) => format!("{remote}/{}", link.link),
+            (true, Endpoint::Socket(_)) => format!("http://HOST:8080/{}", link.link),
+        }
     }
 
     /// Returns the server's endpoint, which is either a network address or a Unix socket path.
@@ -374,27 +381,4 @@ fn mark_stale(response: &mut Value) {
         "note: no quorum: this is what the node itself knows, and it may be out of date; see `tern \
          cluster status`"
     );
-}
-
-/// Escapes all characters of a URL path segment except letters, digits and `-_.~`.
-pub fn part(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'~') {
-            escaped.push(char::from(byte));
-        } else {
-            escaped.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    escaped
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn paths_are_escaped() {
-        assert_eq!(part("room 5/ä"), "room%205%2F%C3%A4");
-    }
 }

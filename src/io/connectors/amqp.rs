@@ -105,7 +105,7 @@ impl Amqp {
 
     async fn connect(&self) -> Result<Open, String> {
         let url = &self.server.url;
-        let addresses = client::http::resolve(&url.host, url.port, self.server.admits()).await;
+        let addresses = http_client::resolve(&url.host, url.port, self.server.admits()).await;
         let mut why = String::new();
         let tasks = self.tasks.get_or_init(LibraryTasks::start).as_ref();
         let runtime = tasks.and_then(|tasks| tasks.0.as_ref()).ok_or("no thread for AMQP")?;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use backend_interfaces::{ANSWER_BYTES_MAX, HttpAnswer};
-use client::http::{HttpClient, HttpError};
 use http_body_util::{BodyExt as _, Limited};
+use http_client::{HttpClient, HttpError};
 use integration::backend_post::Post;
 use integration::http_request::Request;
 use integration::target::Target;

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use client::http::HttpClient;
-use client::proxy::Proxy;
 use clock::WallTime;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::integrations::{Batch, TargetClient};
 use http_body_util::{BodyExt as _, Limited};
+use http_client::HttpClient;
+use http_client::proxy::Proxy;
 use integration::delivery::{Cause, Outcome};
 use integration::http_request::{Attempt, Request, THINGSBOARD_TOKEN};
 use integration::influxdb;

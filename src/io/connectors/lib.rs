@@ -12,10 +12,10 @@ mod postgres;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use client::http::{HttpError, Transport};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::integrations::{Batch, Connector, DownlinkSink, TargetClient};
+use http_client::{HttpError, Transport};
 use integration::delivery::{Cause, Outcome};
 use integration::event_json;
 use integration::target::{Kind, Target};
@@ -36,7 +36,7 @@ pub struct Connectors {
     /// The setting `integrations.private_targets`.
     pub allows_private: bool,
     /// The way to the targets that speak HTTP.
-    pub proxies: client::proxy::Proxies,
+    pub proxies: http_client::proxy::Proxies,
     /// The open connections to roaming partners.
     pub shared_clients: SharedClients,
 }

@@ -210,7 +210,7 @@ impl Link {
 
     /// Returns why the connection has ended.
     async fn serve(&mut self) -> Result<Infallible, String> {
-        let stream = client::http::connect(self.server.transport(), self.server.admits());
+        let stream = http_client::connect(self.server.transport(), self.server.admits());
         let stream = tokio::time::timeout(CONNECT_TIMEOUT, stream).await;
         let mut stream = stream.map_err(|_| "the broker does not answer")?.map_err(explain)?;
         let mut client = Client::new(self.now(), self.config.clone());

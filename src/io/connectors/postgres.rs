@@ -5,10 +5,10 @@
 
 use std::error::Error as _;
 
-use client::http::{Stream, Transport, connect};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::integrations::{Batch, TargetClient};
+use http_client::{Stream, Transport, connect};
 use integration::delivery::{Cause, Outcome};
 use integration::event_json;
 use serde_json::{Map, Value};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use client::http::{HttpClient, HttpError, Transport};
-use client::proxy::Proxies;
 use http_body_util::{BodyExt as _, Limited};
+use http_client::proxy::Proxies;
+use http_client::{HttpClient, HttpError, Transport};
 use integration::target::Kind;
 use integration::url::Url;
 use serde::de::DeserializeOwned;

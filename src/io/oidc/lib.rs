@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use api::{ApiError, CodeGrant, IdentityProvider, Pending};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use client::proxy::Proxies;
+use http_client::proxy::Proxies;
 use integration::url::encode;
 use serde::Deserialize;
 use serde_json::{Map, Value};

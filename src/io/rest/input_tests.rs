@@ -6,8 +6,8 @@ use api::http::Params;
 use api::wire::{DeviceKeys, QueueItem};
 use integration::command_down;
 use lorawan::DevEui;
-use runtime::config::RawSettings;
 use serde_json::json;
+use settings::RawSettings;
 
 use super::json::parse_body;
 

@@ -3,12 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::Api;
 use api::http::{HttpMethod, Params, ResponseFormat, Route};
 use api::ops::{self, routes};
 use api::{Credentials, FrameFilter, Outcome};
 use clock::{Duration, WallTime};
-use runtime::{LocalNode, ServeSettings};
+use runtime::LocalNode;
 use serde_json::{Map, Value, json};
+use settings::ServeSettings;
 
 use super::openapi;
 use super::servers;
@@ -270,7 +272,7 @@ const FILLING: [(&str, &str); 27] = [
 /// Makes the API call that an HTTP route maps to, and validates the node's response against the
 /// route's schema. `ids` holds the ID of the newest object for each OpenAPI tag.
 async fn call_route(
-    node: &LocalNode,
+    api: &Api,
     described: &OpenApiDocument,
     ids: &mut BTreeMap<&str, String>,
     route: &Route,
@@ -296,7 +298,7 @@ async fn call_route(
     let query = [("limit", "10"), ("isAdmin", "true")];
     params.query = query.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let outcome =
-        node.call(Credentials::Local, (route.build)(&params).unwrap()).await.expect(&title);
+        api.call(Credentials::Local, (route.build)(&params).unwrap()).await.expect(&title);
     let response = match (&outcome, route.form) {
         (Outcome::Members(cluster), ResponseFormat::Servers) => servers::list(cluster),
         _ => serde_json::to_value(&outcome).unwrap(),
@@ -310,7 +312,7 @@ async fn call_route(
 }
 
 /// Lets the registered gateway hear a join-request of an unknown device. Returns the frame's ID.
-async fn refused_frame(node: &LocalNode) -> String {
+async fn refused_frame(node: &LocalNode, api: &Api) -> String {
     let heard = json!({"rxpk": [{"tmst": 1, "freq": 868.1, "chan": 0, "rfch": 0, "stat": 1,
         "modu": "LORA", "datr": "SF7BW125", "codr": "4/5", "rssi": -60, "lsnr": 9.0, "size": 23,
         "data": "AAEBAQEBAQEBAgICAgICAgIDAAQEBAQ="}]});
@@ -320,7 +322,7 @@ async fn refused_frame(node: &LocalNode) -> String {
     socket.send_to(&datagram, node.addresses().gateways[0]).await.unwrap();
     for _ in 0..600 {
         let list = ops::ListFrames(FrameFilter::default()).into();
-        if let Ok(Outcome::Frames(mut page)) = node.call(Credentials::Local, list).await
+        if let Ok(Outcome::Frames(mut page)) = api.call(Credentials::Local, list).await
             && let Some(frame) = page.frames.pop()
         {
             assert!(frame.fields.is_some() && frame.receptions.len() == 1, "{frame:?}");
@@ -339,11 +341,12 @@ async fn responses_of_a_node_fit_their_schemas() {
     let data = folder.path().join("data");
     let settings = ServeSettings { region: "EU868".into(), ..ServeSettings::on_loopback(data) };
     let node = runtime::start(&settings, None).await.unwrap().handle;
+    let api = Api::new(node.backend());
     let mut ids = BTreeMap::new();
     for (path, body) in FILLING {
         let route = routes.iter().find(|one| (one.verb, one.path) == (HttpMethod::Post, path));
         let body = if body.is_empty() { route.unwrap().body_example().unwrap() } else { body };
-        call_route(&node, &described, &mut ids, route.unwrap(), body).await;
+        call_route(&api, &described, &mut ids, route.unwrap(), body).await;
     }
     let is_collection = |path: &str| {
         let item = format!("{path}/{{");
@@ -353,12 +356,12 @@ async fn responses_of_a_node_fit_their_schemas() {
     {
         if FILLING.iter().all(|(path, _)| *path != route.path) {
             let body = route.body_example().expect("a collection has an example");
-            call_route(&node, &described, &mut ids, route, body).await;
+            call_route(&api, &described, &mut ids, route, body).await;
         }
     }
     let adds = |one: &&Route| one.verb == HttpMethod::Put && one.path.ends_with("{relayId}");
     let route = routes.iter().find(adds).unwrap();
-    call_route(&node, &described, &mut ids, route, route.body_example().unwrap()).await;
+    call_route(&api, &described, &mut ids, route, route.body_example().unwrap()).await;
     let is_asked = |route: &&Route| match route.form {
         ResponseFormat::Json
         | ResponseFormat::Events
@@ -383,11 +386,11 @@ async fn responses_of_a_node_fit_their_schemas() {
         | ResponseFormat::DevicesJsonLines
         | ResponseFormat::Backup => false,
     };
-    ids.insert(openapi::tag("/api/v1/frames/{id}"), refused_frame(&node).await);
+    ids.insert(openapi::tag("/api/v1/frames/{id}"), refused_frame(&node, &api).await);
     // The profile, its model and its maker have this name.
     ids.insert("device-profiles", "room-sensor".to_owned());
     for route in routes.iter().filter(is_asked) {
-        call_route(&node, &described, &mut ids, route, "{}").await;
+        call_route(&api, &described, &mut ids, route, "{}").await;
     }
     node.stop().await;
 }

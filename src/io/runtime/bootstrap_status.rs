@@ -3,11 +3,10 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use api::wire::{DiscoveryAttempt, NodeState};
+use cluster::bootstrap::BootstrapMode;
 use host::health::readiness;
-use host::membership::bootstrap::BootstrapMode;
-
-use crate::config::ClusterSettings;
+use host::membership::discovery::DiscoveryHandle;
+use reports::{DiscoveryAttempt, NodeState};
 
 /// The pause before the first log line. Nodes that start together meet sooner. Each further pause
 /// is twice as long.
@@ -16,11 +15,10 @@ const LOG_AFTER: Duration = Duration::from_secs(3);
 const NAMED_MAX: usize = 9;
 
 /// Returns why the node waits, or `None` if it has not tried any address yet.
-pub(crate) fn why_waiting(settings: &ClusterSettings) -> Option<String> {
-    let board = &settings.discovery.board;
+pub(crate) fn why_waiting(mode: &BootstrapMode, board: &DiscoveryHandle) -> Option<String> {
     let attempts = board.info().attempts;
     let general = board.why_waiting().or_else(|| {
-        let usual = match &settings.beginning {
+        let usual = match mode {
             BootstrapMode::Seeds(_) => {
                 "it waits for a majority of cluster.static.seeds, or for a cluster"
             }
@@ -67,11 +65,11 @@ fn advice(DiscoveryAttempt { address, live, result, .. }: &DiscoveryAttempt) -> 
 }
 
 /// Logs from time to time why the node waits.
-pub(crate) async fn log_waiting(settings: &ClusterSettings) -> Infallible {
+pub(crate) async fn log_waiting(mode: &BootstrapMode, board: &DiscoveryHandle) -> Infallible {
     let mut pause = LOG_AFTER;
     loop {
         tokio::time::sleep(pause).await;
-        if let Some(reason) = why_waiting(settings) {
+        if let Some(reason) = why_waiting(mode, board) {
             tracing::warn!(reason, "not ready yet");
         }
         pause = pause.saturating_mul(2);

@@ -12,14 +12,14 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError, RwLock};
 use std::{fs, io};
 
+use cluster::bootstrap::BootstrapMode;
 use cluster::cookie::{ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, check_cookie, is_from_erlang};
 use cluster::cookie_rotation::{Cookie, KeyRing, Report, Stage, Step};
-use host::membership::bootstrap::BootstrapMode;
 use host::peer::CookieKeys;
+use settings::ClusterSettings;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use crate::config::ClusterSettings;
 use crate::data_folder::{DataError, DataFolder, read_cookie, read_secret, write_secret};
 use crate::start::cookie_key;
 use crate::world::random_bytes;
@@ -139,9 +139,7 @@ pub(crate) fn of_running_node(
 /// file, or if this user may not look into the home folder.
 ///
 /// * Errors: the file cannot be used.
-pub(crate) fn erlang_cookie(
-    settings: &ClusterSettings,
-) -> Result<Option<Zeroizing<String>>, DataError> {
+pub fn erlang_cookie(settings: &ClusterSettings) -> Result<Option<Zeroizing<String>>, DataError> {
     settings.erlang_cookie.as_deref().filter(|path| path.exists()).map_or(Ok(None), read_cookie)
 }
 

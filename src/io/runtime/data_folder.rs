@@ -36,6 +36,9 @@ use rustix::fs::Access;
 use rustix::io::Errno;
 use zeroize::Zeroizing;
 
+/// Name of the file that stores the gateways' last-seen times. Each line contains a gateway EUI and
+/// a timestamp in microseconds since the Unix epoch.
+pub const LAST_SEEN_FILE: &str = "gateways.seen";
 /// Name of the storage file.
 const STORAGE_FILE: &str = "tern.redb";
 /// Name of the file that contains the cluster cookie.

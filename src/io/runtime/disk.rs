@@ -370,7 +370,7 @@ pub fn has_space_to_begin(folder: &Path, reserve: u64) -> Result<(), NoSpace> {
 }
 
 /// Formats a byte count in human-readable units.
-pub(crate) fn amount(bytes: u64) -> String {
+pub fn amount(bytes: u64) -> String {
     match bytes {
         0..1_048_576 => format!("{} KiB", bytes >> 10),
         1_048_576..10_737_418_240 => format!("{} MiB", bytes >> 20),
@@ -393,7 +393,7 @@ fn remedy(free: u64) -> String {
 
 /// Returns the number of bytes available to an unprivileged process on the file system that
 /// contains `folder`.
-pub(crate) fn available(folder: &Path) -> Option<u64> {
+pub fn available(folder: &Path) -> Option<u64> {
     match rustix::fs::statvfs(folder) {
         Ok(stat) => Some(stat.f_bavail.saturating_mul(stat.f_frsize)),
         Err(error) => {

@@ -1,5 +1,5 @@
-//! Runs a node on a real machine: sockets, files and clocks through tokio, discovery, backups, and
-//! the settings that describe all of these.
+//! Runs a node on a real machine: sockets, files and clocks through tokio, discovery, alerts and
+//! backups. It does not import the API, so a change in a handler does not recompile it.
 //!
 //! This is the only crate of the program that instantiates the generic code of `host`. A generic or
 //! `async` function is compiled in the crate that uses it. A public function that reaches `host` is
@@ -8,26 +8,21 @@
 mod alerts;
 pub mod backup;
 mod bootstrap_status;
-pub mod config;
 pub mod cookies;
 pub mod data_folder;
-pub mod discovery;
+mod discovery;
 pub mod disk;
-pub mod doctor;
-
-mod last_seen;
 pub mod listeners;
 mod local_node;
 mod machine_usage;
-#[cfg(test)]
-mod manual;
-pub mod names;
 mod node_config;
 mod partition;
 mod peer_certificates;
-mod port_owner;
+pub mod placement;
+pub mod port_owner;
 mod recent_log;
 pub mod reset;
+mod shared;
 mod start;
 pub mod start_error;
 mod supervisor;
@@ -35,12 +30,11 @@ mod system_clock;
 pub mod udp;
 pub mod world;
 
-pub use config::ServeSettings;
 pub use host::service::MERGING;
 pub use local_node::LocalNode;
 pub use partition::{LinkFilter, Partition};
-pub use peer_certificates::PeerCertificates;
+pub use peer_certificates::CertificatePolicy;
 pub use recent_log::RecentLog;
-pub use start::{Prepared, Running, ServeError, prepare, start};
-pub use supervisor::Supervisor;
+pub use start::{Prepared, Running, ServeError, cookie_key, start};
+pub use supervisor::{Observer, Supervisor};
 pub use system_clock::SystemClock;

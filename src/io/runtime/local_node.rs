@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Api, CallResult, Credentials, Operation, Process};
+use backend::Backend;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::service::{Addresses, Handle};
@@ -13,23 +13,12 @@ use crate::world::RealWorld;
 #[derive(Clone)]
 pub struct LocalNode {
     pub(crate) handle: Handle<RealWorld>,
-    api: Api,
 }
 
 impl LocalNode {
-    pub(crate) fn new(handle: Handle<RealWorld>, process: Option<Arc<dyn Process>>) -> Self {
-        Self { api: Api::new(Arc::new(handle.clone())).with_process(process), handle }
-    }
-
-    /// Calls an API operation and waits for the response.
-    ///
-    /// * Errors: any API error that the node returns.
-    pub fn call(
-        &self,
-        credentials: Credentials,
-        operation: Operation,
-    ) -> BoxFuture<'static, CallResult> {
-        self.api.call(credentials, operation)
+    /// Returns the node as the handlers of the API reach it.
+    pub fn backend(&self) -> Arc<dyn Backend> {
+        Arc::new(self.handle.clone())
     }
 
     /// Returns the addresses at which the node listens.

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use api::wire::{DiskUsage, MemoryUsage};
+use reports::{DiskUsage, MemoryUsage};
 
 /// Returns the memory of the machine and of this process, or `None` without `/proc`.
 pub(crate) fn memory() -> Option<MemoryUsage> {

@@ -3,18 +3,18 @@
 
 use std::path::Path;
 
-use api::wire::{Listen, NodeInfo};
 use broker::BrokerConfig;
 use host::service::Membership;
 use mac::MacConfig;
 use node::NetworkSettings;
 use node::{BootstrapConfig, Config};
+use reports::{Listen, NodeInfo};
 use secrets::{Secret, Vault};
+use settings::ServeSettings;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
 use zeroize::Zeroizing;
 
-use crate::config::ServeSettings;
 use crate::world::random_bytes;
 
 /// ID of the data key, which is used to encrypt the keys held in storage. Each encrypted key
@@ -40,7 +40,7 @@ pub(crate) fn node_config(
         // `start` uses these.
         schema_in_ram: _,
         data: _, connections_max: _, reserve_bytes: _, cluster: _,
-        alerts: _, backups: _, connectors: _, peer_certificates: _,
+        alerts: _, backups: _, private_targets: _, proxies: _, peer_certificates: _,
         // The command `serve` uses these.
         https: _, tls: _, http_connections_max: _, log_level: _, map_tiles: _, map_attribution: _,
     } = settings;

@@ -4,12 +4,12 @@
 //! until it has shown one. A file in the data folder lists the members that have. The file also
 //! records that this node has used TLS, so that a broken certificate does not switch it off.
 
-use std::collections::BTreeSet;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use host::env::net::{NO_CERTIFICATE, PeerClaim};
+use settings::{Demand, PeerCertificates};
 use tls::PeerTls;
 
 use crate::data_folder::{DataError, write_secret};
@@ -19,40 +19,9 @@ const FILE: &str = "certified-members";
 /// Maximum number of keys in the file. It is far above the members that a cluster ever has.
 const KEYS_MAX: usize = 4_096;
 
-/// Who must show a certificate (the `node.certificates` setting).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Demand {
-    /// All but the members that have never shown one.
-    Auto,
-    Optional,
-    Required,
-}
-
-/// The settings for certificates between nodes.
-#[derive(Clone, Debug)]
-pub struct PeerCertificates {
-    pub(crate) tls: PeerTls,
-    pub(crate) demand: Demand,
-    /// The options in `node.ssl_dist_optfile` that have no effect.
-    pub(crate) ignored: BTreeSet<String>,
-}
-
-impl PeerCertificates {
-    /// Logs what is wrong with the files, and reloads them from now on.
-    ///
-    /// * Errors: the thread cannot be started.
-    pub fn watch(&self) -> io::Result<()> {
-        if !self.ignored.is_empty() {
-            let options = &self.ignored;
-            tracing::warn!(?options, "these options of node.ssl_dist_optfile have no effect");
-        }
-        self.tls.watch()
-    }
-}
-
 /// Accepts or refuses other nodes by their certificates.
 #[derive(Debug)]
-pub(crate) struct CertificatePolicy {
+pub struct CertificatePolicy {
     tls: PeerTls,
     demand: Demand,
     file: Option<PathBuf>,
@@ -62,7 +31,7 @@ pub(crate) struct CertificatePolicy {
 
 impl CertificatePolicy {
     /// Returns a policy that demands no certificate and stores nothing.
-    pub(crate) fn optional(settings: &PeerCertificates) -> Self {
+    pub fn optional(settings: &PeerCertificates) -> Self {
         let tls = settings.tls.clone();
         Self { tls, demand: Demand::Optional, file: None, certified: Mutex::default() }
     }

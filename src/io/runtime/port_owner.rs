@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 
 /// The process that uses a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PortOwner {
+pub struct PortOwner {
     /// Process id.
-    pub(crate) pid: u32,
+    pub pid: u32,
     /// Name of the program that the process is running.
-    pub(crate) name: String,
+    pub name: String,
 }
 
 /// Finds the process that uses the port of `address`.
@@ -18,7 +18,7 @@ pub(crate) struct PortOwner {
 /// * `what`: the protocol, `udp` or `tcp`.
 /// * Returns `None` if no process is using the port, or if the process using the port belongs to
 ///   another user.
-pub(crate) fn port_owner(what: &str, address: SocketAddr) -> Option<PortOwner> {
+pub fn port_owner(what: &str, address: SocketAddr) -> Option<PortOwner> {
     let mut bound = bound(what);
     bound.retain(|(port, _)| *port == address.port());
     let processes = fs::read_dir("/proc").ok()?.flatten();
@@ -35,7 +35,7 @@ pub(crate) fn port_owner(what: &str, address: SocketAddr) -> Option<PortOwner> {
 /// user.
 ///
 /// * `what`: the protocol, `udp` or `tcp`.
-pub(crate) fn ports_of(pid: u32, what: &str) -> Option<Vec<u16>> {
+pub fn ports_of(pid: u32, what: &str) -> Option<Vec<u16>> {
     let own = sockets_of(pid)?;
     Some(bound(what).into_iter().filter(|one| own.contains(&one.1)).map(|one| one.0).collect())
 }

@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use api::wire::{MemberLog, MemberLogLine};
 use clock::WallTime;
+use reports::{MemberLog, MemberLogLine};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::FormatFields as _;
 use tracing_subscriber::fmt::format::Writer;

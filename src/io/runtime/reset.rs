@@ -8,13 +8,13 @@ use host::env::world::StateFile;
 use host::service::StoppedNode;
 use host::storage::{Database, Folder, FolderLock, StorageError};
 
-use crate::data_folder::{DataError, DataFolder, file_of};
+use crate::data_folder::{DataError, DataFolder, LAST_SEEN_FILE, file_of};
 
 /// What a node keeps when it changes its cluster, and a new node must not find. The key is the
 /// last, so that an interrupted reset can be repeated.
 const OTHER_FILES: [&str; 5] = [
     crate::backup::history::WAITING_FILE,
-    crate::last_seen::FILE,
+    LAST_SEEN_FILE,
     file_of(StateFile::Frames),
     file_of(StateFile::Intent),
     file_of(StateFile::NodeKey),

@@ -3,23 +3,23 @@
 //! node can serve traffic.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
-use api::wire::{Health, NodeState};
-use api::{Credentials, Outcome, Process, ops};
+use backend::Backend;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use host::env::disk::Disk as _;
+use host::membership::discovery::DiscoveryHandle;
 use host::peer::CookieKey;
 use host::raft::LOW_SPACE_BYTES;
 use host::service::{self, PeerSettings, Settings, StartError};
 use host::storage::StorageError;
+use reports::{Health, NodeState};
+use settings::ServeSettings;
 use sha2::{Digest as _, Sha256};
 use store::Id;
 use zeroize::Zeroizing;
 
-use crate::config::ServeSettings;
 use crate::cookies::Cookies;
 use crate::data_folder::{DataError, DataFolder};
 use crate::disk::{FileDisk, NoSpace, has_space_to_begin};
@@ -27,6 +27,7 @@ use crate::local_node::LocalNode;
 use crate::node_config::{admin, node_config};
 use crate::partition::LinkFilter;
 use crate::peer_certificates::CertificatePolicy;
+use crate::shared::Shared;
 use crate::world::{RealWorld, WaitReason, random_bytes};
 
 /// Shortest interval at which a starting node is polled for readiness.
@@ -78,6 +79,7 @@ pub struct Prepared {
     cookie: Zeroizing<String>,
     world: RealWorld,
     disk: FileDisk,
+    board: DiscoveryHandle,
 }
 
 impl Prepared {
@@ -124,7 +126,8 @@ pub fn start(
     link_filter: Option<LinkFilter>,
 ) -> LocalBoxFuture<'_, Result<Running, ServeError>> {
     let starting = async {
-        let begun = begin(settings, prepare(settings)?.with_link_filter(link_filter), None).await?;
+        let prepared = prepare(settings, &Shared::new(settings))?;
+        let begun = begin(settings, prepared.with_link_filter(link_filter)).await?;
         let handle = begun.node.handle.clone();
         tokio::select! {
             biased;
@@ -140,7 +143,7 @@ pub fn start(
 /// and opens empty storage instead.
 ///
 /// * Errors: [`ServeError`].
-pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
+pub(crate) fn prepare(settings: &ServeSettings, shared: &Shared) -> Result<Prepared, ServeError> {
     let folder = DataFolder::open(&settings.data)?;
     folder.check_access()?;
     folder.check_storage(settings.schema_in_ram)?;
@@ -164,10 +167,9 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let world =
         world.with_listeners(&settings.mqtt_options.listeners).with_gateways(&settings.gateways);
     let world = world.with_tls(settings.tls.clone()).with_alerts(settings.alerts.clone());
+    let world = world.with_connectors(shared.connectors.clone()).with_stations(&settings.stations);
     let world =
-        world.with_connectors(settings.connectors.clone()).with_stations(&settings.stations);
-    let world =
-        world.with_names(settings.cluster.names.clone()).with_backups(settings.backups.clone());
+        world.with_names(settings.cluster.names.clone()).with_backups(shared.backups.clone());
     // A member's storage file counts, whatever the settings say.
     let open = || match in_memory && !folder.has_data() {
         true => FileDisk::in_memory(folder.path()),
@@ -198,7 +200,8 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     if let Some(cookie) = &settings.cluster.cookie {
         crate::cookies::note_setting(&folder, cookie);
     }
-    Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })
+    let (cookie, board) = (cookies.current(), shared.board.clone());
+    Ok(Prepared { folder, cookie, world: world.with_cookies(cookies), disk, board })
 }
 
 /// Returns Erlang's cookie for a member whose folder has none. It serves like a setting and is not
@@ -237,9 +240,8 @@ fn cookie_of_member(
 pub(crate) async fn begin(
     settings: &ServeSettings,
     prepared: Prepared,
-    process: Option<Arc<dyn Process>>,
 ) -> Result<Started, ServeError> {
-    let Prepared { folder, cookie, world, disk } = prepared;
+    let Prepared { folder, cookie, world, disk, board } = prepared;
     // A previous run might have generated the admin password, but exited before the node became
     // part of a cluster. The operator has never seen that password, so treat it as new and display
     // it.
@@ -271,7 +273,7 @@ pub(crate) async fn begin(
             address: settings.cluster.address.clone(),
             cookie,
             bootstrap_mode: settings.cluster.beginning.clone(),
-            discovery: settings.cluster.discovery.board.clone(),
+            discovery: board,
             region: settings.region.clone(),
         },
         node: Box::new(move |membership| {
@@ -286,7 +288,7 @@ pub(crate) async fn begin(
         }),
     };
     let handle = service::start(world, disk, settings).await?;
-    Ok(Started { node: LocalNode::new(handle, process), folder, password, founder })
+    Ok(Started { node: LocalNode { handle }, folder, password, founder })
 }
 
 impl Started {
@@ -297,16 +299,16 @@ impl Started {
         let began = std::time::Instant::now();
         let (mut reported_at, mut pause) = (std::time::Instant::now(), REPORT_EVERY);
         loop {
-            let health = node.call(Credentials::Anonymous, ops::GetHealth.into()).await;
+            let health = Backend::health(&node.handle).await;
             // Two kinds of node never become ready: witnesses, which only vote in Raft, and nodes
             // that have left their cluster. Exit the loop for those nodes too.
             let is_done = |state| matches!(state, NodeState::Left | NodeState::Witness);
             let runs = |health: &Health| health.ready || is_done(health.state);
-            if matches!(&health, Ok(Outcome::Health(health)) if runs(health)) {
+            if matches!(&health, Ok(health) if runs(health)) {
                 break;
             }
             if reported_at.elapsed() >= pause
-                && let Ok(Outcome::Health(Health { reason, .. })) = health
+                && let Ok(Health { reason, .. }) = health
             {
                 tracing::warn!(reason, "not ready yet");
                 // The node might wait a long time for its peers, so back off exponentially to avoid
@@ -334,7 +336,7 @@ impl Started {
 /// Uses the cluster cookie to derive the pre-shared key for handshakes between nodes. The key
 /// derivation is deliberately slow, so that brute-forcing the cookie is expensive. The salt is
 /// derived from the cluster name.
-pub(crate) fn cookie_key(cookie: &str, cluster_name: &str) -> CookieKey {
+pub fn cookie_key(cookie: &str, cluster_name: &str) -> CookieKey {
     let digest = Sha256::digest(cluster_name.as_bytes());
     let mut salt = [0; 16];
     salt.copy_from_slice(&digest[..16]);

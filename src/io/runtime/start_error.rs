@@ -8,8 +8,8 @@ use host::membership::bootstrap::BootstrapError;
 use host::raft::ConsensusError;
 use host::service::StartError;
 use host::storage::{CONSENT_FILE, StorageError};
+use settings::Config;
 
-use crate::config::Config;
 use crate::port_owner::port_owner;
 use crate::start::ServeError;
 
@@ -111,7 +111,7 @@ fn held(what: &str, address: SocketAddr) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::RawSettings;
+    use settings::RawSettings;
 
     #[test]
     fn an_address_that_cannot_be_bound_is_named_by_its_setting() {

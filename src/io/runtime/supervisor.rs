@@ -4,35 +4,37 @@
 //! HTTP listeners and the Unix socket stay open while the node restarts. If other members remove
 //! the node from the cluster, the node does not restart and the process exits.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
-use api::wire::{Health, MembershipResponse, NodeState};
-use api::{ApiError, Credentials, Operation, Outcome, Process, Unavailable, ops};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture, join};
 use host::env::disk::Disk as _;
 use host::service::{self, StartError, StopReason};
-use reports::metrics::catalog::READY;
+use reports::{DiscoveryInfo, Health, NodeState};
 use secrets::Secret;
+use settings::ServeSettings;
 
 use crate::backup::history::take_waiting;
 use crate::backup::schedule;
-use crate::backup::take::{BackupOptions, Chunks, take};
+use crate::backup::take::{BackupOptions, Chunks, Contents, take};
 use crate::bootstrap_status::{log_waiting, why_starting, why_waiting};
-use crate::config::ServeSettings;
 use crate::data_folder::DataFolder;
-use crate::last_seen::LastSeen;
+use crate::discovery;
 use crate::local_node::LocalNode;
+use crate::shared::Shared;
 use crate::start::{self, Prepared, Running, ServeError, Started};
 use crate::world::{RealWorld, WaitReason};
 
-/// During shutdown, the server queries the node for each gateway's last-seen time. This is the
-/// timeout for that query.
-const NOTE_MAX: Duration = Duration::from_secs(1);
+/// Follows the nodes that a [`Supervisor`] runs.
+pub trait Observer {
+    /// Called when a node begins to take calls, and with `None` when it has stopped.
+    fn node_changed(&self, node: Option<&LocalNode>);
 
-type OnReady<'a> = dyn Fn(Running) -> LocalBoxFuture<'a, ()> + 'a;
+    /// Called when that node is ready. The future is dropped when the node stops.
+    fn node_ready(&self, running: Running) -> LocalBoxFuture<'_, Infallible>;
+}
 
 /// Manages the lifecycle of the node that runs in this process. A process can run several node
 /// instances one after another, but never two at the same time.
@@ -42,16 +44,26 @@ pub struct Supervisor {
     current: Arc<Mutex<Option<LocalNode>>>,
     /// The reason why the node is not yet participating in its cluster.
     reason: Arc<Mutex<WaitReason>>,
-    seen: Arc<LastSeen>,
-    process: Arc<dyn Process>,
+    shared: Shared,
 }
 
 impl Supervisor {
-    /// Prepares to run a node with `settings`, but does not start the node yet.
-    pub fn new(settings: ServeSettings, process: Arc<dyn Process>) -> Self {
-        let seen = Arc::new(LastSeen::read(&settings.data));
-        let (current, reason) = (Arc::default(), Arc::default());
-        Self { settings: Arc::new(settings), current, reason, seen, process }
+    /// Takes the settings, but neither opens the data folder nor starts a node.
+    pub fn new(settings: ServeSettings) -> Self {
+        let shared = Shared::new(&settings);
+        Self {
+            settings: Arc::new(settings),
+            current: Arc::default(),
+            reason: Arc::default(),
+            shared,
+        }
+    }
+
+    /// Opens the data folder and its storage, and locks the storage against other processes.
+    ///
+    /// * Errors: [`ServeError`].
+    pub fn prepare(&self) -> Result<Prepared, ServeError> {
+        start::prepare(&self.settings, &self.shared)
     }
 
     fn current(&self) -> Option<LocalNode> {
@@ -62,88 +74,53 @@ impl Supervisor {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = handle;
     }
 
-    /// Forwards an API call to whichever node instance is currently running. While no node is
-    /// running, most API calls fail with an "unavailable" error.
-    pub fn call(
-        &self,
-        credentials: Credentials,
-        operation: Operation,
-    ) -> BoxFuture<'static, Result<Outcome, ApiError>> {
-        let (supervisor, current) = (self.clone(), self.current());
-        let calling = async move {
-            let Some(handle) = current else {
-                return supervisor.without_node(&credentials, &operation);
-            };
-            let result = handle.call(credentials, operation).await;
-            result.map(|outcome| supervisor.seen.complete(outcome))
-        };
-        calling.boxed()
+    fn reason(&self) -> WaitReason {
+        self.reason.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Responds to an API call while no node is running.
-    fn without_node(
-        &self,
-        credentials: &Credentials,
-        operation: &Operation,
-    ) -> Result<Outcome, ApiError> {
-        let reason = self.reason.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let (waits, board) = (reason.text(), &self.settings.cluster.discovery.board);
-        if matches!(operation, Operation::GetHealth(_)) {
-            let state = NodeState::Forming;
-            let usual = || {
-                let why = why_waiting(&self.settings.cluster);
-                why.unwrap_or_else(|| why_starting(&self.settings.cluster.beginning).to_owned())
-            };
-            let reason = Some(waits).filter(|why| !why.is_empty()).unwrap_or_else(usual);
-            return Ok(Outcome::Health(Health { state, reason, ..Health::default() }));
-        }
-        if matches!(operation, Operation::GetMetrics(_)) {
-            return Ok(Outcome::Metrics(vec![READY.single(0.0)]));
-        }
-        let is_held_back = !waits.is_empty();
-        // The node has not finished booting, so it cannot verify tokens yet. Only an operator on
-        // the local Unix socket is allowed to read the discovery status or to request a recovery.
-        if let (Operation::GetDiscovery(_), Credentials::Local) = (operation, credentials) {
-            return Ok(Outcome::Discovery(Box::new(board.info())));
-        }
-        if let (
-            Operation::RecoverCluster(ops::RecoverCluster { end_sessions }),
-            Credentials::Local,
-            true,
-        ) = (operation, credentials, is_held_back)
-        {
-            reason.recover(*end_sessions);
-            let message = "This node goes on alone, unless a node with more data answers.";
-            return Ok(Outcome::Membership(MembershipResponse {
-                state: "underway".to_owned(),
-                message: message.to_owned(),
-                node: self.settings.cluster.name.clone(),
-                warning: String::new(),
-            }));
-        }
-        let why = if is_held_back { Unavailable::Copied } else { Unavailable::Bootstrapping };
-        Err(ApiError::Unavailable(why))
+    /// Returns the health of this process while no node runs.
+    pub fn health_without_node(&self) -> Health {
+        let mode = &self.settings.cluster.beginning;
+        let reason = Some(self.reason().text()).filter(|why| !why.is_empty());
+        let reason = reason.or_else(|| why_waiting(mode, &self.shared.board));
+        let reason = reason.unwrap_or_else(|| why_starting(mode).to_owned());
+        Health { state: NodeState::Forming, reason, ..Health::default() }
+    }
+
+    /// Returns what discovery has found.
+    pub fn discovery(&self) -> DiscoveryInfo {
+        self.shared.board.info()
+    }
+
+    /// Returns whether the node does not start because its data may be an old copy.
+    pub fn is_held_back(&self) -> bool {
+        !self.reason().text().is_empty()
+    }
+
+    /// Lets a node that is held back go on alone.
+    pub fn recover(&self, end_sessions: bool) {
+        self.reason().recover(end_sessions);
     }
 
     /// Starts a backup. Returns `None` if no node is running.
     pub fn back_up(
         &self,
         passphrase: Secret,
-        without: ops::Omissions,
+        contents: Contents,
     ) -> BoxFuture<'static, Option<Chunks>> {
         let supervisor = self.clone();
-        async move { supervisor.start_backup(passphrase, without).await }.boxed()
+        async move { supervisor.start_backup(passphrase, contents).await }.boxed()
     }
 
-    async fn start_backup(&self, passphrase: Secret, without: ops::Omissions) -> Option<Chunks> {
+    async fn start_backup(&self, passphrase: Secret, contents: Contents) -> Option<Chunks> {
         let ServeSettings { cluster, cluster_name, region, .. } = &*self.settings;
         let cookie = crate::cookies::of_running_node(&self.folder().ok()?, cluster).ok()?;
         let handle = self.current()?.handle;
         let frozen = handle.backup_source().await?;
         let options = BackupOptions {
             passphrase,
-            without_events: without.events,
-            history: (!without.history).then(|| handle.history().clone()),
+            without_events: !contents.events,
+            history: contents.history.then(|| handle.history().clone()),
             cookie,
             cluster_name: cluster_name.clone(),
             node: cluster.name.clone(),
@@ -154,39 +131,40 @@ impl Supervisor {
 
     /// Runs the node, restarting it as needed, until the node fails or is removed from its cluster.
     ///
-    /// * `ready`: a callback that is called each time the node becomes ready.
     /// * Returns the folder to which the removed node's data was moved.
     /// * Errors: the reason why the node cannot continue.
     pub fn run<'a>(
         &'a self,
         prepared: Prepared,
-        ready: &'a OnReady<'a>,
+        observer: &'a dyn Observer,
     ) -> LocalBoxFuture<'a, Result<PathBuf, ServeError>> {
-        self.supervise(prepared, ready).boxed_local()
+        self.supervise(prepared, observer).boxed_local()
     }
 
     async fn supervise(
         &self,
         mut prepared: Prepared,
-        ready: &OnReady<'_>,
+        observer: &dyn Observer,
     ) -> Result<PathBuf, ServeError> {
         // The discovery task is aborted when this function returns, because dropping a `JoinSet`
         // aborts its tasks.
         let mut tasks = tokio::task::JoinSet::new();
-        tasks.spawn(self.settings.cluster.discovery.clone().run());
+        let (cluster, board) = (&self.settings.cluster, &self.shared.board);
+        if let Some(provider) = &cluster.discovery.provider {
+            tasks.spawn(discovery::run(provider.clone(), board.clone()));
+        }
         loop {
             let disk = prepared.disk().clone();
             *self.reason.lock().unwrap_or_else(PoisonError::into_inner) = prepared.reason();
-            let process = Some(Arc::clone(&self.process));
             let begun = tokio::select! {
                 biased;
-                begun = start::begin(&self.settings, prepared, process) => begun,
-                never = log_waiting(&self.settings.cluster) => match never {},
+                begun = start::begin(&self.settings, prepared) => begun,
+                never = log_waiting(&cluster.beginning, board) => match never {},
             };
             let ended = match begun {
                 Ok(begun) => {
                     let has_room = !self.settings.rules.witness && !disk.database().is_in_memory();
-                    self.serve(begun, ready, has_room).await
+                    self.serve(begun, observer, has_room).await
                 }
                 Err(ServeError::Start(StartError::Ended(ended))) => ended,
                 Err(error) => return Err(error),
@@ -210,35 +188,44 @@ impl Supervisor {
                     }
                 }
             }
-            prepared = start::prepare(&self.settings)?;
+            prepared = self.prepare()?;
         }
     }
 
     /// Runs a node until it stops, and returns the reason why it stopped.
-    async fn serve(&self, begun: Started, ready: &OnReady<'_>, writes_backups: bool) -> StopReason {
+    async fn serve(
+        &self,
+        begun: Started,
+        observer: &dyn Observer,
+        writes_backups: bool,
+    ) -> StopReason {
         let node = begun.node.clone();
         let handle = node.handle.clone();
         self.become_current(Some(node.clone()));
+        observer.node_changed(Some(&node));
         let serving = async {
-            ready(begun.ready().await).await;
-            if handle.voter_places().await == Some(2) {
-                tracing::info!("{}", cluster::join::TWO_VOTERS);
-            }
-            self.seen.save_periodically(&node).await;
+            let running = begun.ready().await;
+            let advice = async {
+                if handle.voter_places().await == Some(2) {
+                    tracing::info!("{}", cluster::join::TWO_VOTERS);
+                }
+            };
+            join(observer.node_ready(running), advice).await
         };
         let serving = join(take_waiting(&handle, &self.settings.data), serving);
-        let ServeSettings { backups, cluster, .. } = &*self.settings;
+        let (backups, name) = (&self.shared.backups, &self.settings.cluster.name);
         let ended = tokio::select! {
             biased;
             ended = handle.ended() => ended,
-            never = schedule::run(self, &handle, backups, &cluster.name), if writes_backups => {
+            never = schedule::run(self, &handle, backups, name), if writes_backups => {
                 match never {}
             }
-            ((), ()) = serving => StopReason::Failed("the node serves no more".to_owned()),
+            ((), (never, ())) = serving => match never {},
         };
         handle.store_audit_notes().await;
         handle.stop().await;
         self.become_current(None);
+        observer.node_changed(None);
         ended
     }
 
@@ -268,8 +255,6 @@ impl Supervisor {
         Box::pin(async {
             if let Some(node) = self.current() {
                 node.handle.drain().await;
-                // Use a timeout, because a node without a quorum might never respond.
-                let _ = tokio::time::timeout(NOTE_MAX, self.seen.note(&node)).await;
             }
         })
     }

@@ -5,7 +5,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use api::wire::{BackupStatus, DiskUsage, MemberLog, MemoryUsage};
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
 use cluster::identity::{NodeName, PeerAddress};
@@ -15,26 +14,28 @@ use host::env::world::{StateFile, World};
 use host::peer::CookieKeys;
 use host::storage::{HistoryFolder, HistoryMedium};
 use openraft_rt_tokio::TokioRuntime;
+use reports::{BackupStatus, DiskUsage, MemberLog, MemoryUsage};
+use settings::alerts::AlertOptions;
+use settings::names::{NameEntry, Names};
+use settings::{Family, MqttListener, StationOptions};
 use tls::{PeerTls, StationTls, Tls};
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;
 
-use crate::alerts::AlertOptions;
 use crate::backup::folder::BackupFolder;
 use crate::cookies::Cookies;
 use crate::data_folder::DataFolder;
 use crate::disk::FileDisk;
-use crate::listeners::{MqttListener, StationOptions, TcpConnection, TcpListenerBound};
-use crate::names::{NameEntry, Names};
+use crate::listeners::{TcpConnection, TcpListenerBound};
 use crate::partition::LinkFilter;
 use crate::peer_certificates::CertificatePolicy;
 use crate::system_clock::SystemClock;
 use crate::udp::UdpSocketBound;
-use crate::{machine_usage, recent_log};
+use crate::{alerts, machine_usage, recent_log};
 
 /// Receive buffer size of each UDP socket for gateways, in bytes. The buffer is large enough to
 /// absorb a burst of datagrams.
-pub(crate) const UDP_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+pub const UDP_BUFFER_BYTES: usize = 4 * 1024 * 1024;
 /// The TCP listen backlog: the maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 4096;
 /// The nice value of the history's thread. On a busy core it gets a third of the time of another
@@ -98,16 +99,6 @@ impl WaitReason {
     }
 }
 
-/// The IP version to use for connections between nodes (the `node.proto_dist` setting).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Family {
-    /// IPv4, selected by the value `inet_tcp`.
-    #[default]
-    V4,
-    /// IPv6, selected by the value `inet6_tcp`.
-    V6,
-}
-
 impl RealWorld {
     /// Creates a `RealWorld` whose monotonic clock starts at zero now.
     ///
@@ -169,7 +160,8 @@ impl RealWorld {
     }
 
     /// Makes links between nodes use certificates.
-    pub(crate) fn with_peer_policy(self, policy: Option<CertificatePolicy>) -> Self {
+    #[must_use]
+    pub fn with_peer_policy(self, policy: Option<CertificatePolicy>) -> Self {
         Self { peer_policy: policy.map(Arc::new), ..self }
     }
 
@@ -420,7 +412,7 @@ impl World for RealWorld {
     }
 
     fn alert_settings(&self) -> Option<host::alerts::Settings> {
-        self.alerts.as_ref().map(|alerts| alerts.settings.clone())
+        self.alerts.as_ref().map(|options| options.settings.clone())
     }
 
     async fn notify(
@@ -428,7 +420,8 @@ impl World for RealWorld {
         channel: store::alerts::AlertChannel,
         notification: &host::alerts::Notification,
     ) -> Result<host::alerts::Sent, String> {
-        self.alerts.as_ref().ok_or("alerts are switched off")?.send(channel, notification).await
+        let options = self.alerts.as_ref().ok_or("alerts are switched off")?;
+        alerts::send(options, channel, notification).await
     }
 
     fn integration_connector(&self) -> Option<Arc<dyn host::integrations::Connector>> {

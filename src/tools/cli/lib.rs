@@ -37,7 +37,7 @@ use crate::device::{fleet, profile, simulated};
 use crate::downlink::{fuota, multicast, queue};
 use crate::gateway::channel_plan;
 use crate::monitor::{alert, audit, events, history, problems, traffic};
-use crate::node::{bench, doctor, install, names, reset, serve, signals};
+use crate::node::{bench, doctor, install, names, reset, serve};
 use crate::print::Printer;
 
 /// The parsed arguments of the `tern` command. This wrapper adds default argument descriptions to
@@ -303,7 +303,7 @@ fn run(cli: Cli, page: &'static [PageFile]) -> Result<ExitCode, CliError> {
     let Cli(CommandLine { common, command }) = cli;
     let out = Printer::new(common.json);
     if !matches!(command, Command::Serve(_) | Command::Demo(_)) {
-        signals::end_if_process_1()
+        ::serve::end_if_process_1()
             .map_err(|error| CliError::Serve(format!("signals: {error}")))?;
     }
     match command {

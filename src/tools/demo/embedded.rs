@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use api::wire::{Application, Created, DeviceProfile, Gateway, MqttUser, MqttUserCreated};
-use api::{Credentials, Operation, Outcome, ops};
+use api::{Api, Credentials, Operation, Outcome, ops};
 use lorawan::NetId;
-use runtime::{LocalNode, Running, ServeSettings};
+use runtime::{LocalNode, Running};
+use settings::ServeSettings;
 
 use super::DemoError;
 
@@ -44,6 +45,7 @@ impl Drop for Folder {
 /// A running node and its data folder.
 pub struct DemoNode {
     handle: LocalNode,
+    api: Api,
     folder: Folder,
 }
 
@@ -59,7 +61,7 @@ impl DemoNode {
             ..ServeSettings::on_loopback(folder.0.clone())
         };
         let Running { handle, .. } = runtime::start(&settings, None).await?;
-        Ok(Self { handle, folder })
+        Ok(Self { api: Api::new(handle.backend()), handle, folder })
     }
 
     /// Returns the data folder of the node.
@@ -81,7 +83,7 @@ impl DemoNode {
     ///
     /// * Errors: the node rejects the operation. The error message includes the `what` argument.
     pub async fn call(&self, what: &str, operation: Operation) -> Result<Outcome, DemoError> {
-        let outcome = self.handle.call(Credentials::Local, operation).await;
+        let outcome = self.api.call(Credentials::Local, operation).await;
         outcome.map_err(|source| DemoError::Refused { what: what.to_owned(), source })
     }
 

@@ -126,7 +126,7 @@ fn ensure(
     object: &Value,
 ) -> Result<String, CliError> {
     let [tenant, name] =
-        ["tenantId", "name"].map(|it| client::part(object[it].as_str().unwrap_or("")));
+        ["tenantId", "name"].map(|it| http_client::part(object[it].as_str().unwrap_or("")));
     let found =
         node.get(&format!("/api/{collection}?tenantId={tenant}&search={name}&limit=100"))?;
     let mut all = found["result"].as_array().into_iter().flatten();

@@ -48,6 +48,7 @@
 mod effect;
 mod electorate;
 mod message;
+mod mode;
 mod paxos;
 mod seeds;
 mod warning;
@@ -67,6 +68,7 @@ pub use message::{
     Ballot, BootstrapRecord, Hello, LABEL_MAX, MESSAGE_LEN_MAX, Message, MessageError, ROUND_MAX,
     SEALED_KEY_MAX, Vote, Voter,
 };
+pub use mode::BootstrapMode;
 pub use paxos::AcceptorStateError;
 pub use seeds::{SEEDS_MAX, SeedList, SeedListError};
 pub use warning::Warning;

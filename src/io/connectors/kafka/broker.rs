@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::http::{Stream, Transport, connect};
+use http_client::{Stream, Transport, connect};
 use integration::delivery::{Cause, Outcome};
 use rskafka::client::{Credentials, SaslConfig};
 use rskafka::messenger::Messenger;

@@ -15,7 +15,7 @@ use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream};
 use lettre::transport::smtp::commands::{self, Data, Rcpt, Starttls};
 use lettre::transport::smtp::extension::{ClientId, Extension, MailParameter};
-use secrets::Secret;
+use settings::alerts::{Mail, Security};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -37,158 +37,130 @@ struct Refusal {
     is_transient: bool,
 }
 
-/// How the connection to the mail server is protected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Security {
-    /// TLS from the first byte.
-    Tls,
-    /// TLS after the greeting. A server that does not offer it gets nothing.
-    StartTls,
-    /// Not at all.
-    None,
+/// Succeeds if one recipient gets it, or the others would get it again with each try. A test
+/// fails unless all get it.
+pub(super) async fn send(mail: &Mail, notification: &Notification) -> Result<Sent, String> {
+    let parse = |text: &String| text.parse().map_err(|_| format!("`{text}` is no address"));
+    let to = match &notification.to[..] {
+        [] => mail.to.clone(),
+        addresses => addresses.iter().map(parse).collect::<Result<_, _>>()?,
+    };
+    let message = message(mail, notification, &to)?.formatted();
+    let refusals = try_once(mail, &to, &message).await?;
+    if refusals.is_empty() {
+        return Ok(Sent::default());
+    }
+    let all: Vec<_> = refusals.iter().map(|it| format!("{}: {}", it.to.email, it.reason)).collect();
+    let error = without_password(mail, format!("the server refuses {}", all.join("; ")));
+    if refusals.len() == to.len() || notification.is_test() {
+        return Err(error);
+    }
+    tracing::warn!(%error, "a notification has not reached all its recipients");
+    tokio::spawn(send_deferred(mail.clone(), deferred(refusals), message));
+    Ok(Sent { refusals: reports::alert_text::one_line(&error) })
 }
 
-/// A mail server, and who gets the e-mails about all tenants.
-#[derive(Clone, Debug)]
-pub(crate) struct Mail {
-    pub(crate) host: String,
-    pub(crate) port: u16,
-    pub(crate) security: Security,
-    pub(crate) login: Option<(String, Secret)>,
-    pub(crate) ca_file: Option<String>,
-    /// What this machine calls itself in EHLO.
-    pub(crate) own_name: String,
-    pub(crate) from: Mailbox,
-    pub(crate) to: Vec<Mailbox>,
+async fn try_once(mail: &Mail, to: &[Mailbox], message: &[u8]) -> Result<Vec<Refusal>, String> {
+    let mut connection = connect(mail).await?;
+    let refusals = deliver(mail, &mut connection, to, message).await;
+    refusals.map_err(|error| without_password(mail, error.to_string()))
 }
 
-impl Mail {
-    /// Succeeds if one recipient gets it, or the others would get it again with each try. A test
-    /// fails unless all get it.
-    pub(crate) async fn send(&self, notification: &Notification) -> Result<Sent, String> {
-        let parse = |text: &String| text.parse().map_err(|_| format!("`{text}` is no address"));
-        let to = match &notification.to[..] {
-            [] => self.to.clone(),
-            addresses => addresses.iter().map(parse).collect::<Result<_, _>>()?,
-        };
-        let message = self.message(notification, &to)?.formatted();
-        let refusals = self.try_once(&to, &message).await?;
-        if refusals.is_empty() {
-            return Ok(Sent::default());
+/// The log counts the mail as sent, so these tries end with the process.
+async fn send_deferred(mail: Mail, mut to: Vec<Mailbox>, message: Vec<u8>) {
+    let permit = DEFERRED.try_acquire();
+    for pause in DEFERRED_PAUSES_S {
+        if to.is_empty() || permit.is_err() {
+            break;
         }
-        let all: Vec<_> =
-            refusals.iter().map(|it| format!("{}: {}", it.to.email, it.reason)).collect();
-        let error = self.without_password(format!("the server refuses {}", all.join("; ")));
-        if refusals.len() == to.len() || notification.is_test() {
-            return Err(error);
+        tokio::time::sleep(Duration::from_secs(pause)).await;
+        let tried = tokio::time::timeout(SEND_TIMEOUT, try_once(&mail, &to, &message)).await;
+        if let Ok(Ok(refusals)) = tried {
+            to = deferred(refusals);
         }
-        tracing::warn!(%error, "a notification has not reached all its recipients");
-        tokio::spawn(self.clone().send_deferred(deferred(refusals), message));
-        Ok(Sent { refusals: reports::alert_text::one_line(&error) })
     }
-
-    async fn try_once(&self, to: &[Mailbox], message: &[u8]) -> Result<Vec<Refusal>, String> {
-        let mut connection = self.connect().await?;
-        let refusals = self.deliver(&mut connection, to, message).await;
-        refusals.map_err(|error| self.without_password(error.to_string()))
+    for Mailbox { email, .. } in to {
+        tracing::warn!(%email, "a notification is no longer offered to this recipient");
     }
+}
 
-    /// The log counts the mail as sent, so these tries end with the process.
-    async fn send_deferred(self, mut to: Vec<Mailbox>, message: Vec<u8>) {
-        let permit = DEFERRED.try_acquire();
-        for pause in DEFERRED_PAUSES_S {
-            if to.is_empty() || permit.is_err() {
-                break;
+/// Reads the CA file anew, so that it can be replaced without a restart.
+async fn connect(mail: &Mail) -> Result<AsyncSmtpConnection, String> {
+    let tcp = TcpStream::connect((mail.host.as_str(), mail.port)).await;
+    let tcp = tcp.map_err(|error| format!("no connection to the server: {error}"))?;
+    let (tcp, greeting) = match mail.security {
+        Security::None => return greet(tcp, &mail.own_name).await,
+        Security::Tls => (tcp, &b""[..]),
+        Security::StartTls => (start_tls(tcp, &mail.own_name).await?, &b"220 \r\n"[..]),
+    };
+    let config = tls::client_config(mail.ca_file.as_deref(), None)?;
+    let name = ServerName::try_from(mail.host.clone()).map_err(|error| error.to_string())?;
+    let stream = TlsConnector::from(config).connect(name, tcp).await;
+    let stream = stream.map_err(|error| match mail.security {
+        Security::Tls => format!("{} (alerts.mail.security is tls)", tls::explain(&error)),
+        Security::StartTls | Security::None => tls::explain(&error),
+    })?;
+    greet(Encrypted { greeting, stream }, &mail.own_name).await
+}
+
+async fn deliver(
+    mail: &Mail,
+    connection: &mut AsyncSmtpConnection,
+    to: &[Mailbox],
+    message: &[u8],
+) -> Result<Vec<Refusal>, lettre::transport::smtp::Error> {
+    if let Some((user, password)) = &mail.login {
+        let credentials = Credentials::new(user.clone(), password.expose().to_owned());
+        connection.auth(DEFAULT_MECHANISMS, &credentials).await?;
+    }
+    // Only an address can be other than ASCII: subject and body are encoded.
+    let options = (!message.is_ascii()).then_some(MailParameter::SmtpUtfEight);
+    let from = Some(mail.from.email.clone());
+    connection.command(commands::Mail::new(from, Vec::from_iter(options))).await?;
+    let mut refusals = Vec::new();
+    for one in to {
+        match connection.command(Rcpt::new(one.email.clone(), Vec::new())).await {
+            Err(error) if error.status().is_some() => {
+                let (reason, is_transient) = (error.to_string(), error.is_transient());
+                refusals.push(Refusal { to: one.clone(), reason, is_transient });
             }
-            tokio::time::sleep(Duration::from_secs(pause)).await;
-            let tried = tokio::time::timeout(SEND_TIMEOUT, self.try_once(&to, &message)).await;
-            if let Ok(Ok(refusals)) = tried {
-                to = deferred(refusals);
-            }
-        }
-        for Mailbox { email, .. } in to {
-            tracing::warn!(%email, "a notification is no longer offered to this recipient");
+            result => drop(result?),
         }
     }
+    if refusals.len() < to.len() {
+        connection.command(Data).await?;
+        connection.message(message).await?;
+    }
+    // The mail is delivered, whatever the server says now.
+    connection.abort().await;
+    Ok(refusals)
+}
 
-    /// Reads the CA file anew, so that it can be replaced without a restart.
-    async fn connect(&self) -> Result<AsyncSmtpConnection, String> {
-        let tcp = TcpStream::connect((self.host.as_str(), self.port)).await;
-        let tcp = tcp.map_err(|error| format!("no connection to the server: {error}"))?;
-        let (tcp, greeting) = match self.security {
-            Security::None => return greet(tcp, &self.own_name).await,
-            Security::Tls => (tcp, &b""[..]),
-            Security::StartTls => (start_tls(tcp, &self.own_name).await?, &b"220 \r\n"[..]),
-        };
-        let config = tls::client_config(self.ca_file.as_deref(), None)?;
-        let name = ServerName::try_from(self.host.clone()).map_err(|error| error.to_string())?;
-        let stream = TlsConnector::from(config).connect(name, tcp).await;
-        let stream = stream.map_err(|error| match self.security {
-            Security::Tls => format!("{} (alerts.mail.security is tls)", tls::explain(&error)),
-            Security::StartTls | Security::None => tls::explain(&error),
-        })?;
-        greet(Encrypted { greeting, stream }, &self.own_name).await
-    }
+fn message(mail: &Mail, notification: &Notification, to: &[Mailbox]) -> Result<Message, String> {
+    let id = format!("<{}@{}>", notification.id, mail.from.email.domain());
+    let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
+    let message = to.iter().cloned().fold(Message::builder(), |all, one| all.to(one));
+    message
+        .from(mail.from.clone())
+        .subject(&notification.subject)
+        .message_id(Some(id))
+        .raw_header(HeaderValue::new(automatic, "auto-generated".to_owned()))
+        .header(ContentType::TEXT_PLAIN)
+        .body(format!("{}\n", notification.text))
+        .map_err(|error| error.to_string())
+}
 
-    async fn deliver(
-        &self,
-        connection: &mut AsyncSmtpConnection,
-        to: &[Mailbox],
-        message: &[u8],
-    ) -> Result<Vec<Refusal>, lettre::transport::smtp::Error> {
-        if let Some((user, password)) = &self.login {
-            let credentials = Credentials::new(user.clone(), password.expose().to_owned());
-            connection.auth(DEFAULT_MECHANISMS, &credentials).await?;
+/// A server can quote the line that it refuses, and the lines of a login are only encoded.
+fn without_password(mail: &Mail, mut error: String) -> String {
+    use base64::Engine as _;
+    if let Some((user, password)) = &mail.login {
+        let (password, base64) = (password.expose(), base64::engine::general_purpose::STANDARD);
+        let plain = base64.encode(format!("\0{user}\0{password}"));
+        for secret in [plain, base64.encode(password), password.to_owned()] {
+            error = error.replace(&secret, "***");
         }
-        // Only an address can be other than ASCII: subject and body are encoded.
-        let options = (!message.is_ascii()).then_some(MailParameter::SmtpUtfEight);
-        let from = Some(self.from.email.clone());
-        connection.command(commands::Mail::new(from, Vec::from_iter(options))).await?;
-        let mut refusals = Vec::new();
-        for one in to {
-            match connection.command(Rcpt::new(one.email.clone(), Vec::new())).await {
-                Err(error) if error.status().is_some() => {
-                    let (reason, is_transient) = (error.to_string(), error.is_transient());
-                    refusals.push(Refusal { to: one.clone(), reason, is_transient });
-                }
-                result => drop(result?),
-            }
-        }
-        if refusals.len() < to.len() {
-            connection.command(Data).await?;
-            connection.message(message).await?;
-        }
-        // The mail is delivered, whatever the server says now.
-        connection.abort().await;
-        Ok(refusals)
     }
-
-    fn message(&self, notification: &Notification, to: &[Mailbox]) -> Result<Message, String> {
-        let id = format!("<{}@{}>", notification.id, self.from.email.domain());
-        let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
-        let message = to.iter().cloned().fold(Message::builder(), |all, one| all.to(one));
-        message
-            .from(self.from.clone())
-            .subject(&notification.subject)
-            .message_id(Some(id))
-            .raw_header(HeaderValue::new(automatic, "auto-generated".to_owned()))
-            .header(ContentType::TEXT_PLAIN)
-            .body(format!("{}\n", notification.text))
-            .map_err(|error| error.to_string())
-    }
-
-    /// A server can quote the line that it refuses, and the lines of a login are only encoded.
-    fn without_password(&self, mut error: String) -> String {
-        use base64::Engine as _;
-        if let Some((user, password)) = &self.login {
-            let (password, base64) = (password.expose(), base64::engine::general_purpose::STANDARD);
-            let plain = base64.encode(format!("\0{user}\0{password}"));
-            for secret in [plain, base64.encode(password), password.to_owned()] {
-                error = error.replace(&secret, "***");
-            }
-        }
-        error
-    }
+    error
 }
 
 fn deferred(refusals: Vec<Refusal>) -> Vec<Mailbox> {

@@ -28,9 +28,8 @@ pub struct BackupFolder {
 }
 
 impl BackupFolder {
-    pub(crate) fn new(data: &Path, setting: &str) -> Self {
-        let path = if setting.is_empty() { data.join("backups") } else { setting.into() };
-        Self { path: std::path::absolute(&path).unwrap_or(path), status: Arc::default() }
+    pub(crate) fn new(path: PathBuf) -> Self {
+        Self { path, status: Arc::default() }
     }
 
     pub(crate) fn status(&self) -> Option<BackupStatus> {

@@ -18,6 +18,7 @@ use host::recovery::new_cluster::NewClusterBatches;
 use host::recovery::parent_cluster::{FoundNode, find_member};
 use host::storage::{Batch, Database, Folder, Op, StorageError};
 use secrets::Secret;
+use settings::Family;
 use store::{Id, Renewal, Renewed, SAVED_AGE_MAX, SnapshotBuilder, State, Usage};
 
 use super::BackupError;
@@ -26,7 +27,7 @@ use super::history::Waiting;
 use super::secrets::Secrets;
 use crate::data_folder::DataFolder;
 use crate::start::cookie_key;
-use crate::world::{Family, RealWorld, random_bytes};
+use crate::world::{RealWorld, random_bytes};
 
 /// How far in the future a backup's timestamp is allowed to be, according to this machine's clock.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3_600);

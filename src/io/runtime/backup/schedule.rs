@@ -4,7 +4,6 @@
 use std::convert::Infallible;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use api::ops::Omissions;
 use clock::WallTime;
 use host::service::Handle;
 use reports::BackupStatus;
@@ -14,6 +13,7 @@ use store::BackupSchedule;
 use tokio::task::spawn_blocking;
 
 use super::folder::{BackupFolder, Series, Stored};
+use super::take::Contents;
 use crate::Supervisor;
 use crate::node_config::DATA_KEY;
 use crate::world::RealWorld;
@@ -84,8 +84,9 @@ async fn write(
     let opened = vault.open(AAD_BACKUPS, &schedule.passphrase);
     let text = opened.and_then(|bytes| String::from_utf8(bytes.to_vec()).ok());
     let passphrase = Secret::new(text.ok_or("the passphrase cannot be read: set it again")?);
-    let without = Omissions { events: schedule.without_events, history: schedule.without_history };
-    let chunks = supervisor.back_up(passphrase, without).await.ok_or("the node is stopping")?;
+    let contents =
+        Contents { events: !schedule.without_events, history: !schedule.without_history };
+    let chunks = supervisor.back_up(passphrase, contents).await.ok_or("the node is stopping")?;
     let keep = schedule.keep;
     spawn_blocking(move || series.add(now, chunks, keep))
         .await

@@ -32,6 +32,15 @@ const EVENTS_PAUSE: Duration = Duration::from_millis(50);
 /// backup file is unusable.
 pub type Chunks = Receiver<io::Result<Bytes>>;
 
+/// What a backup has beside the replicated state.
+#[derive(Clone, Copy, Debug)]
+pub struct Contents {
+    /// The log of events.
+    pub events: bool,
+    /// The history.
+    pub history: bool,
+}
+
 /// The options and settings for a backup.
 #[derive(Clone)]
 pub struct BackupOptions {

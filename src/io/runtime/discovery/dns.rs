@@ -13,6 +13,7 @@ use hickory_resolver::config::{NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
 use host::membership::discovery::DiscoveryHandle;
+use settings::discovery::Dns;
 
 use super::{addresses_of, pause};
 
@@ -24,84 +25,67 @@ const SERVER_MAX: Duration = Duration::from_secs(2);
 /// Overall timeout for one discovery round, which can involve several DNS queries.
 const LOOKUP_MAX: Duration = Duration::from_secs(8);
 
-/// The `cluster.dns.*` settings.
-#[derive(Clone, Debug)]
-pub(crate) struct Dns {
-    pub(crate) name: String,
-    /// The DNS record type to query: A, AAAA or SRV.
-    pub(crate) record: RecordType,
-    /// The record type used to resolve SRV targets to IP addresses: A or AAAA.
-    pub(crate) target_record: RecordType,
-    /// The name servers to query. If this list is empty, the system's name servers are used.
-    pub(crate) servers: Vec<SocketAddr>,
-    /// The peer ports to try for A and AAAA records, which do not include a port.
-    pub(crate) ports: Vec<u16>,
+pub(super) async fn run(dns: &Dns, board: &DiscoveryHandle) {
+    loop {
+        let started = tokio::time::Instant::now();
+        let found = tokio::time::timeout(LOOKUP_MAX, look_up(dns)).await;
+        let found = found.unwrap_or_else(|_| Err("no name server answers".to_owned()));
+        let ttl = found.as_ref().map_or(Duration::ZERO, |(_, ttl)| *ttl);
+        board.record_lookup(match found {
+            Ok((addresses, _)) => Ok(Lookup { addresses, blocker: None }),
+            Err(why) => Err(format!(
+                "DNS gives no answer for {}: {why}; see cluster.dns.server or /etc/resolv.conf",
+                dns.name
+            )),
+        });
+        pause(board, started, ttl.clamp(POLL_EVERY.0, POLL_EVERY.1)).await;
+    }
 }
 
-impl Dns {
-    pub(super) async fn run(&self, board: &DiscoveryHandle) {
-        loop {
-            let started = tokio::time::Instant::now();
-            let found = tokio::time::timeout(LOOKUP_MAX, self.look_up()).await;
-            let found = found.unwrap_or_else(|_| Err("no name server answers".to_owned()));
-            let ttl = found.as_ref().map_or(Duration::ZERO, |(_, ttl)| *ttl);
-            board.record_lookup(match found {
-                Ok((addresses, _)) => Ok(Lookup { addresses, blocker: None }),
-                Err(why) => Err(format!(
-                    "DNS gives no answer for {}: {why}; see cluster.dns.server or /etc/resolv.conf",
-                    self.name
-                )),
-            });
-            pause(board, started, ttl.clamp(POLL_EVERY.0, POLL_EVERY.1)).await;
-        }
-    }
+/// Creates a non-caching DNS resolver. Unless name servers are configured explicitly, each call
+/// rereads `/etc/resolv.conf`.
+fn resolver(dns: &Dns) -> Result<TokioResolver, String> {
+    let server = |address: &SocketAddr| {
+        let mut server = NameServerConfig::udp_and_tcp(address.ip());
+        server.connections.iter_mut().for_each(|one| one.port = address.port());
+        server
+    };
+    let mut builder = if dns.servers.is_empty() {
+        TokioResolver::builder_tokio()
+            .map_err(|error| format!("/etc/resolv.conf: {error}; set cluster.dns.server"))?
+    } else {
+        let config = ResolverConfig::from_name_servers(dns.servers.iter().map(server).collect());
+        TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
+    };
+    let options = builder.options_mut();
+    (options.timeout, options.attempts, options.cache_size) = (SERVER_MAX, 1, 0);
+    builder.build().map_err(|error| error.to_string())
+}
 
-    /// Creates a non-caching DNS resolver. Unless name servers are configured explicitly, each call
-    /// rereads `/etc/resolv.conf`.
-    fn resolver(&self) -> Result<TokioResolver, String> {
-        let server = |address: &SocketAddr| {
-            let mut server = NameServerConfig::udp_and_tcp(address.ip());
-            server.connections.iter_mut().for_each(|one| one.port = address.port());
-            server
-        };
-        let mut builder = if self.servers.is_empty() {
-            TokioResolver::builder_tokio()
-                .map_err(|error| format!("/etc/resolv.conf: {error}; set cluster.dns.server"))?
-        } else {
-            let config =
-                ResolverConfig::from_name_servers(self.servers.iter().map(server).collect());
-            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
-        };
-        let options = builder.options_mut();
-        (options.timeout, options.attempts, options.cache_size) = (SERVER_MAX, 1, 0);
-        builder.build().map_err(|error| error.to_string())
+/// Returns the addresses of the discovered nodes, and the shortest TTL among the DNS records.
+async fn look_up(dns: &Dns) -> Result<(Vec<PeerAddress>, Duration), String> {
+    let resolver = resolver(dns)?;
+    let found = records(&resolver, &dns.name, dns.record).await?;
+    let ttl = found.iter().map(|record| record.ttl).min().unwrap_or(0);
+    let mut addresses = at_ports(&found, &dns.ports);
+    let services = found.iter().filter_map(|record| {
+        let RData::SRV(service) = &record.data else { return None };
+        Some((service.target.to_ascii(), service.port))
+    });
+    let services: Vec<(String, u16)> = services.collect();
+    if services.len() > ADDRESSES_MAX {
+        return Err(format!("{} SRV records are more than {ADDRESSES_MAX}", services.len()));
     }
-
-    /// Returns the addresses of the discovered nodes, and the shortest TTL among the DNS records.
-    async fn look_up(&self) -> Result<(Vec<PeerAddress>, Duration), String> {
-        let resolver = self.resolver()?;
-        let found = records(&resolver, &self.name, self.record).await?;
-        let ttl = found.iter().map(|record| record.ttl).min().unwrap_or(0);
-        let mut addresses = at_ports(&found, &self.ports);
-        let services = found.iter().filter_map(|record| {
-            let RData::SRV(service) = &record.data else { return None };
-            Some((service.target.to_ascii(), service.port))
-        });
-        let services: Vec<(String, u16)> = services.collect();
-        if services.len() > ADDRESSES_MAX {
-            return Err(format!("{} SRV records are more than {ADDRESSES_MAX}", services.len()));
+    // If one SRV target cannot be resolved, the lookup must still return the addresses of the
+    // other targets.
+    let targets = services.iter().map(|(name, _)| records(&resolver, name, dns.target_record));
+    for ((name, port), found) in services.iter().zip(join_all(targets).await) {
+        match at_ports(&found.unwrap_or_default(), &[*port]) {
+            none if none.is_empty() => addresses.extend(addresses_of(name, &[*port])),
+            some => addresses.extend(some),
         }
-        // If one SRV target cannot be resolved, the lookup must still return the addresses of the
-        // other targets.
-        let targets = services.iter().map(|(name, _)| records(&resolver, name, self.target_record));
-        for ((name, port), found) in services.iter().zip(join_all(targets).await) {
-            match at_ports(&found.unwrap_or_default(), &[*port]) {
-                none if none.is_empty() => addresses.extend(addresses_of(name, &[*port])),
-                some => addresses.extend(some),
-            }
-        }
-        Ok((addresses, Duration::from_secs(ttl.into())))
     }
+    Ok((addresses, Duration::from_secs(ttl.into())))
 }
 
 /// Looks up the DNS records of the given type for a domain name. Returns an empty list if the

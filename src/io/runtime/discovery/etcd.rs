@@ -15,9 +15,8 @@ use std::time::Duration;
 
 use cluster::discovery::{DiscoveryState, Lookup};
 use host::membership::discovery::{Announcement, DiscoveryHandle};
-use zeroize::Zeroizing;
+use settings::discovery::Etcd;
 
-use super::fetch::{Origin, Trust};
 use super::{notice, pause};
 use crate::world::random_bytes;
 use keys::{EtcdClient, Lifetime};
@@ -32,87 +31,73 @@ const ROUND_EVERY: Duration = Duration::from_secs(2);
 /// The etcd key `genesis` is set to this value to show that the cluster already exists.
 const BOOTSTRAPPED: &str = "founded";
 
-/// The `cluster.etcd.*` settings.
-#[derive(Clone, Debug)]
-pub(crate) struct Etcd {
-    /// The servers of the etcd cluster. The list is never empty.
-    pub(crate) servers: Vec<Origin>,
-    pub(crate) trust: Trust,
-    /// The etcd user name and password.
-    pub(crate) login: Option<(String, Zeroizing<String>)>,
-    /// The common prefix of this cluster's etcd keys, in the form `PREFIX/CLUSTER/`.
-    pub(crate) folder: String,
-    /// How long etcd retains a node's keys after the node has stopped refreshing them.
-    pub(crate) node_ttl: Duration,
-    /// Whether to use version 2 of the etcd API instead of version 3.
-    pub(crate) is_v2: bool,
+pub(super) async fn run(etcd: &Etcd, board: &DiscoveryHandle) {
+    // Each node picks a random etcd server at first, and keeps using that server until a
+    // request fails.
+    let mut keys = EtcdClient::new(etcd, usize::from(random_bytes()[0]));
+    loop {
+        let (own, started) = (notice(board).await, tokio::time::Instant::now());
+        let mut failures = Vec::new();
+        let found = loop {
+            match round(etcd, &mut keys, &own).await {
+                Ok(finding) => break Ok(finding),
+                Err(why) => failures.push(format!("etcd at {}: {why}", keys.server())),
+            }
+            keys.change_server();
+            if failures.len() == etcd.servers.len() {
+                break Err(failures.join("; "));
+            }
+        };
+        board.record_lookup(found);
+        pause(board, started, ROUND_EVERY.min(etcd.node_ttl / 3)).await;
+    }
 }
 
-impl Etcd {
-    pub(super) async fn run(&self, board: &DiscoveryHandle) {
-        // Each node picks a random etcd server at first, and keeps using that server until a
-        // request fails.
-        let mut keys = EtcdClient::new(self, usize::from(random_bytes()[0]));
-        loop {
-            let (own, started) = (notice(board).await, tokio::time::Instant::now());
-            let mut failures = Vec::new();
-            let found = loop {
-                match self.round(&mut keys, &own).await {
-                    Ok(finding) => break Ok(finding),
-                    Err(why) => failures.push(format!("etcd at {}: {why}", keys.server())),
-                }
-                keys.change_server();
-                if failures.len() == self.servers.len() {
-                    break Err(failures.join("; "));
-                }
-            };
-            board.record_lookup(found);
-            pause(board, started, ROUND_EVERY.min(self.node_ttl / 3)).await;
+/// Refreshes this node's registration in etcd, and reads the addresses of all registered nodes.
+async fn round(
+    etcd: &Etcd,
+    keys: &mut EtcdClient<'_>,
+    own: &Announcement,
+) -> Result<Lookup, String> {
+    let nodes = format!("{}nodes/", etcd.folder);
+    let mut obstacle = None;
+    // A node that has left its cluster stops refreshing its etcd keys, so they disappear when
+    // its lease expires.
+    if own.discovery_state != DiscoveryState::Apart {
+        keys.keep_alive(&format!("{nodes}{}", own.name), &own.address).await?;
+        if !own.is_joining {
+            obstacle = claim_bootstrap(etcd, keys, own).await?;
         }
     }
+    let listed = keys.list(&nodes).await?;
+    let addresses = listed.iter().filter_map(|value| value.parse().ok()).collect();
+    Ok(Lookup { addresses, blocker: obstacle })
+}
 
-    /// Refreshes this node's registration in etcd, and reads the addresses of all registered nodes.
-    async fn round(&self, keys: &mut EtcdClient<'_>, own: &Announcement) -> Result<Lookup, String> {
-        let nodes = format!("{}nodes/", self.folder);
-        let mut obstacle = None;
-        // A node that has left its cluster stops refreshing its etcd keys, so they disappear when
-        // its lease expires.
-        if own.discovery_state != DiscoveryState::Apart {
-            keys.keep_alive(&format!("{nodes}{}", own.name), &own.address).await?;
-            if !own.is_joining {
-                obstacle = self.claim_bootstrap(keys, own).await?;
-            }
-        }
-        let listed = keys.list(&nodes).await?;
-        let addresses = listed.iter().filter_map(|value| value.parse().ok()).collect();
-        Ok(Lookup { addresses, blocker: obstacle })
+/// Tries to create the etcd key `genesis`. Only the node that creates this key is allowed to
+/// start a new cluster. If this node's cluster stores data or has more than one member, this
+/// function permanently records in etcd that the cluster exists.
+///
+/// * Returns `None` if this node is allowed to create the cluster. Otherwise returns a message
+///   that explains why not.
+async fn claim_bootstrap(
+    etcd: &Etcd,
+    keys: &mut EtcdClient<'_>,
+    own: &Announcement,
+) -> Result<Option<String>, String> {
+    let key = format!("{}genesis", etcd.folder);
+    let claim = format!("founding {} {}", own.key, own.name);
+    let value = keys.claim(&key, &claim).await?;
+    if own.is_lasting && value != BOOTSTRAPPED {
+        keys.put(&key, BOOTSTRAPPED, Lifetime::Ever).await?;
     }
-
-    /// Tries to create the etcd key `genesis`. Only the node that creates this key is allowed to
-    /// start a new cluster. If this node's cluster stores data or has more than one member, this
-    /// function permanently records in etcd that the cluster exists.
-    ///
-    /// * Returns `None` if this node is allowed to create the cluster. Otherwise returns a message
-    ///   that explains why not.
-    async fn claim_bootstrap(
-        &self,
-        keys: &mut EtcdClient<'_>,
-        own: &Announcement,
-    ) -> Result<Option<String>, String> {
-        let key = format!("{}genesis", self.folder);
-        let claim = format!("founding {} {}", own.key, own.name);
-        let value = keys.claim(&key, &claim).await?;
-        if own.is_lasting && value != BOOTSTRAPPED {
-            keys.put(&key, BOOTSTRAPPED, Lifetime::Ever).await?;
-        }
-        let founder = value.strip_prefix("founding ").and_then(|rest| rest.split_once(' '));
-        Ok(match founder {
-            _ if value == claim => None,
-            Some((_, name)) => Some(format!("etcd says that {name:.255?} bootstraps the cluster")),
-            None => Some(format!(
-                "etcd says that this cluster exists, and no member answers. Start the members. If \
-                 all their data is gone for good, delete the key {key} in etcd"
-            )),
-        })
-    }
+    let founder = value.strip_prefix("founding ").and_then(|rest| rest.split_once(' '));
+    Ok(match founder {
+        _ if value == claim => None,
+        Some((_, name)) => Some(format!("etcd says that {name:.255?} bootstraps the cluster")),
+        None => Some(format!(
+            "etcd says that this cluster exists, and no member answers. Start the members. If \
+             all their data is gone for good, delete the key {key} in etcd"
+        )),
+    })
 }

@@ -5,17 +5,18 @@
 //! shared [`DiscoveryHandle`]. The code in this module makes no decisions about cluster membership.
 //! [`cluster::discovery`] describes how a node uses the discovered addresses.
 
-pub(crate) mod dns;
-pub(crate) mod etcd;
-pub(crate) mod fetch;
-pub(crate) mod k8s;
-pub(crate) mod mcast;
+mod dns;
+mod etcd;
+mod fetch;
+mod k8s;
+mod mcast;
 
 use std::time::Duration;
 
-use cluster::discovery::DiscoveryState;
+use cluster::discovery::{DiscoveryState, Lookup};
 use cluster::identity::PeerAddress;
 use host::membership::discovery::{Announcement, DiscoveryHandle};
+use settings::discovery::{Discovery, Provider};
 
 /// Interval between discovery queries while the node is not yet in a cluster. A node cannot serve
 /// devices until it is in a cluster, so it polls frequently in order to discover its peers quickly.
@@ -23,33 +24,23 @@ const SEEKING_EVERY: Duration = Duration::from_secs(1);
 /// How often a discovery provider checks whether the node has started accepting peer connections.
 const NOTICE_CHECK_EVERY: Duration = Duration::from_millis(20);
 
-/// A dynamic discovery mechanism (multicast, DNS, etcd or Kubernetes) and its settings.
-#[derive(Clone, Debug)]
-pub(crate) enum Provider {
-    Mcast(mcast::Mcast),
-    Dns(dns::Dns),
-    Etcd(etcd::Etcd),
-    K8s(k8s::K8s),
+/// Creates the state that discovery shares with the node.
+pub(crate) fn board(discovery: &Discovery) -> DiscoveryHandle {
+    let Some(kind) = discovery.kind else { return DiscoveryHandle::default() };
+    let board = DiscoveryHandle::new(kind, discovery.source.clone());
+    if !discovery.guesses.is_empty() {
+        board.record_lookup(Ok(Lookup { addresses: discovery.guesses.clone(), blocker: None }));
+    }
+    board
 }
 
-/// The mechanism that a node uses to discover other nodes. The default value disables discovery.
-#[derive(Clone, Debug, Default)]
-pub struct Discovery {
-    pub(crate) board: DiscoveryHandle,
-    pub(crate) provider: Option<Provider>,
-}
-
-impl Discovery {
-    /// Runs the configured discovery provider and publishes its results to the node, until the
-    /// future is dropped.
-    pub(crate) async fn run(self) {
-        match self.provider {
-            None => {}
-            Some(Provider::Mcast(mcast)) => mcast.run(&self.board).await,
-            Some(Provider::Dns(dns)) => dns.run(&self.board).await,
-            Some(Provider::Etcd(etcd)) => etcd.run(&self.board).await,
-            Some(Provider::K8s(k8s)) => k8s.run(&self.board).await,
-        }
+/// Runs a provider and publishes its results to the node, until the future is dropped.
+pub(crate) async fn run(provider: Provider, board: DiscoveryHandle) {
+    match provider {
+        Provider::Mcast(mcast) => mcast::run(&mcast, &board).await,
+        Provider::Dns(dns) => dns::run(&dns, &board).await,
+        Provider::Etcd(etcd) => etcd::run(&etcd, &board).await,
+        Provider::K8s(k8s) => k8s::run(&k8s, &board).await,
     }
 }
 

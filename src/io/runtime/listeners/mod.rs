@@ -16,15 +16,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::env::net::Listener;
-use tls::{Failures, HANDSHAKE_MAX, StationTls, Tls};
+use settings::Transport;
+use tls::{Failures, HANDSHAKE_MAX, StationTls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use self::connection::{Io, Layers};
 pub use self::connection::{TcpConnection, TcpReader, TcpWriter};
-pub use self::station::StationOptions;
-pub use self::websocket::Origins;
 
 /// Maximum number of handshakes in progress on one listener. When the limit is reached, the
 /// listener accepts no new connections until a handshake finishes.
@@ -37,42 +36,6 @@ const STATION_HANDSHAKES_MAX: usize = 4_096;
 /// Age from which a handshake gives way to a station that waits. If younger ones did, a crowd of
 /// slow gateways would never finish one.
 const SLOW_HANDSHAKE: Duration = Duration::from_secs(15);
-
-/// Selects whether an MQTT listener uses TLS, WebSocket, or both. The default is plain TCP.
-#[derive(Clone, Debug, Default)]
-pub struct Transport {
-    /// The certificates, if the listener speaks TLS.
-    pub tls: Option<Tls>,
-    /// Whether the listener speaks WebSocket.
-    pub websocket: bool,
-    /// The web pages that can use a client certificate over WebSocket.
-    pub origins: Origins,
-}
-
-/// An additional MQTT listener, which uses TLS, WebSocket or both instead of plain TCP.
-#[derive(Clone, Debug)]
-pub struct MqttListener {
-    /// Name of the setting that contains the listener's address, such as `listen.mqtt_ws`.
-    pub setting: &'static str,
-    /// TCP address of the listener.
-    pub address: SocketAddr,
-    /// The protocols of the listener.
-    pub transport: Transport,
-}
-
-/// Optional MQTT broker features. All of them are disabled by default.
-#[derive(Clone, Debug, Default)]
-pub struct MqttOptions {
-    /// The MQTT listeners that use TLS or WebSocket. Listener index 0 is the plain TCP listener, so
-    /// the first entry in this list has listener index 1.
-    pub listeners: Vec<MqttListener>,
-    /// Indexes of the listeners that accept clients without a user name.
-    pub anonymous: Vec<u8>,
-    /// Maximum keep-alive interval for MQTT 5 clients, in seconds.
-    pub keep_alive_max_s: Option<u16>,
-    /// Whether `routing.mode` is `ring`.
-    pub shards_routes: bool,
-}
 
 /// A bound TCP listener.
 #[derive(Debug)]
@@ -174,7 +137,7 @@ impl Listener for TcpListenerBound {
             if self.transport.tls.is_none() && !self.transport.websocket {
                 return Ok((TcpConnection::plain(stream), peer));
             }
-            let opening = tokio::time::timeout(HANDSHAKE_MAX, self.transport.clone().open(stream));
+            let opening = tokio::time::timeout(HANDSHAKE_MAX, open(self.transport.clone(), stream));
             self.handshakes.spawn(async move {
                 (opening.await.unwrap_or_else(|late| Err(late.into())), peer)
             });
@@ -186,31 +149,30 @@ impl Listener for TcpListenerBound {
     }
 }
 
-impl Transport {
-    async fn open(self, stream: TcpStream) -> io::Result<TcpConnection> {
-        let (stream, mut certified): (Box<dyn Io>, _) = match &self.tls {
-            Some(tls) => {
-                let (stream, name) = tls.accept_mqtt(stream).await?;
-                (Box::new(stream), name)
-            }
-            None => (Box::new(stream), None),
-        };
-        if !self.websocket {
-            return Ok(TcpConnection {
-                layers: Layers::Tls(stream),
-                certified,
-                peer_certificate: None,
-                link: None,
-                first_line: None,
-            });
+/// Runs the handshakes of TLS and WebSocket.
+async fn open(transport: Transport, stream: TcpStream) -> io::Result<TcpConnection> {
+    let (stream, mut certified): (Box<dyn Io>, _) = match &transport.tls {
+        Some(tls) => {
+            let (stream, name) = tls.accept_mqtt(stream).await?;
+            (Box::new(stream), name)
         }
-        let socket = Box::new(websocket::accept(stream, &self.origins, &mut certified).await?);
-        Ok(TcpConnection {
-            layers: Layers::WebSocket(socket),
+        None => (Box::new(stream), None),
+    };
+    if !transport.websocket {
+        return Ok(TcpConnection {
+            layers: Layers::Tls(stream),
             certified,
             peer_certificate: None,
             link: None,
             first_line: None,
-        })
+        });
     }
+    let socket = Box::new(websocket::accept(stream, &transport.origins, &mut certified).await?);
+    Ok(TcpConnection {
+        layers: Layers::WebSocket(socket),
+        certified,
+        peer_certificate: None,
+        link: None,
+        first_line: None,
+    })
 }

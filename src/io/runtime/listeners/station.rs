@@ -2,14 +2,13 @@
 //! of [`gateway::station::Line`]. A handshake that fails is such a line, too.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use gateway::Failure;
-use gateway::station::{Line, MESSAGE_BYTES_MAX, Request, StationSettings};
-use tls::{StationTls, StationTlsError, Tls};
+use gateway::station::{Line, MESSAGE_BYTES_MAX, Request};
+use tls::{StationTls, StationTlsError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
@@ -25,23 +24,6 @@ const REQUEST_BYTES_MAX: usize = 8 << 10;
 const NOT_A_STATION: &[u8] =
     b"HTTP/1.1 404 Not Found\r\nContent-Length: 34\r\nConnection: close\r\n\r\n\
     This port is for Basics Stations.\n";
-
-/// The settings for Basics Stations.
-#[derive(Clone, Debug, Default)]
-pub struct StationOptions {
-    /// `listen.station`.
-    pub plain: Option<SocketAddr>,
-    /// Whether that is the default, which another program may have taken.
-    pub is_default: bool,
-    /// `listen.station_tls`.
-    pub secure: Option<SocketAddr>,
-    /// The certificate for `secure`, instead of those of the cluster's authority.
-    pub own_certificate: Option<Tls>,
-    /// Maximum number of connections.
-    pub connections_max: usize,
-    /// What the node tells stations.
-    pub settings: StationSettings,
-}
 
 /// Runs the handshakes. Returns `None` for a client that has said nothing or is no station.
 pub(super) async fn open(stream: TcpStream, tls: Option<Arc<StationTls>>) -> Option<TcpConnection> {

@@ -6,12 +6,12 @@
 //! eclipse-mosquitto/mosquitto, `src/websockets.c`.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use settings::Origins;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::server::{Request, Response};
-use tokio_tungstenite::tungstenite::http::{HeaderMap, HeaderValue, Uri, header};
+use tokio_tungstenite::tungstenite::http::{HeaderMap, HeaderValue, header};
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 use super::connection::Io;
@@ -19,57 +19,29 @@ use super::connection::Io;
 /// Maximum size of a WebSocket message in bytes: twice the largest MQTT packet.
 const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
-/// The web pages that can log in with a client certificate (`mqtt.origins`).
-#[derive(Clone, Debug, Default)]
-pub struct Origins {
-    /// In the form in which browsers send them: lower case, without the default port.
-    allowed: Arc<[String]>,
-    /// Number of certificates that were ignored.
-    ignored: Arc<AtomicU64>,
-}
+/// Number of certificates that were ignored.
+static IGNORED: AtomicU64 = AtomicU64::new(0);
 
-impl Origins {
-    /// Parses a list of origins.
-    pub(crate) fn parse<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
-        let origin = |text: &str| {
-            serialize(text)
-                .ok_or_else(|| format!("`{text}` is not an origin like https://panel.example.org"))
-        };
-        let allowed = texts.into_iter().map(origin).collect::<Result<_, _>>()?;
-        Ok(Self { allowed, ..Self::default() })
+/// Returns whether a client certificate counts in a request with these headers. Clients other
+/// than browsers send no `Origin`, or the address of the listener as Paho does.
+fn certificate_counts(origins: &Origins, headers: &HeaderMap) -> bool {
+    let Some(origin) = headers.get(header::ORIGIN) else { return true };
+    let text = origin.to_str().unwrap_or_default();
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let authority = text.split_once("://").map(|(_, authority)| authority);
+    let is_own = authority.zip(host).is_some_and(|(one, host)| one.eq_ignore_ascii_case(host));
+    if is_own || origins.contains(text) {
+        return true;
     }
-
-    /// Returns whether a client certificate counts in a request with these headers. Clients other
-    /// than browsers send no `Origin`, or the address of the listener as Paho does.
-    fn allow(&self, headers: &HeaderMap) -> bool {
-        let Some(origin) = headers.get(header::ORIGIN) else { return true };
-        let text = origin.to_str().unwrap_or_default();
-        let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
-        let authority = text.split_once("://").map(|(_, authority)| authority);
-        let is_own = authority.zip(host).is_some_and(|(one, host)| one.eq_ignore_ascii_case(host));
-        if is_own || serialize(text).is_some_and(|origin| self.allowed.contains(&origin)) {
-            return true;
-        }
-        let count = self.ignored.fetch_add(1, Ordering::Relaxed) + 1;
-        if count <= 16 || count.is_power_of_two() {
-            tracing::warn!(
-                ?origin,
-                count,
-                "a client certificate is ignored, because mqtt.origins does not name this web page"
-            );
-        }
-        false
+    let count = IGNORED.fetch_add(1, Ordering::Relaxed) + 1;
+    if count <= 16 || count.is_power_of_two() {
+        tracing::warn!(
+            ?origin,
+            count,
+            "a client certificate is ignored, because mqtt.origins does not name this web page"
+        );
     }
-}
-
-/// Returns an origin in the form of RFC 6454 §6.2, or `None` if `text` is not an origin.
-fn serialize(text: &str) -> Option<String> {
-    let uri: Uri = text.to_ascii_lowercase().parse().ok()?;
-    let (scheme, authority) = (uri.scheme_str()?, uri.authority()?.as_str());
-    let default_port = if scheme == "http" { ":80" } else { ":443" };
-    let authority = authority.strip_suffix(default_port).unwrap_or(authority);
-    let is_bare = uri.path() == "/" && uri.query().is_none() && !authority.contains(['*', '@']);
-    is_bare.then(|| format!("{scheme}://{authority}"))
+    false
 }
 
 /// Answers the upgrade request of a client, at any path.
@@ -87,7 +59,7 @@ pub(super) async fn accept(
         .max_frame_size(Some(MESSAGE_BYTES_MAX))
         .max_message_size(Some(MESSAGE_BYTES_MAX));
     let upgrade = |request: &Request, mut response: Response| {
-        certified.take_if(|_| !origins.allow(request.headers()));
+        certified.take_if(|_| !certificate_counts(origins, request.headers()));
         if let Some(chosen) = subprotocol(request.headers()) {
             response.headers_mut().insert(header::SEC_WEBSOCKET_PROTOCOL, chosen);
         }
@@ -129,14 +101,7 @@ mod tests {
             let mut headers = HeaderMap::new();
             headers.insert(header::HOST, HeaderValue::from_static("tern.example.org:8084"));
             headers.extend(origin.map(|text| (header::ORIGIN, HeaderValue::from_static(text))));
-            assert_eq!(origins.allow(&headers), counts, "{origin:?}");
-        }
-    }
-
-    #[test]
-    fn the_setting_takes_only_origins() {
-        for wrong in ["*", "panel.example.org", "https://*.example.org", "https://a.example/b"] {
-            assert!(Origins::parse([wrong]).unwrap_err().contains(wrong));
+            assert_eq!(certificate_counts(&origins, &headers), counts, "{origin:?}");
         }
     }
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use clock::Duration;
+use cluster::bootstrap::BootstrapMode;
 use store::{Id, NodeId, NodeIdentity};
 use zeroize::Zeroizing;
 
@@ -21,7 +22,7 @@ use crate::event_loop::message::{Local, StopReason};
 use crate::event_loop::metrics::Stats;
 use crate::health::disk_space::DiskStatus;
 use crate::history::handle::HistoryHandle;
-use crate::membership::bootstrap::{BootstrapError, BootstrapMode};
+use crate::membership::bootstrap::BootstrapError;
 use crate::membership::discovery::DiscoveryHandle;
 use crate::peer::rpc::{MemberContext, PeerRpc};
 use crate::peer::{CookieKey, Peers};

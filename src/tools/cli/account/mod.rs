@@ -15,7 +15,7 @@ use api::wire::{
     ApiKey, KeysOfUser, Link, ListQuery, MqttUser, MqttUserCreated, NewUser, User, UserDetails,
 };
 use clap::{Args, Subcommand};
-use client::{CliError, Client, Endpoint};
+use client::{CliError, Client};
 use clock::WallTime;
 
 use self::roles::{GrantArgs, reach};
@@ -151,20 +151,11 @@ fn remaining_keys(keys: &KeysOfUser) -> String {
     keys.api_keys.iter().map(line).collect()
 }
 
-/// Returns a link as people can open it. A server that lacks its public URL gives only the end.
-pub(crate) fn whole_link(link: &Link, client: &Client) -> String {
-    match (link.link.starts_with('#'), client.endpoint()) {
-        (false, _) => link.link.clone(),
-        (true, Endpoint::Tcp { remote, .. }) => format!("{remote}/{}", link.link),
-        (true, Endpoint::Socket(_)) => format!("http://HOST:8080/{}", link.link),
-    }
-}
-
 fn link_text(link: &Link, name: &str, client: &Client) -> String {
     if link.link.is_empty() {
         return format!("the link is mailed to {name}");
     }
-    format!("give this link to {name}; it is shown only once:\n{}", whole_link(link, client))
+    format!("give this link to {name}; it is shown only once:\n{}", client.whole_link(link))
 }
 
 #[derive(Debug, Subcommand)]

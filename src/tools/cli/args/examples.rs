@@ -1,6 +1,6 @@
 //! The examples and explanations that `--help` shows after the options.
 
-use runtime::config::NAMES;
+use settings::NAMES;
 
 use crate::args::help::NO_BREAK_SPACE;
 

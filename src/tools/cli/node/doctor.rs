@@ -6,9 +6,8 @@ use std::process::ExitCode;
 
 use api::wire::{DoctorCheck, DoctorReport, DoctorVerdict as Verdict};
 use client::{CliError, Endpoint};
-use runtime::config::Config;
-use runtime::doctor;
 use serde_json::json;
+use settings::Config;
 
 use crate::Common;
 use crate::node::serve::ServeArgs;
@@ -51,7 +50,7 @@ pub(crate) fn run(args: &ServeArgs, common: &Common, out: &Printer) -> Result<Ex
 
 fn settings(args: &ServeArgs, common: &Common) -> Result<Config, String> {
     let mut source = args.source(common.data.as_deref()).map_err(|error| error.to_string())?;
-    let config = source.finish().and_then(|config| source.recall_placement(config));
+    let config = source.finish().and_then(|config| runtime::placement::recall(&mut source, config));
     let mut config = config.map_err(|error| error.to_string())?;
     // Under systemd, a node gets the path of its data folder from systemd instead of from the
     // settings. Locate the data folder by searching for the server's Unix socket, as the other

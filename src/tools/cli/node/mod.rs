@@ -4,7 +4,5 @@ pub(crate) mod bench;
 pub(crate) mod doctor;
 pub(crate) mod install;
 pub(crate) mod names;
-mod process;
 pub(crate) mod reset;
 pub(crate) mod serve;
-pub(crate) mod signals;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use client::CliError;
-use runtime::names::Names;
+use settings::names::Names;
 
 use crate::Common;
 use crate::print::{Printer, cells};

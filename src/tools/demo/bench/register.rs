@@ -148,5 +148,5 @@ pub fn unregister(file: &FleetFile, client: &Client) -> Result<String, DemoError
 }
 
 fn delete_tenant(fleet: &Fleet, client: &Client) -> Result<Value, CliError> {
-    client.delete(&format!("/api/tenants/{}", client::part(&fleet.tenant_id)))
+    client.delete(&format!("/api/tenants/{}", http_client::part(&fleet.tenant_id)))
 }

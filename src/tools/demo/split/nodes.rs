@@ -5,14 +5,15 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use api::wire::WatchLine;
-use api::{Credentials, Outcome, WatchFilter, ops};
+use api::{Api, Credentials, Outcome, WatchFilter, ops};
 use client::SOCKET;
 use futures_util::future::{join_all, select_all, try_join_all};
 use rest::NodeHandle;
 use rest::{HttpServer, HttpSettings, Page, PageFile};
-use runtime::config::RawSettings;
 use runtime::world::random_bytes;
-use runtime::{LocalNode, Partition, Running, ServeSettings};
+use runtime::{LocalNode, Partition, Running};
+use settings::RawSettings;
+use settings::ServeSettings;
 use tokio::sync::mpsc;
 
 use super::super::DemoError;
@@ -36,6 +37,7 @@ pub(super) struct Member {
     /// Addresses at which the node listens.
     pub(super) ports: Ports,
     handle: LocalNode,
+    api: Api,
     /// A client that calls the node's API as the local administrator.
     pub(super) admin: Admin,
     _http: HttpServer,
@@ -105,7 +107,8 @@ impl Member {
         let serve = settings(&config)?;
         let filter = partition.filter(ports.peers);
         let Running { handle, data, .. } = runtime::start(&serve, Some(filter)).await?;
-        let node = handle.clone();
+        let api = Api::new(handle.backend());
+        let node = api.clone();
         let call = move |credentials, operation| {
             let node = node.clone();
             async move { node.call(credentials, operation).await }
@@ -118,18 +121,18 @@ impl Member {
         };
         let http = HttpServer::start(NodeHandle::new(call), settings).await;
         let http = http.map_err(|error| DemoError::Node(format!("{short}: {error}")))?;
-        Ok(Self { short, ports, handle, admin: Admin(data), _http: http })
+        Ok(Self { short, ports, handle, api, admin: Admin(data), _http: http })
     }
 
     /// Forwards the node's `tern watch` messages to the `lines` channel, and tags each message with
     /// the node's index.
     pub(super) fn watch(&self, node: usize, lines: mpsc::Sender<(usize, WatchLine)>) {
-        let handle = self.handle.clone();
+        let api = self.api.clone();
         tokio::spawn(async move {
             let mut after = None;
             loop {
                 let filter = WatchFilter { after, wait: true, ..WatchFilter::default() };
-                let result = handle.call(Credentials::Local, ops::Watch(filter).into()).await;
+                let result = api.call(Credentials::Local, ops::Watch(filter).into()).await;
                 let Ok(Outcome::Watch(page)) = result else {
                     tokio::time::sleep(WATCH_PAUSE).await;
                     continue;

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use client::http::HttpRequest;
-use client::part;
 use cluster::discovery::ADDRESSES_MAX;
+use http_client::{HttpRequest, part};
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
+use settings::Origin;
+use settings::discovery::Etcd;
 use tokio::time::Instant;
 
-use super::Etcd;
-use crate::discovery::fetch::{HttpResponse, Origin, send};
+use crate::discovery::fetch::{HttpResponse, send};
 
 /// Minimum interval between attempts to log in to etcd.
 const LOGIN_EVERY: Duration = Duration::from_secs(5);

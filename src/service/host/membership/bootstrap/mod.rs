@@ -13,7 +13,7 @@ use bytes::Bytes;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use clock::Duration;
-use cluster::bootstrap::{BootstrapRecord, Electorate, Message, SeedList};
+use cluster::bootstrap::{BootstrapMode, BootstrapRecord, Message};
 use cluster::identity::{NodeKey, PeerAddress};
 use planted_bugs::Bug;
 use sha2::{Digest as _, Sha256};
@@ -42,57 +42,6 @@ pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// node.
 const NO_MAJORITY: &str = "the cluster that was found has no majority, and admits no node. If most \
                            of its nodes have lost their data, see `tern cluster recover`";
-
-/// The ways in which a node with empty storage can become a cluster member.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BootstrapMode {
-    /// The node creates a new single-node cluster.
-    Alone,
-    /// The node creates a cluster together with the nodes at these addresses. If one of the seed
-    /// nodes already belongs to a cluster, this node joins that cluster instead.
-    Seeds(Vec<PeerAddress>),
-    /// The node asks the nodes at these addresses for admission, in order, until one of them admits
-    /// it to a cluster.
-    Join(Vec<PeerAddress>),
-    /// The node uses automatic discovery to find other nodes. The discovery task publishes their
-    /// addresses in a shared [`DiscoveryHandle`]. The node joins the cluster of the discovered
-    /// nodes, or creates a cluster with them if none exists yet.
-    Discover {
-        /// The expected number of nodes in the initial cluster, from 1 to 9. Creating the cluster
-        /// requires a majority of the expected nodes.
-        expect: usize,
-    },
-}
-
-impl BootstrapMode {
-    /// Returns the addresses that the settings list.
-    pub(crate) fn listed(&self) -> &[PeerAddress] {
-        match self {
-            Self::Seeds(all) | Self::Join(all) => all,
-            Self::Alone | Self::Discover { .. } => &[],
-        }
-    }
-
-    /// Returns the nodes that vote on creating a new cluster, or `None` if this node takes part in
-    /// no such vote.
-    fn electorate(&self) -> Option<Electorate> {
-        match self {
-            Self::Alone | Self::Join(_) => None,
-            Self::Seeds(seeds) => SeedList::new(seeds.clone()).ok().map(Electorate::Seeds),
-            Self::Discover { .. } if planted_bugs::planted(Bug::BootstrapWithoutMajority) => {
-                Some(Electorate::Expected(1))
-            }
-            Self::Discover { expect } => Some(Electorate::Expected(*expect)),
-        }
-    }
-
-    /// Returns a hash of the settings for creating a cluster. Nodes compare their hashes to check
-    /// that their settings match. Returns `None` for `Alone` and `Join`, because in those modes the
-    /// node does not create a cluster together with other nodes.
-    pub(crate) fn seeds_hash(&self) -> Option<[u8; 32]> {
-        self.electorate().map(|electorate| electorate.hash())
-    }
-}
 
 /// Loads this node's pending membership change from disk, such as an unfinished attempt to join a
 /// cluster. Returns `None` if no change is in progress.

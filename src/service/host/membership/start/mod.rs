@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
 use broker::StreamId;
+use cluster::bootstrap::BootstrapMode;
 use cluster::discovery::{DiscoveryState, Lookup};
 use cluster::identity::PeerAddress;
 use futures_util::FutureExt as _;
@@ -40,7 +41,7 @@ use crate::event_loop::sockets::{
 use crate::history::feed::Feed;
 use crate::history::task;
 use crate::membership::bootstrap::{
-    BootstrapError, BootstrapMessage, BootstrapMode, Bootstrapped, Bootstrapper, intent_of,
+    BootstrapError, BootstrapMessage, Bootstrapped, Bootstrapper, intent_of,
 };
 use crate::membership::commands::{MembershipApi, keep_leaving};
 use crate::membership::discovery::DiscoveryHandle;
