@@ -16,7 +16,7 @@ for program in cargo cargo-clippy cargo-fmt cc; do
 done
 if [ "$tier" != lint ]; then scripts/setup.sh "$tier" --announce; fi
 # These would change what the tests run or expect, and a step would be remembered as passed.
-unset "${!TERN_@}" UPDATE WEB_TEST_BINARY
+unset "${!TERN_@}" WEB_TEST_BINARY
 . scripts/steps.sh
 target=${CARGO_TARGET_DIR:-target}
 dist=$(realpath -m "$target/gate/dist")

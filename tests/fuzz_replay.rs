@@ -42,17 +42,16 @@ fn every_corpus_has_its_target() {
 }
 
 /// Some corpus files are generated from handwritten inputs in `fuzz/bodies`. This test checks that
-/// the generated corpus files are up to date. With `TERN_WRITE_CORPUS=1`, the test regenerates the
-/// files.
+/// the generated corpus files are up to date. `make bless` writes them anew.
 #[test]
 fn the_handwritten_inputs_are_in_the_corpus() {
     let corpus = tests::root().join("fuzz/corpus");
     for (target, name, bytes) in bodies::handwritten_files() {
         let file = corpus.join(target).join(&name);
-        if std::env::var_os("TERN_WRITE_CORPUS").is_some() {
+        if std::env::var_os("TERN_BLESS").is_some() {
             fs::write(&file, &bytes).unwrap();
         }
         let seen = fs::read(&file).unwrap_or_default();
-        assert_eq!(seen, bytes, "{name} is out of date: TERN_WRITE_CORPUS=1 writes it");
+        assert_eq!(seen, bytes, "{name} is out of date: `make bless` writes it");
     }
 }

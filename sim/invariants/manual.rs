@@ -12,8 +12,6 @@ use std::path::{Path, PathBuf};
 use self::page::assert_current;
 use super::{Exemption, Rule};
 
-const COMMAND: &str = "cargo test -p sim --lib invariants::manual";
-
 const HEAD: &str = "\
 # Invariants
 
@@ -208,13 +206,12 @@ fn page() -> String {
         line(format!("\n## {}\n\n{}\n", section.heading(), section.text.trim_end()));
         line(format!("Checked in `{file}`."));
     }
-    let command = format!("TERN_BLESS=1 {COMMAND}");
-    page + &format!("\n<!-- Made from sim/invariants by `{command}`. -->\n")
+    page + "\n<!-- Made from sim/invariants by `make bless`. -->\n"
 }
 
 #[test]
 fn the_page_of_invariants_is_what_their_files_say() {
-    assert_current("internals/invariants.md", &page(), COMMAND);
+    assert_current("internals/invariants.md", &page());
 }
 
 #[test]

@@ -19,8 +19,7 @@ Durations are written `200us`, `1.5s`, `2m` or `1h`, and are at most a day. Wher
 `20s..80s` is allowed, each seed draws a value from it. Shares are probabilities from 0 to 1.
 Editors that know JSON schemas complete keys if the file begins with `#:schema ./schema.json`.
 
-This page and `schema.json` are made from the types of the parser
-(`UPDATE=1 cargo test -p scenario`).
+This page and `schema.json` are made from the types of the parser by `make bless`.
 ";
 
 /// Generates the JSON schema of scenario files.
@@ -182,11 +181,11 @@ mod tests {
         let pretty = serde_json::to_string_pretty(&schema()).unwrap() + "\n";
         for (file, made) in [("KEYS.md", markdown()), ("schema.json", pretty)] {
             let path = folder.join(file);
-            if std::env::var_os("UPDATE").is_some() {
+            if std::env::var_os("TERN_BLESS").is_some() {
                 std::fs::write(&path, &made).unwrap();
             }
             let committed = std::fs::read_to_string(&path).unwrap_or_default();
-            assert!(committed == made, "{file} is old: UPDATE=1 cargo test -p scenario");
+            assert!(committed == made, "{file} is old: `make bless` writes it anew");
         }
     }
 

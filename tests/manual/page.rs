@@ -4,19 +4,16 @@
 use std::fs;
 use std::path::Path;
 
-/// Compares the manual page `docs/NAME` with the generated text, line by line. If `TERN_BLESS=1` is
-/// set, this function first overwrites `docs/NAME` with the generated text.
-///
-/// * `command`: the shell command that regenerates the manual page. If the page is out of date, the
-///   panic message tells the user to run this command.
-pub(crate) fn assert_current(name: &str, made: &str, command: &str) {
+/// Compares the manual page `docs/NAME` with the generated text, line by line. With `TERN_BLESS`,
+/// which `make bless` sets, a page that differs is written anew.
+pub(crate) fn assert_current(name: &str, made: &str) {
     let folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
     let root = folders.into_iter().find(|folder| folder.join("Cargo.lock").exists());
     let path = root.expect("a workspace has a lock file").join("docs").join(name);
-    if std::env::var_os("TERN_BLESS").is_some() {
-        fs::write(&path, made).expect("docs/ can be written");
-    }
     let page = fs::read_to_string(&path).unwrap_or_default();
+    if page != made && std::env::var_os("TERN_BLESS").is_some() {
+        return fs::write(&path, made).expect("docs/ can be written");
+    }
     let differs = || page.lines().zip(made.lines()).position(|(page, made)| page != made);
     if page != made {
         let line = differs().unwrap_or_else(|| page.lines().count().min(made.lines().count()));
@@ -24,7 +21,7 @@ pub(crate) fn assert_current(name: &str, made: &str, command: &str) {
         let line = line + 1;
         panic!(
             "docs/{name}, line {line}, is not what the code says\n  page: {page}\n  code: {made}\n\
-             This command rewrites the page:\n  TERN_BLESS=1 {command}"
+             `make bless` writes the page anew"
         );
     }
 }

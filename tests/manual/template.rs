@@ -8,9 +8,6 @@ use std::path::Path;
 #[path = "page.rs"]
 pub(crate) mod page;
 
-/// The command that writes the pages of this crate anew.
-pub(crate) const COMMAND: &str = concat!("cargo test -p ", env!("CARGO_PKG_NAME"), " --lib manual");
-
 /// Renders a manual page from a template, and checks that the result matches the file `name` in
 /// `docs/reference`.
 ///
@@ -26,9 +23,8 @@ pub(crate) fn check_page(name: &str, template: &str, mut part: impl FnMut(&str) 
     }
     let (_, folder) = env!("CARGO_MANIFEST_DIR").rsplit_once("/src/").expect("a crate in src/");
     let from = format!("src/{folder}/{template}");
-    writeln!(made, "\n<!-- Made from {from} and the code by `TERN_BLESS=1 {COMMAND}`. -->")
-        .unwrap();
-    page::assert_current(&format!("reference/{name}"), &made, COMMAND);
+    writeln!(made, "\n<!-- Made from {from} and the code by `make bless`. -->").unwrap();
+    page::assert_current(&format!("reference/{name}"), &made);
 }
 
 /// Reads a file in this package. The file is read when the test runs, so editing a template does

@@ -18,11 +18,13 @@ fn the_descriptors_are_those_of_the_files() {
     let mut compiler = protox::Compiler::new([folder]).unwrap();
     let made =
         compiler.include_imports(true).open_files(files).unwrap().encode_file_descriptor_set();
-    if std::env::var_os("TERN_BLESS").is_some() {
-        std::fs::write(folder.join("descriptors.bin"), &made).unwrap();
+    let path = folder.join("descriptors.bin");
+    let is_current = || std::fs::read(&path).unwrap() == made;
+    // Cargo would rebuild most crates after any write.
+    if std::env::var_os("TERN_BLESS").is_some() && !is_current() {
+        std::fs::write(&path, &made).unwrap();
     }
-    let is_current = std::fs::read(folder.join("descriptors.bin")).unwrap() == made;
-    assert!(is_current, "write them anew: TERN_BLESS=1 cargo test -p proto descriptors");
+    assert!(is_current(), "descriptors.bin is old: `make bless` writes it anew");
 }
 
 fn theirs() -> DescriptorPool {

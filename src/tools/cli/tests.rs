@@ -4,8 +4,7 @@ use clap::CommandFactory;
 
 use super::*;
 
-/// The path of the snapshot file that contains the expected help texts. Run
-/// `TERN_BLESS=1 cargo test -p cli help` to update the snapshot.
+/// The path of the snapshot file that contains the expected help texts. `make bless` updates it.
 const SNAPSHOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/help.txt");
 
 /// Adds the help texts of a command and of all its subcommands to `text`, at a fixed width.
@@ -35,15 +34,15 @@ fn the_help_is_what_was_agreed() {
     command.build();
     let mut text = String::new();
     help_of(&mut command, "", &mut text);
-    if std::env::var_os("TERN_BLESS").is_some() {
-        std::fs::write(SNAPSHOT, &text).unwrap();
-    }
     let agreed = std::fs::read_to_string(SNAPSHOT).unwrap();
+    if agreed != text && std::env::var_os("TERN_BLESS").is_some() {
+        return std::fs::write(SNAPSHOT, &text).unwrap();
+    }
     let lines = agreed.lines().zip(text.lines()).enumerate();
     for (number, (agreed, seen)) in lines {
-        assert_eq!(agreed, seen, "line {}: TERN_BLESS=1 writes the snapshot anew", number + 1);
+        assert_eq!(agreed, seen, "line {}: `make bless` writes help.txt anew", number + 1);
     }
-    assert_eq!(agreed.lines().count(), text.lines().count());
+    assert_eq!(agreed.lines().count(), text.lines().count(), "`make bless` writes help.txt anew");
 }
 
 #[test]

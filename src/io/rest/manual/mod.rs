@@ -96,7 +96,7 @@ fn the_pages_of_the_api_are_what_the_routes_are() {
 #[test]
 fn the_file_of_openapi_is_what_the_server_answers() {
     let document = super::openapi::document(&routes().iter().collect::<Vec<_>>());
-    template::page::assert_current("openapi.json", &format!("{document:#}\n"), template::COMMAND);
+    template::page::assert_current("openapi.json", &format!("{document:#}\n"));
 }
 
 #[test]
