@@ -23,11 +23,11 @@ FILE ?= tests/data/cases/network_server_cases.json
 FUZZ_TARGETS := phy_payload mac_commands semtech_udp gateway_connections mqtt_packet commands device_file scenario \
   peer_frames peer_messages beacon config_file payloads app_layer join_answer roaming_message
 
-.PHONY: help demo deb test test-full quick bless lint explore soak bench fuzz cases setup sim-bench busy \
-  dist dist-test nodejs web-dev web-test web-bench screenshots
+.PHONY: help demo deb test test-full quick bless known-faults lint explore soak bench fuzz cases \
+  setup sim-bench busy dist dist-test nodejs web-dev web-test web-bench screenshots
 
 # With this, a page that cannot be bundled fails the build (src/server/build/page.rs).
-demo deb test test-full quick bless lint web-test web-bench screenshots: \
+demo deb test test-full quick bless known-faults lint web-test web-bench screenshots: \
   export REQUIRE_WEB_PAGE := 1
 
 help: ## these lines
@@ -62,6 +62,9 @@ quick: busy setup ## format, lint, and the tests of what has changed (since SINC
 
 bless: busy setup ## writes all generated files anew: help, reference, OpenAPI, descriptors, schemas
 	@scripts/bless.sh
+
+known-faults: busy setup ## runs and lists the tests of faults that wait; fails if one passes
+	@scripts/known-faults.sh
 
 # `make explore` halts while the process of this make runs.
 busy:

@@ -130,6 +130,7 @@ if [ "$tier" = full ]; then
     TERN_RELEASE=$dist/tern step 'process tests, second tier' tests second --run-ignored only
     TERN_RELEASE=$dist/tern step 'upgrades from releases' scripts/upgrade.sh
   fi
+  step 'known faults' scripts/known-faults.sh
   step 'browser tests, second tier' scripts/web.sh test --tier second
   step 'licences and doubled crates' cargo deny --locked --offline check licenses bans sources
   step 'links of the code' documentation
