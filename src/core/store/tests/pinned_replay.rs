@@ -3,6 +3,7 @@
 //! `mqtt`: MAC requests and answers, frame counters, topic matching, and the replicated texts.
 
 mod level_10;
+mod level_11;
 
 use lorawan::{Region, TxStatus};
 use mac::{PlanReply, RecordTxAck};
@@ -10,18 +11,18 @@ use sha2::{Digest as _, Sha256};
 
 use super::clients::{ack, close, message, open, subscribe};
 use super::*;
-use crate::levels::{LEVEL_V0_2, LEVEL_V0_3, RESTORED_LEVEL};
-use crate::limits::RELEASED_LEVEL;
+use crate::audit::Caller;
 use crate::raft_log::codec;
 use crate::{encode_entry, encode_event_record};
 
 /// The level, the digest of the log, and the digest of what applying it gave. A release adds its
 /// level.
-const PINNED: [(u32, &str, &str); 4] = [
-    (RELEASED_LEVEL, "4e9d4ba282be6faa", "65d408b3d0335cb0"),
-    (RESTORED_LEVEL, "673601a041e2abe6", "872d2b5d135ada6b"),
-    (LEVEL_V0_2, "09366dfaa88fcbcc", "b8c7214dcc50d0d5"),
-    (LEVEL_V0_3, "eba9e02104199145", "34acd9c5e94bf8db"),
+const PINNED: [(u32, &str, &str); 5] = [
+    (2, "4e9d4ba282be6faa", "65d408b3d0335cb0"),
+    (5, "673601a041e2abe6", "872d2b5d135ada6b"),
+    (9, "09366dfaa88fcbcc", "b8c7214dcc50d0d5"),
+    (10, "eba9e02104199145", "34acd9c5e94bf8db"),
+    (11, "b5fe6665a8236d3f", "91e13994a3c38ec0"),
 ];
 const STEPS: usize = 2_000;
 const DEVICES: u8 = 8;
@@ -73,7 +74,11 @@ impl Replay {
     }
 
     /// Applies `command` as a node would propose it, if the level allows it.
-    fn propose(&mut self, mut command: Command) -> Option<Reply> {
+    fn propose(&mut self, command: Command) -> Option<Reply> {
+        self.propose_for(None, command)
+    }
+
+    fn propose_for(&mut self, caller: Option<Caller>, mut command: Command) -> Option<Reply> {
         let seconds = if self.one_in(200) { 90_000 } else { u32::from(self.draw(20)) };
         let log = &mut self.log;
         if !log.state.may_propose(&command) {
@@ -81,7 +86,8 @@ impl Replay {
         }
         command.keep_to_level(log.state.feature_level());
         (log.index, log.now) = (log.index + 1, log.now + i64::from(seconds));
-        let proposals = vec![Proposal::new(log.request(), command)];
+        let proposals =
+            vec![Proposal { request: log.request(), command, caller: caller.map(Box::new) }];
         let elapsed_micros = u64::from(seconds) * 1_000_000;
         let entry = Entry { wall: wall(log.now), elapsed_micros, proposals };
         self.entries.update(encode_entry(&entry).unwrap());
@@ -104,7 +110,7 @@ impl Replay {
             admin: user(ADMIN, "admin"),
             tenant: tenant(TENANT, "one"),
             initial_members: Vec::new(),
-            feature_level: (level != RELEASED_LEVEL).then_some(level),
+            feature_level: (level != 2).then_some(level),
         });
         replay.propose(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));
         replay.propose(Command::PutMqttAccount(create(account("all", MqttScope::All))));
@@ -119,6 +125,10 @@ impl Replay {
             replay.activate(number);
         }
         replay
+    }
+
+    fn new_dev_nonce(&self) -> u16 {
+        (self.log.index & 0xFFFF).try_into().unwrap()
     }
 
     fn put_profile(&mut self, number: u8, mac: MacProfile) {
@@ -146,8 +156,8 @@ impl Replay {
             gen_app_key: None,
         });
         let keys = self.log.state.device(dev_eui).unwrap().keys.as_ref().unwrap();
-        let next = keys.next_join_nonce.0;
-        let dev_nonce = if self.one_in(3) { 20 } else { self.log.index.try_into().unwrap() };
+        let next = self.log.state.committed_join_nonce(keys.next_join_nonce).0;
+        let dev_nonce = if self.one_in(3) { 20 } else { self.new_dev_nonce() };
         let rx2_dr = mac.region_table().unwrap().rx2_dr;
         let join =
             AcceptJoin { dev_eui, dev_addr, mac_version, rx2_dr, dr: 0, ..join(dev_nonce, next) };
@@ -267,7 +277,7 @@ impl Replay {
                 let mac = MacProfile { rx1_delay_s, rx1_dr_offset, ..mac_profile_of(number) };
                 return self.put_profile(number, mac);
             }
-            179 => Command::Boot { node, boot: index, feature_level: LEVEL_V0_2, identity: None },
+            179 => Command::Boot { node, boot: index, feature_level: 9, identity: None },
             180 => Command::SkipFCnts(wall(self.log.now - 600)),
             181 => Command::Settled { node, index },
             182 => Command::FlushQueue(dev_eui),
@@ -278,25 +288,58 @@ impl Replay {
         };
         self.propose(command);
     }
+
+    /// Runs the steps of all levels up to the cluster's own.
+    fn run(&mut self) {
+        let level = self.log.state.feature_level();
+        (0..STEPS).for_each(|_| self.step());
+        if level >= 10 {
+            self.set_up_level_10();
+            (0..2 * STEPS).for_each(|_| self.step_of_level_10());
+        }
+        if level >= 11 {
+            self.set_up_level_11();
+            (0..5 * STEPS).for_each(|_| self.step_of_level_11());
+        }
+        self.outcome.update(self.log.state.state_hash());
+    }
+
+    fn raise(&mut self, feature_level: u32) {
+        let boot = self.log.index;
+        self.propose(Command::Boot { node: NODE, boot, feature_level, identity: None });
+        assert_eq!(self.propose(Command::RaiseFeatureLevel(feature_level)), Some(Reply::Done));
+    }
+}
+
+/// Replays a cluster that rises through `levels`, and compares the digests of log and outcome.
+fn check(levels: &[u32], pinned: [&str; 2]) {
+    let mut replay = Replay::new(levels[0]);
+    replay.run();
+    for level in &levels[1..] {
+        replay.raise(*level);
+        replay.run();
+    }
+    let digests = [replay.entries, replay.outcome].map(|hash| hex::encode(&hash.finalize()[..8]));
+    assert_eq!(
+        digests, pinned,
+        "levels {levels:?}: a new rule needs a `Feature`. Pin anew only after a change to this \
+         script or its fixtures, in a commit that changes nothing else"
+    );
 }
 
 #[test]
 fn a_released_level_is_applied_as_it_was_released() {
     for (level, entries, outcome) in PINNED {
-        let mut replay = Replay::new(level);
-        (0..STEPS).for_each(|_| replay.step());
-        if level >= LEVEL_V0_3 {
-            replay.set_up_level_10();
-            (0..2 * STEPS).for_each(|_| replay.step_of_level_10());
-        }
-        replay.outcome.update(replay.log.state.state_hash());
-        let digests =
-            [replay.entries, replay.outcome].map(|hash| hex::encode(&hash.finalize()[..8]));
-        assert_eq!(
-            digests,
-            [entries, outcome],
-            "level {level}: a new rule needs a `Feature`. Pin anew only after a change to this \
-             script or its fixtures, in a commit that changes nothing else"
-        );
+        check(&[level], [entries, outcome]);
     }
+}
+
+#[test]
+fn a_log_that_rises_through_every_release_is_applied_as_it_was_released() {
+    check(&[2, 9, 10, 11], ["cdda5c3197256ec2", "23dfc6295f6ca9ee"]);
+}
+
+#[test]
+fn a_log_that_rises_in_one_step_is_applied_as_it_was_released() {
+    check(&[2, 11], ["c0b5768bebc5f44b", "780d8e2918427784"]);
 }

@@ -17,11 +17,11 @@ const REGIONS: [&str; 14] = [
     "EU868", "US915", "AU915", "AS923", "AS923_2", "AS923_3", "AS923_4", "IN865", "KR920", "RU864",
     "EU433", "CN779", "CN470", "ISM2400",
 ];
-const HOOK: Id = Id([40; 16]);
-const GROUP: Id = Id([50; 16]);
+pub(super) const HOOK: Id = Id([40; 16]);
+pub(super) const GROUP: Id = Id([50; 16]);
 const UPDATE: Id = Id([60; 16]);
 /// The FPorts of remote multicast setup, fragmentation and clock synchronisation.
-const PORTS: [u8; 3] = [200, 201, 202];
+pub(super) const PORTS: [u8; 3] = [200, 201, 202];
 
 impl Replay {
     pub(super) fn set_up_level_10(&mut self) {
@@ -66,7 +66,7 @@ impl Replay {
         self.propose(command);
     }
 
-    fn mac(&self, number: u8) -> MacProfile {
+    pub(super) fn mac(&self, number: u8) -> MacProfile {
         self.log.state.device_profile(id(100 + number)).unwrap().mac.clone()
     }
 
@@ -118,7 +118,7 @@ impl Replay {
         self.propose(Command::PutDeviceProfile(Put { must_exist: None, value }));
     }
 
-    fn join(&mut self, number: u8, rejoin: Option<Rejoin>) {
+    pub(super) fn join(&mut self, number: u8, rejoin: Option<Rejoin>) {
         let (dev_eui, mac) = (dev_eui(number), self.mac(number));
         let keys = self.log.state.device(dev_eui).unwrap().keys.as_ref().unwrap();
         let join = AcceptJoin {
@@ -129,7 +129,10 @@ impl Replay {
             dr: 2,
             received_at: wall(self.log.now),
             rejoin,
-            ..join(self.log.index.try_into().unwrap(), keys.next_join_nonce.0)
+            ..join(
+                self.new_dev_nonce(),
+                self.log.state.committed_join_nonce(keys.next_join_nonce).0,
+            )
         };
         self.propose(Command::AcceptJoin(Box::new(join)));
     }
@@ -140,7 +143,7 @@ impl Replay {
         self.join(number, Some(kind));
     }
 
-    fn radio_uplink(&mut self, number: u8, f_port: u8, data: Bytes) {
+    pub(super) fn radio_uplink(&mut self, number: u8, f_port: u8, data: Bytes) {
         let (session, mac) = (self.newest_session(number), self.mac(number));
         let region = mac.region_table().unwrap();
         let next = session.uplink.last.map_or(0, |last| last + 1);
@@ -213,7 +216,7 @@ impl Replay {
         Command::StepDelivery(HOOK, step)
     }
 
-    fn multicast(&mut self, command: MulticastCommand) {
+    pub(super) fn multicast(&mut self, command: MulticastCommand) {
         self.propose(Command::Multicast(Box::new(command)));
     }
 
@@ -227,7 +230,7 @@ impl Replay {
     }
 
     /// Makes a step with the first item of a group. Returns whether there is one.
-    fn send_multicast_item(&mut self, group: Id) -> bool {
+    pub(super) fn send_multicast_item(&mut self, group: Id) -> bool {
         let Some((f_cnt, _)) = self.log.state.multicast_queue(group).next() else { return false };
         let after = self.log.state.multicast_group(group).unwrap().queue.step;
         let next = match self.draw(8) {
@@ -241,7 +244,7 @@ impl Replay {
         true
     }
 
-    fn fuota(&mut self, command: FuotaCommand) {
+    pub(super) fn fuota(&mut self, command: FuotaCommand) {
         self.propose(Command::Fuota(Box::new(command)));
     }
 
