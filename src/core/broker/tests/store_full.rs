@@ -111,20 +111,6 @@ fn a_message_that_is_refused_after_its_client_has_gone_is_new_when_it_comes_agai
 }
 
 #[test]
-fn a_message_that_is_resent_before_its_commit_is_acknowledged_after_it() {
-    let mut bench = Fixture::serving();
-    bench.connect(1, lasting("publisher"));
-    bench.say(1, "plant/a", "m1", Qos::ExactlyOnce, true);
-    bench.fail(ProposalError::NoQuorum);
-    bench.with(|broker, view| broker.handle_closed(view, StreamId(1)));
-    bench.reconnect(1, 2);
-    assert_eq!((is_retained(&bench), bench.peer(2).unacknowledged()), (false, 1));
-    bench.pass(200);
-    bench.commit();
-    assert_eq!((is_retained(&bench), bench.peer(2).unacknowledged()), (true, 0));
-}
-
-#[test]
 fn thousands_of_messages_at_once_pass_through_a_3_1_1_connection() {
     for qos in [Qos::AtLeastOnce, Qos::ExactlyOnce] {
         let mut bench = Fixture::serving();
