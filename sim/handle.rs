@@ -1,18 +1,18 @@
 //! A running node together with its API.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use api::{Api, CallResult, Credentials, Operation};
-pub(crate) use environment::handle::BoxFuture;
-use host::service::{Settings, StartError};
+use host::service::{self, Handle, Settings, StartError};
+pub(crate) use openraft_rt::BoxFuture;
 
 use crate::node_world::{NodeWorld, Store};
 
-/// Clones refer to the same node. The crate `environment` does not know the API, so that a change
-/// of a handler does not compile the node again.
+/// Clones refer to the same node.
 #[derive(Clone)]
 pub(crate) struct NodeHandle {
-    node: environment::handle::NodeHandle,
+    node: Handle,
     api: Api,
 }
 
@@ -22,8 +22,8 @@ impl NodeHandle {
         disk: Store,
         settings: Settings,
     ) -> Result<Self, StartError> {
-        let node = environment::handle::NodeHandle::start(world, disk, settings).await?;
-        Ok(Self { api: Api::new(node.backend()), node })
+        let node = service::start(Arc::new(world), Arc::new(disk), settings).await?;
+        Ok(Self { api: Api::new(Arc::new(node.clone())), node })
     }
 
     pub(crate) fn call(
@@ -36,7 +36,7 @@ impl NodeHandle {
 }
 
 impl Deref for NodeHandle {
-    type Target = environment::handle::NodeHandle;
+    type Target = Handle;
 
     fn deref(&self) -> &Self::Target {
         &self.node

@@ -11,7 +11,6 @@
 use cluster::bootstrap::{Hello, Message};
 use host::peer::fuzzing::{self, Part};
 use minicbor::{Decode, Encode};
-use openraft_rt_tokio::TokioRuntime;
 
 const PARTS: [Part; 6] =
     [Part::Frame, Part::Hello, Part::Greeting, Part::Request, Part::Response, Part::Notification];
@@ -46,8 +45,8 @@ pub fn run(data: &[u8]) {
         }
         part => {
             let part = PARTS[usize::from(part)];
-            let Some(written) = fuzzing::read::<TokioRuntime>(part, rest) else { return };
-            let again = fuzzing::read::<TokioRuntime>(part, &written).expect("our own bytes");
+            let Some(written) = fuzzing::read(part, rest) else { return };
+            let again = fuzzing::read(part, &written).expect("our own bytes");
             assert_eq!(again, written, "{part:?}");
         }
     }

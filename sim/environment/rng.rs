@@ -10,9 +10,8 @@
 //! the probability is 0 or 1.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use madsim::plugin::{Simulator, node, simulator};
@@ -21,7 +20,7 @@ use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng as _, SeedableRng as _, TryRng};
+use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use sha2::{Digest as _, Sha256};
 
 /// The seed of a run, which determines all random numbers of the run. The same scenario with the
@@ -103,43 +102,13 @@ impl Simulator for RuntimeRngs {
     }
 }
 
-/// The random number generator that `AsyncRuntime::thread_rng` returns. Each node has its own
-/// random number generator. This handle uses the generator of the node that called `thread_rng`.
-#[derive(Clone, Debug)]
-pub struct RuntimeRng {
-    rng: Arc<RuntimeRngs>,
-    node: NodeId,
-}
-
-impl RuntimeRng {
-    /// Returns the random generator of the node whose task is running.
-    pub fn current() -> Self {
-        Self { rng: simulator(), node: node() }
-    }
-
-    fn with<T>(&self, draw: impl FnOnce(&mut ChaCha8Rng) -> T) -> T {
-        let mut streams = self.rng.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let stream = streams
-            .entry(self.node)
-            .or_insert_with(|| Seed::current().stream(&format!("runtime {}", self.node)));
-        draw(&mut stream.0)
-    }
-}
-
-impl TryRng for RuntimeRng {
-    type Error = Infallible;
-
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
-        Ok(self.with(|rng| rng.next_u32()))
-    }
-
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
-        Ok(self.with(|rng| rng.next_u64()))
-    }
-
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
-        self.with(|rng| rng.fill_bytes(bytes));
-        Ok(())
+impl RuntimeRngs {
+    /// Fills `bytes` from the generator of the node whose task is running.
+    pub(crate) fn fill(bytes: &mut [u8]) {
+        let (all, node) = (simulator::<Self>(), node());
+        let mut streams = all.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = || Seed::current().stream(&format!("runtime {node}"));
+        streams.entry(node).or_insert_with(new).fill(bytes);
     }
 }
 

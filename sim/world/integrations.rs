@@ -27,7 +27,7 @@ use crate::marks::Mark;
 use crate::node_world::Applications;
 use crate::oracle::{DeliveryFact, EventCopy, Fact, Reading};
 use crate::rng::{Rng, Seed};
-use crate::runtime::{MadsimRuntime, locked};
+use crate::runtime::{Runtime, locked};
 
 const ONE_WAY: Range<Duration> = Duration::from_millis(1)..Duration::from_millis(60);
 const SCRIPT_TAKES: Range<Duration> = Duration::ZERO..Duration::from_millis(220);
@@ -92,7 +92,7 @@ impl Applications for Outside {
         let takes = locked(&self.rng).between(&SCRIPT_TAKES);
         let is_busy = locked(&self.rng).chance(BUSY_SHARE);
         madsim::task::spawn(async move {
-            MadsimRuntime::sleep(takes).await;
+            Runtime::sleep(takes).await;
             done(match job.input.task {
                 Task::Compile => Ok(Output::Object(Object::new())).into(),
                 Task::Decode { .. } if is_busy => Report::busy(),
@@ -159,7 +159,7 @@ impl Client {
             let fails = rng.chance(settings.failures.0) && virtual_now() < *well_from;
             (rng.between(&ONE_WAY), fails.then(|| rng.below(6)))
         };
-        MadsimRuntime::sleep(one_way).await;
+        Runtime::sleep(one_way).await;
         if settings.only_from.as_ref().is_some_and(|only| only != node) {
             let fact =
                 DeliveryFact::Unreached { node: node.clone(), integration: self.integration };
@@ -180,7 +180,7 @@ impl Client {
         if refusal.is_none() || events.len() == 1 {
             events.iter().for_each(|event| self.arrive(event, refusal.is_none()));
         }
-        MadsimRuntime::sleep(one_way).await;
+        Runtime::sleep(one_way).await;
         match failure {
             Some(2) => std::future::pending().await,
             Some(_) => Cause::Unavailable.because("the connection has broken"),

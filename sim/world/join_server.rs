@@ -28,7 +28,7 @@ use crate::clocks::virtual_now;
 use crate::node_world::BackendLink;
 use crate::oracle::{Fact, JoinServerFact};
 use crate::rng::{Rng, Seed};
-use crate::runtime::{MadsimRuntime, locked};
+use crate::runtime::{Runtime, locked};
 
 const URL: &str = "https://js.example.org";
 const LABEL: &str = "000000";
@@ -219,14 +219,14 @@ impl Link {
         if failure.is_some() {
             observe(JoinServerFact::Failed(dev_nonce));
         }
-        MadsimRuntime::sleep(takes / 2).await;
+        Runtime::sleep(takes / 2).await;
         let (status, body) = match failure {
             Some(Failure::NoConnection) => return Err("the connection is refused".to_owned()),
             Some(Failure::ErrorPage) => (502, "<html>".to_owned()),
             Some(Failure::EarlierAnswer) => (200, locked(&server.state).last_answer.to_string()),
             Some(Failure::AnswerLost) | None => (200, server.answer(&request).to_string()),
         };
-        MadsimRuntime::sleep(takes / 2).await;
+        Runtime::sleep(takes / 2).await;
         if failure == Some(Failure::AnswerLost) {
             std::future::pending::<()>().await;
         }

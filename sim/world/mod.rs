@@ -66,7 +66,7 @@ use crate::net::{Net, Quality, UdpSocket};
 use crate::oracle::Fact;
 use crate::plan;
 use crate::rng::Seed;
-use crate::runtime::{MadsimRuntime, locked, new_runtime, sleep_virtual, sleep_virtual_until};
+use crate::runtime::{Runtime, locked, new_runtime, sleep_virtual, sleep_virtual_until};
 use adversary::Adversary;
 use adversary::stranger::Stranger;
 use caller::{ApiHandle, Caller, Sizes, TestObjects, any_of, api_of};
@@ -180,7 +180,7 @@ async fn run_in_runtime(scenario: Scenario, seed: Seed, record: Record) {
     record.observe(Fact::Begins(setting::setting(&scenario)));
     let mut world = World::new(scenario, seed, &record);
     let setup = world.set_up();
-    let limit = MadsimRuntime::timeout(SETUP_MAX, setup);
+    let limit = Runtime::timeout(SETUP_MAX, setup);
     match limit.await {
         Ok(Ok(())) => {}
         Ok(Err(why)) => return record.unmet(format!("the setup failed: {why}")),

@@ -29,7 +29,7 @@ use super::record::Record;
 use crate::clocks::virtual_now;
 use crate::oracle::{CallOutcome, Fact};
 use crate::rng::Rng;
-use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
+use crate::runtime::{Runtime, locked, sleep_virtual};
 
 /// Name of the tenant that every new cluster starts with.
 pub(crate) const TENANT: &str = "home";
@@ -166,7 +166,7 @@ impl Operator {
         for machine in self.order() {
             let Some(node) = machine.node() else { continue };
             let call = node.call(Credentials::Local, operation.clone());
-            let answer = MadsimRuntime::timeout(PATIENCE, call).await;
+            let answer = Runtime::timeout(PATIENCE, call).await;
             match answer.unwrap_or(Err(ApiError::UnknownOutcome)) {
                 // The error `Unavailable` guarantees that the node did not execute the call. It is
                 // therefore safe to retry the call on the next node.
@@ -211,14 +211,14 @@ impl Operator {
                 sleep_virtual(Duration::from_millis(20)).await;
             }
         };
-        MadsimRuntime::timeout(limit, ready).await.is_ok()
+        Runtime::timeout(limit, ready).await.is_ok()
     }
 
     async fn is_served(&self) -> bool {
         for machine in self.order() {
             let Some(node) = machine.node() else { continue };
             let call = node.call(Credentials::Local, ops::GetHealth.into());
-            let answer = MadsimRuntime::timeout(PATIENCE, call).await;
+            let answer = Runtime::timeout(PATIENCE, call).await;
             if let Ok(Ok(Outcome::Health(wire::Health { ready: true, .. }))) = answer {
                 self.prefer(&machine, 0);
                 return true;

@@ -166,7 +166,7 @@ fn only_the_runtime_the_connectors_and_the_doctor_import_the_host() {
             ]
             .contains(&file),
         ) {
-            (true, false) => Err("imports `host`, whose generic code it would compile".into()),
+            (true, false) => Err("imports `host`: call the node through `api`".into()),
             (false, true) => Err("the check itself must be able to see an import".into()),
             _ => Ok(()),
         }

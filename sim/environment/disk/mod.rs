@@ -34,11 +34,11 @@ use std::time::Duration;
 pub use backend::DiskFile;
 pub use image::{SECTOR_LEN, Tally};
 
-use openraft_rt::{Oneshot as _, OneshotSender as _};
+use openraft_rt::OneshotSender as _;
 
 use crate::clocks::virtual_now;
 use crate::rng::{Rng, Seed};
-use crate::runtime::{Once, OnceReceiver, OnceSender, locked, sleep_virtual_until};
+use crate::runtime::{OnceRx, OnceTx, locked, once, sleep_virtual_until};
 use files::Inode;
 use volume::Volume;
 
@@ -109,7 +109,7 @@ impl Speed {
 struct PlannedCut {
     /// Countdown of writes: the simulator cuts the power when a write brings this number to 0.
     writes: u64,
-    sprung: OnceSender<()>,
+    sprung: OnceTx<()>,
 }
 
 #[derive(Debug)]
@@ -333,8 +333,8 @@ impl Disk {
     /// length also counts as a write. After the power cut, every disk access by the node fails. The
     /// returned channel signals the simulated power cut. The caller must then kill the node's
     /// tasks. Calling this function again replaces the scheduled power cut.
-    pub fn cut_at_write(&self, n: u64) -> OnceReceiver<()> {
-        let (sprung, receiver) = Once::channel();
+    pub fn cut_at_write(&self, n: u64) -> OnceRx<()> {
+        let (sprung, receiver) = once();
         locked(&self.state).trap = Some(PlannedCut { writes: n.max(1), sprung });
         receiver
     }

@@ -12,13 +12,14 @@ mod store;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use backend_interfaces::HttpAnswer;
 use clock::{Instant, Now};
+use futures_util::future::BoxFuture;
 use host::alerts::{self, Notification};
+use host::env::net::{Datagrams, Listener, Stream};
 use host::env::world::{HistoryStep, StateFile, World};
 use integration::backend_post::Post;
 use madsim::task::NodeId;
@@ -36,7 +37,7 @@ use crate::clocks::Clocks;
 use crate::disk::Disk;
 use crate::net::{TcpListener, TcpStream, UdpSocket};
 use crate::rng::{Rng, Seed};
-use crate::runtime::{MadsimRuntime, Sleep, locked};
+use crate::runtime::{Sleep, locked};
 
 /// Observes the log entries that a node applies to its state. An observer must not call back into
 /// the node.
@@ -71,10 +72,7 @@ pub trait Applications: Connector + std::fmt::Debug {
 /// The way from one node to the simulated join server, or to the roaming partner.
 pub trait BackendLink: Send + Sync + std::fmt::Debug {
     /// Called with the body of [`World::post_message`].
-    fn post(
-        &self,
-        body: Vec<u8>,
-    ) -> Pin<Box<dyn Future<Output = Result<HttpAnswer, String>> + Send + '_>>;
+    fn post(&self, body: Vec<u8>) -> BoxFuture<'_, Result<HttpAnswer, String>>;
 }
 
 /// The content of each file that a node keeps beside its database.
@@ -195,21 +193,18 @@ impl NodeWorld {
 }
 
 impl World for NodeWorld {
-    type Runtime = MadsimRuntime;
-    type Datagrams = UdpSocket;
-    type Listener = TcpListener;
-    type Disk = Store;
-
     fn now(&self) -> Now {
         let monotonic = self.clocks.monotonic(self.node).as_micros();
         let micros = u64::try_from(monotonic).unwrap_or(u64::MAX);
         Now { instant: Instant::from_micros(micros), wall: self.clocks.wall(self.node) }
     }
 
-    async fn sleep_until(&self, at: Instant) {
-        if self.now().instant < at {
-            Sleep::until_on(self.node, Duration::from_micros(at.as_micros())).await;
-        }
+    fn sleep_until(&self, at: Instant) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.now().instant < at {
+                Sleep::until_on(self.node, Duration::from_micros(at.as_micros())).await;
+            }
+        })
     }
 
     fn seed(&self) -> [u8; 32] {
@@ -218,21 +213,23 @@ impl World for NodeWorld {
         seed
     }
 
-    async fn bind_datagrams(&self, address: SocketAddr) -> io::Result<UdpSocket> {
-        UdpSocket::bind(address)
+    fn bind_datagrams(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Arc<dyn Datagrams>>> {
+        Box::pin(async move { Ok(Arc::new(UdpSocket::bind(address)?) as _) })
     }
 
-    async fn bind_listener(&self, address: SocketAddr) -> io::Result<TcpListener> {
-        TcpListener::bind(address)
+    fn bind_listener(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
+        Box::pin(async move { Ok(Box::new(TcpListener::bind(address)?) as _) })
     }
 
-    async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
-        let parsed = address.parse().map_err(|_| io::ErrorKind::InvalidInput)?;
-        Ok(vec![parsed])
+    fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async move {
+            let parsed = address.parse().map_err(|_| io::ErrorKind::InvalidInput)?;
+            Ok(vec![parsed])
+        })
     }
 
-    async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
-        TcpStream::connect(address).await
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move { Ok(Box::new(TcpStream::connect(address).await?) as _) })
     }
 
     fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State) {
@@ -252,9 +249,11 @@ impl World for NodeWorld {
         Some(Arc::new(disk.watched_by(self.onlooker.clone())))
     }
 
-    async fn history_synced(&self) -> io::Result<()> {
-        let Some(disk) = &self.history_disk else { return Ok(()) };
-        disk.flush().await
+    fn history_synced(&self) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let Some(disk) = &self.history_disk else { return Ok(()) };
+            disk.flush().await
+        })
     }
 
     fn history_stepped(&self, step: HistoryStep<'_>) {
@@ -272,25 +271,29 @@ impl World for NodeWorld {
         })
     }
 
-    async fn notify(
-        &self,
+    fn notify<'a>(
+        &'a self,
         _: AlertChannel,
-        notification: &Notification,
-    ) -> Result<alerts::Sent, String> {
-        if let Some(onlooker) = &self.onlooker {
-            onlooker.notified(notification);
-        }
-        Ok(alerts::Sent::default())
+        notification: &'a Notification,
+    ) -> BoxFuture<'a, Result<alerts::Sent, String>> {
+        Box::pin(async move {
+            if let Some(onlooker) = &self.onlooker {
+                onlooker.notified(notification);
+            }
+            Ok(alerts::Sent::default())
+        })
     }
 
     fn integration_connector(&self) -> Option<Arc<dyn Connector>> {
         Some(self.applications.clone()?)
     }
 
-    async fn post_message(&self, post: Post) -> Result<HttpAnswer, String> {
-        let mut links = self.backend_links.iter();
-        let link = links.find(|(url, _)| post.target.url.starts_with(url));
-        link.ok_or("there is no route")?.1.post(post.body).await
+    fn post_message(&self, post: Post) -> BoxFuture<'_, Result<HttpAnswer, String>> {
+        Box::pin(async move {
+            let mut links = self.backend_links.iter();
+            let link = links.find(|(url, _)| post.target.url.starts_with(url));
+            link.ok_or("there is no route")?.1.post(post.body).await
+        })
     }
 
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {

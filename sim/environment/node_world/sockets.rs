@@ -2,18 +2,21 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
+use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
+use futures_util::future::BoxFuture;
 use host::env::net::{Arrival, Datagrams, Listener, Reader, Stream, Writer};
 
 use crate::net::{TcpListener, TcpReader, TcpStream, TcpWriter, UdpSocket};
 
 impl Datagrams for UdpSocket {
-    async fn recv(&self, buffer: &mut [u8]) -> io::Result<Arrival> {
-        let (payload, from, waited) = self.recv_with_wait().await?;
+    fn poll_recv(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<Arrival>> {
+        let (payload, from, waited) = ready!(pin!(self.recv_with_wait()).poll(context))?;
         let length = payload.len().min(buffer.len());
         buffer[..length].copy_from_slice(&payload[..length]);
-        Ok(Arrival { length, from, waited })
+        Poll::Ready(Ok(Arrival { length, from, waited }))
     }
 
     fn try_send(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
@@ -26,10 +29,11 @@ impl Datagrams for UdpSocket {
 }
 
 impl Listener for TcpListener {
-    type Stream = TcpStream;
-
-    async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
-        Self::accept(self).await
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>> {
+        Box::pin(async move {
+            let (stream, peer) = Self::accept(self).await?;
+            Ok((Box::new(stream) as _, peer))
+        })
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -38,28 +42,31 @@ impl Listener for TcpListener {
 }
 
 impl Stream for TcpStream {
-    type Reader = TcpReader;
-    type Writer = TcpWriter;
-
-    fn split(self) -> (TcpReader, TcpWriter) {
-        Self::split(self)
+    fn split(self: Box<Self>) -> (Box<dyn Reader>, Box<dyn Writer>) {
+        let (reader, writer) = Self::split(*self);
+        (Box::new(reader), Box::new(writer))
     }
 }
 
 impl Reader for TcpReader {
-    async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
-        let bytes = Self::read(self, limit).await?;
+    fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut BytesMut,
+        limit: usize,
+    ) -> Poll<io::Result<usize>> {
+        let bytes = ready!(pin!(self.read(limit)).poll(context))?;
         buffer.extend_from_slice(&bytes);
-        Ok(bytes.len())
+        Poll::Ready(Ok(bytes.len()))
     }
 }
 
 impl Writer for TcpWriter {
-    async fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        Self::write_all(self, bytes).await
+    fn write_all<'a>(&'a mut self, bytes: &'a [u8]) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(Self::write_all(self, bytes))
     }
 
-    async fn shutdown(&mut self) -> io::Result<()> {
-        Self::shutdown(self)
+    fn shutdown(&mut self) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move { Self::shutdown(self) })
     }
 }

@@ -13,18 +13,18 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use host::env::disk::Disk as HostDisk;
+use host::env::disk::{Commit, Disk as HostDisk};
 use host::storage::{
     Batch, Database, FileStamp, HistoryMedium, Medium, Memory, Meta, Op, StorageError,
 };
-use openraft_rt::{Oneshot as _, OneshotSender as _};
+use openraft_rt::OneshotSender as _;
 use planted_bugs::Bug;
 use redb::StorageBackend;
 
 use super::Onlooker;
 use crate::clocks::virtual_now;
 use crate::disk::Disk;
-use crate::runtime::{Once, OnceReceiver, OnceSender, locked};
+use crate::runtime::{OnceTx, locked, once};
 
 const WAL: &str = host::storage::WAL_FILE;
 /// Small, so that short runs have many checkpoints.
@@ -209,7 +209,7 @@ pub trait WriteObserver: Send + Sync + std::fmt::Debug {
 /// The queue of write batches for the next commit.
 #[derive(Debug, Default)]
 struct Waiting {
-    batches: Vec<(Batch, OnceSender<ResultSender>)>,
+    batches: Vec<(Batch, OnceTx<ResultSender>)>,
     committer: Option<Waker>,
 }
 
@@ -291,7 +291,7 @@ impl Store {
     }
 }
 
-fn respond(pending: &mut Vec<(OnceSender<ResultSender>, ResultSender)>) {
+fn respond(pending: &mut Vec<(OnceTx<ResultSender>, ResultSender)>) {
     for (to, result) in pending.drain(..) {
         // Ignore a send error, because the node might have stopped waiting for the commit result.
         // The batch is stored whether or not anyone receives the commit result.
@@ -303,7 +303,7 @@ fn respond(pending: &mut Vec<(OnceSender<ResultSender>, ResultSender)>) {
 struct Gather<'a>(&'a Mutex<Waiting>);
 
 impl Future for Gather<'_> {
-    type Output = Vec<(Batch, OnceSender<ResultSender>)>;
+    type Output = Vec<(Batch, OnceTx<ResultSender>)>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let mut waiting = locked(self.0);
@@ -315,26 +315,7 @@ impl Future for Gather<'_> {
     }
 }
 
-/// A future that resolves to the result of committing one write batch. The future resolves after
-/// the batch has been fsynced.
-#[derive(Debug)]
-pub struct Commit(OnceReceiver<ResultSender>);
-
-impl Future for Commit {
-    type Output = ResultSender;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<ResultSender> {
-        Pin::new(&mut self.0).poll(cx).map(|respond| {
-            respond.unwrap_or_else(|_| {
-                Err(StorageError::Stopped { text: "the machine has died".to_owned() })
-            })
-        })
-    }
-}
-
 impl HostDisk for Store {
-    type Commit = Commit;
-
     fn commit(&self, batch: Batch) -> Commit {
         if let Some(observer) = &self.observer {
             for op in batch.ops() {
@@ -347,13 +328,14 @@ impl HostDisk for Store {
                 }
             }
         }
-        let (sender, receiver) = Once::channel();
+        let (sender, receiver) = once();
         let mut waiting = locked(&self.waiting);
         waiting.batches.push((batch, sender));
         if let Some(committer) = waiting.committer.take() {
             committer.wake();
         }
-        Commit(receiver)
+        let died = |_| Err(StorageError::Stopped { text: "the machine has died".to_owned() });
+        Box::pin(async move { receiver.await.unwrap_or_else(died) })
     }
 
     fn database(&self) -> &Database {

@@ -1,4 +1,4 @@
-//! Instants and timers that follow the simulated clock of a node. A task uses the clock of the node
+//! Timers that follow the simulated clock of a node. A task uses the clock of the node
 //! to which it belongs.
 //!
 //! madsim's own `Sleep` lasts at least a millisecond, and registers an additional timer each time
@@ -11,14 +11,11 @@
 //! deadline. If the node's clock has slowed down or was frozen in the meantime, the timer is
 //! rearmed for the remaining time.
 
-use std::fmt;
 use std::future::Future;
-use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use madsim::plugin::node;
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
 
@@ -26,65 +23,6 @@ use crate::clocks::{Clocks, virtual_now};
 
 /// Shortest duration of a sleep.
 const SLEEP_MIN: Duration = Duration::from_micros(1);
-
-/// A time on the monotonic clock of one node. A `LocalInstant` is meaningless on another node or
-/// after a reboot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LocalInstant(Duration);
-
-impl LocalInstant {
-    /// Returns the current time on the clock of the simulated node that is running the calling
-    /// task.
-    pub fn current() -> Self {
-        Self(Clocks::current().monotonic(node()))
-    }
-
-    /// Returns the underlying monotonic clock reading as a `Duration`. The monotonic clock restarts
-    /// at each boot of the node.
-    pub const fn since_boot(self) -> Duration {
-        self.0
-    }
-}
-
-impl openraft_rt::Instant for LocalInstant {
-    fn now() -> Self {
-        Self::current()
-    }
-}
-
-impl Add<Duration> for LocalInstant {
-    type Output = Self;
-    fn add(self, duration: Duration) -> Self {
-        Self(self.0.saturating_add(duration))
-    }
-}
-
-impl AddAssign<Duration> for LocalInstant {
-    fn add_assign(&mut self, duration: Duration) {
-        *self = *self + duration;
-    }
-}
-
-impl Sub<Duration> for LocalInstant {
-    type Output = Self;
-    fn sub(self, duration: Duration) -> Self {
-        Self(self.0.saturating_sub(duration))
-    }
-}
-
-impl SubAssign<Duration> for LocalInstant {
-    fn sub_assign(&mut self, duration: Duration) {
-        *self = *self - duration;
-    }
-}
-
-impl Sub for LocalInstant {
-    type Output = Duration;
-    /// Returns zero if `earlier` is later than `self`, which can happen after a reboot.
-    fn sub(self, earlier: Self) -> Duration {
-        self.0.saturating_sub(earlier.0)
-    }
-}
 
 /// A future that completes when a node's clock reaches a deadline.
 #[derive(Debug)]
@@ -99,12 +37,6 @@ pub struct Sleep {
 }
 
 impl Sleep {
-    /// Sleeps until `deadline`, as measured by the clock of the simulated node that is running the
-    /// calling task.
-    pub fn until(deadline: LocalInstant) -> Self {
-        Self::until_on(node(), deadline.0)
-    }
-
     /// Sleeps until the given node's monotonic clock reaches the given time. The calling task can
     /// belong to any node.
     pub fn until_on(node: NodeId, local: Duration) -> Self {
@@ -162,47 +94,13 @@ pub fn sleep_virtual_until(at: Duration) -> Sleep {
     Sleep::until_virtual(at)
 }
 
-/// The error that is returned when a future does not complete by its deadline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the deadline has passed")]
-pub struct Elapsed;
-
-/// A future with a deadline. If the inner future completes exactly at the deadline, its result is
-/// returned instead of a timeout error.
-pub struct Timeout<F> {
-    future: Pin<Box<F>>,
-    sleep: Sleep,
-}
-
-impl<F> Timeout<F> {
-    pub(super) fn new(sleep: Sleep, future: F) -> Self {
-        Self { future: Box::pin(future), sleep }
-    }
-}
-
-impl<F> fmt::Debug for Timeout<F> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Timeout").field("sleep", &self.sleep).finish_non_exhaustive()
-    }
-}
-
-impl<F: Future> Future for Timeout<F> {
-    type Output = Result<F::Output, Elapsed>;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        if let Poll::Ready(answer) = self.future.as_mut().poll(cx) {
-            return Poll::Ready(Ok(answer));
-        }
-        Pin::new(&mut self.sleep).poll(cx).map(|()| Err(Elapsed))
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use openraft_rt::AsyncRuntime as _;
+    use host::env::runtime::Moment;
+    use openraft_rt::{AsyncRuntime as _, Instant as _};
 
     use super::*;
-    use crate::runtime::{MadsimRuntime, new_runtime};
+    use crate::runtime::{Runtime, new_runtime};
 
     #[test]
     fn a_sleep_is_exact_below_a_millisecond_and_never_zero() {
@@ -223,9 +121,9 @@ mod tests {
             let node = madsim::runtime::Handle::current().create_node().build();
             Clocks::current().drift(node.id(), 100_000);
             let task = node.spawn(async {
-                let start = LocalInstant::current();
-                MadsimRuntime::sleep(Duration::from_secs(11)).await;
-                LocalInstant::current() - start
+                let start = Moment::now();
+                Runtime::sleep(Duration::from_secs(11)).await;
+                Moment::now() - start
             });
             let local = task.await.unwrap();
             assert!(local >= Duration::from_secs(11));
@@ -241,7 +139,7 @@ mod tests {
             let (clocks, id) = (Clocks::current(), node.id());
             let sleeping = |secs: u64| {
                 node.spawn(async move {
-                    MadsimRuntime::sleep(Duration::from_secs(secs)).await;
+                    Runtime::sleep(Duration::from_secs(secs)).await;
                     virtual_now()
                 })
             };

@@ -28,7 +28,7 @@ use crate::clocks::virtual_now;
 use crate::marks::Mark;
 use crate::oracle::{AdminStep, CallOutcome, Fact};
 use crate::rng::Rng;
-use crate::runtime::{MadsimRuntime, sleep_virtual};
+use crate::runtime::{Runtime, sleep_virtual};
 
 /// How long an administrator waits for a response.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -239,7 +239,7 @@ impl Target {
     async fn call_as(&self, credentials: Credentials, operation: Operation) -> CallResult {
         sleep_virtual(self.delay).await;
         let node = self.machine.node().ok_or(ApiError::Unavailable(Unavailable::Starting))?;
-        let reply = MadsimRuntime::timeout(PATIENCE, node.call(credentials, operation)).await;
+        let reply = Runtime::timeout(PATIENCE, node.call(credentials, operation)).await;
         self.record.count(|counts| counts.calls += u32::from(reply.is_ok()));
         reply.unwrap_or(Err(ApiError::UnknownOutcome))
     }

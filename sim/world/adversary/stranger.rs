@@ -13,7 +13,7 @@ use openraft_rt::AsyncRuntime;
 use crate::net::{Sent, TcpStream};
 use crate::oracle::Fact;
 use crate::rng::{Rng, Seed};
-use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
+use crate::runtime::{Runtime, locked, sleep_virtual};
 use crate::world::machine::settings::PORT_PEERS;
 use crate::world::record::Record;
 
@@ -133,8 +133,8 @@ async fn send(address: SocketAddr, words: &[u8]) -> usize {
                 answered += bytes.len();
             }
         };
-        let _ = MadsimRuntime::timeout(PATIENCE, listen).await;
+        let _ = Runtime::timeout(PATIENCE, listen).await;
         answered
     };
-    MadsimRuntime::timeout(PATIENCE * 2, spoken).await.unwrap_or(0)
+    Runtime::timeout(PATIENCE * 2, spoken).await.unwrap_or(0)
 }

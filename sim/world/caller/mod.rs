@@ -34,7 +34,7 @@ use crate::clocks::virtual_now;
 use crate::handle::NodeHandle;
 use crate::linearizability::{ApiRequest, CallEvent, CallId, QueueInput, RegisterInput};
 use crate::rng::{Rng, Seed};
-use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
+use crate::runtime::{Runtime, locked, sleep_virtual};
 
 /// How long a client waits for the response to an API call.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -251,7 +251,7 @@ impl<H: FnMut(CallEvent)> Caller<H> {
             sleep_virtual(draw.back).await;
             api_call::response(&request, reply)
         };
-        let response = MadsimRuntime::timeout(PATIENCE, response).await.ok().flatten();
+        let response = Runtime::timeout(PATIENCE, response).await.ok().flatten();
         let response = response.filter(|_| !draw.lost);
         (self.hear)(CallEvent::Returned { call, at: virtual_now(), response });
     }

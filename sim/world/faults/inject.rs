@@ -12,7 +12,7 @@ use super::network::LinkChanges;
 use crate::clocks::virtual_now;
 use crate::oracle::Fact;
 use crate::partition;
-use crate::runtime::{MadsimRuntime, locked, sleep_virtual, sleep_virtual_until};
+use crate::runtime::{Runtime, locked, sleep_virtual, sleep_virtual_until};
 use crate::world::World;
 use crate::world::fleet::gateway::Defects;
 use crate::world::machine::Machine;
@@ -37,8 +37,7 @@ impl World {
     pub(crate) async fn endure(self: Arc<Self>, number: usize, fault: Fault, begin: Duration) {
         sleep_virtual_until(begin + fault.at.0.start).await;
         if let Some(promise) = fault.after {
-            let happened =
-                MadsimRuntime::timeout(PROMISE_MAX, self.record.next_promise(promise)).await;
+            let happened = Runtime::timeout(PROMISE_MAX, self.record.next_promise(promise)).await;
             if happened.is_ok() {
                 sleep_virtual(fault.aim.as_ref().map_or(Duration::ZERO, |aim| aim.0.start)).await;
             }
@@ -257,7 +256,7 @@ impl World {
     pub(crate) async fn cut_power(&self, machine: &Machine, fault: &Fault) {
         let Some(write) = &fault.write else { return machine.power_cut() };
         let cut = machine.disk().cut_at_write(*write.0.start());
-        match MadsimRuntime::timeout(PROMISE_MAX, cut).await {
+        match Runtime::timeout(PROMISE_MAX, cut).await {
             Ok(Ok(())) => machine.lost_power(),
             // The scheduled power cut was cancelled before it could happen.
             Ok(Err(_)) => {}

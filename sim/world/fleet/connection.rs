@@ -9,7 +9,7 @@ use host::env::runtime::Select2;
 use openraft_rt::AsyncRuntime as _;
 
 use crate::net::TcpStream;
-use crate::runtime::MadsimRuntime;
+use crate::runtime::Runtime;
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
@@ -34,13 +34,11 @@ pub(crate) type Orders = futures_channel::mpsc::UnboundedReceiver<Order>;
 pub(super) async fn run(mut orders: Orders, tell: impl Fn(News)) {
     while let Some(order) = orders.next().await {
         let Order::Connect(server) = order else { continue };
-        if let Ok(Ok(stream)) =
-            MadsimRuntime::timeout(CONNECT_WITHIN, TcpStream::connect(server)).await
-        {
+        if let Ok(Ok(stream)) = Runtime::timeout(CONNECT_WITHIN, TcpStream::connect(server)).await {
             let (mut reader, mut writer) = stream.split();
             tell(News::Connected);
             loop {
-                match MadsimRuntime::select2(orders.next(), reader.read_with_time(16 << 10)).await {
+                match Runtime::select2(orders.next(), reader.read_with_time(16 << 10)).await {
                     Select2::First(Some(Order::Write(bytes)))
                         if writer.write_all(&bytes).await.is_ok() => {}
                     Select2::Second(Ok((bytes, at))) if !bytes.is_empty() => {

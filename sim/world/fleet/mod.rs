@@ -25,13 +25,11 @@ use std::time::Duration;
 use clock::Instant;
 use emulator::Socket;
 use madsim::task::NodeId;
-use openraft_rt::{AsyncRuntime, Watch as _, WatchReceiver as _, WatchSender as _};
+use openraft_rt::{AsyncRuntime, WatchReceiver as _, WatchSender as _};
 use scenario::{Scenario, SpanRange};
 
 use super::record::Record;
-use crate::runtime::{
-    MadsimRuntime, Watch, WatchReceiver, WatchSender, locked, sleep_virtual_until,
-};
+use crate::runtime::{Runtime, WatchRx, WatchTx, locked, sleep_virtual_until, watched};
 use device::{DeviceAction, Outcomes, SimDevice};
 use gateway::{Defects, SimGateway};
 use state::{FleetState, world_now};
@@ -47,8 +45,8 @@ struct Shared {
 #[derive(Clone)]
 pub(crate) struct Fleet {
     ground: Arc<Mutex<Shared>>,
-    wake: Arc<Mutex<WatchSender<u64>>>,
-    woken: WatchReceiver<u64>,
+    wake: Arc<Mutex<WatchTx<u64>>>,
+    woken: WatchRx<u64>,
 }
 
 impl Fleet {
@@ -57,7 +55,7 @@ impl Fleet {
         let hear = (scenario.gateways.hears.0, scenario.devices.hears.0);
         let paths = (paths::Paths::of(scenario), scenario.devices.one_gateway);
         let state = FleetState::new(devices, hear, paths, record);
-        let (wake, woken) = Watch::channel(0);
+        let (wake, woken) = watched(0);
         let ground = Arc::new(Mutex::new(Shared { state, wakes_at: None }));
         Self { ground, wake: Arc::new(Mutex::new(wake)), woken }
     }
@@ -81,7 +79,7 @@ impl Fleet {
                     None => std::future::pending().await,
                 }
             };
-            let _ = MadsimRuntime::select2(self.woken.changed(), sleep).await;
+            let _ = Runtime::select2(self.woken.changed(), sleep).await;
         }
     }
 

@@ -17,7 +17,7 @@ use crate::marks::Mark;
 use crate::net::{Death, Net};
 use crate::node_world::{Store, WriteObserver};
 use crate::oracle::{Fact, MemberStep, RaftStep};
-use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
+use crate::runtime::{Runtime, locked, sleep_virtual};
 use crate::sometimes;
 use crate::world::observers::recovered::RecoveryObserver;
 
@@ -146,7 +146,7 @@ impl Machine {
         let target = format!("{}:{}", member.member_name(), settings::PORT_PEERS);
         let join = Operation::from(ops::JoinCluster { target, discard_local });
         let call = handle.call(Credentials::Local, join);
-        let answer = MadsimRuntime::timeout(JOIN_MAX, call).await;
+        let answer = Runtime::timeout(JOIN_MAX, call).await;
         let text = match &answer {
             Ok(Ok(_)) => "underway".to_owned(),
             Ok(Err(error)) => error.to_string(),
@@ -229,7 +229,7 @@ impl Machine {
     }
 
     async fn stop_in_order(&self, handle: &NodeHandle) {
-        let in_order = MadsimRuntime::timeout(STOP_PATIENCE, handle.stop()).await.is_ok();
+        let in_order = Runtime::timeout(STOP_PATIENCE, handle.stop()).await.is_ok();
         if !in_order {
             let text = format!("{} does not stop, though nothing holds it", self.0.name);
             self.0.record.violate("S22", text);

@@ -38,7 +38,7 @@ use crate::net::{Death, Net};
 use crate::node_world::{NodeWorld, Store};
 use crate::oracle::{Fact, FrameStep, RaftStep};
 use crate::rng::Seed;
-use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
+use crate::runtime::{Runtime, locked, sleep_virtual};
 use crate::sometimes;
 use addresses::Addresses;
 
@@ -486,7 +486,7 @@ impl Machine {
         let boot = self.boot_number();
         // If the node does not shut down in time, the simulator kills it, as a service manager
         // would.
-        let in_order = MadsimRuntime::timeout(STOP_PATIENCE, node.stop()).await.is_ok();
+        let in_order = Runtime::timeout(STOP_PATIENCE, node.stop()).await.is_ok();
         drop(node);
         if in_order && locked(&self.0.boot).up && self.boot_number() == boot {
             self.0.record.observe(Fact::Stopped { node: self.0.name.clone() });

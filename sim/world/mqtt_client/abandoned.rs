@@ -16,7 +16,7 @@ use super::connection::{READ_MAX, message_of};
 use crate::clocks::virtual_now;
 use crate::net::{TcpReader, TcpWriter};
 use crate::oracle::{Fact, Message};
-use crate::runtime::{MadsimRuntime, sleep_virtual_until};
+use crate::runtime::{Runtime, sleep_virtual_until};
 use crate::world::fleet::state::world_now;
 use crate::world::record::Record;
 
@@ -51,7 +51,7 @@ impl Abandoned {
                     None => std::future::pending().await,
                 }
             };
-            let next = MadsimRuntime::select3(ear.changed(), self.reader.read(READ_MAX), alarm);
+            let next = Runtime::select3(ear.changed(), self.reader.read(READ_MAX), alarm);
             match next.await {
                 Select3::First(Ok(())) => {}
                 Select3::Second(Ok(bytes)) if !bytes.is_empty() => self.take(&bytes, asked),
@@ -97,7 +97,7 @@ impl Abandoned {
         self.client.handle_timeout(world_now());
         if let Some(bytes) = self.client.poll_transmit() {
             // The client has abandoned the connection, so errors do not matter.
-            let _ = MadsimRuntime::timeout(PATIENCE, self.writer.write_all(&bytes)).await;
+            let _ = Runtime::timeout(PATIENCE, self.writer.write_all(&bytes)).await;
         }
     }
 

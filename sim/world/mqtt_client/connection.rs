@@ -24,7 +24,7 @@ use crate::clocks::virtual_now;
 use crate::net::{TcpReader, TcpStream, TcpWriter};
 use crate::oracle::{Fact, Message};
 use crate::rng::Seed;
-use crate::runtime::{MadsimRuntime, WatchReceiver, sleep_virtual_until};
+use crate::runtime::{Runtime, WatchRx, sleep_virtual_until};
 use crate::world::fleet::state::world_now;
 use crate::world::observers::event_log;
 use crate::world::operator::Account;
@@ -66,7 +66,7 @@ pub(crate) struct AppClient {
     account: Account,
     behaviour: ClientBehaviour,
     handle: ClientHandle,
-    wakeups: WatchReceiver<u64>,
+    wakeups: WatchRx<u64>,
     /// Sequence number of the client's current connection, starting at 1.
     number: u64,
     /// True if a node has confirmed the client's subscriptions in the current session.
@@ -146,7 +146,7 @@ impl AppClient {
                 self.come_in_as(Some(account));
             }
             let server = self.picker.next(&self.handle.core());
-            let connecting = MadsimRuntime::timeout(PATIENCE, TcpStream::connect(server));
+            let connecting = Runtime::timeout(PATIENCE, TcpStream::connect(server));
             if let Ok(Ok(stream)) = connecting.await {
                 self.run_connection(stream).await;
             }
@@ -186,7 +186,7 @@ impl AppClient {
             let alarm = async {
                 if away { std::future::pending().await } else { sleep_virtual_until(until).await }
             };
-            let _ = MadsimRuntime::select2(self.wakeups.changed(), alarm).await;
+            let _ = Runtime::select2(self.wakeups.changed(), alarm).await;
         }
     }
 
@@ -199,7 +199,7 @@ impl AppClient {
                 break None;
             }
             if let Some(bytes) = self.client.poll_transmit() {
-                let writing = MadsimRuntime::timeout(PATIENCE, writer.write_all(&bytes));
+                let writing = Runtime::timeout(PATIENCE, writer.write_all(&bytes));
                 if !matches!(writing.await, Ok(Ok(()))) {
                     self.client.handle_end();
                 }
@@ -266,7 +266,7 @@ impl AppClient {
                 None => std::future::pending().await,
             }
         };
-        match MadsimRuntime::select3(self.wakeups.changed(), read, alarm).await {
+        match Runtime::select3(self.wakeups.changed(), read, alarm).await {
             Select3::First(_) => Wake::Instruction,
             Select3::Second(Ok(bytes)) if !bytes.is_empty() => Wake::Bytes(bytes),
             Select3::Second(_) => Wake::End,
@@ -328,7 +328,7 @@ impl AppClient {
                 self.slow_ping = Some(now + self.behaviour.ping_every());
                 // Ignore write errors. The client will notice a broken connection when it resumes
                 // reading from its socket.
-                let _ = MadsimRuntime::timeout(PATIENCE, writer.write_all(&PINGREQ)).await;
+                let _ = Runtime::timeout(PATIENCE, writer.write_all(&PINGREQ)).await;
             }
         } else {
             self.client.handle_timeout(world_now());
@@ -373,7 +373,7 @@ impl AppClient {
                 self.record.note(&self.name, "leaves");
                 self.client.disconnect(world_now());
                 if let Some(bytes) = self.client.poll_transmit() {
-                    let _ = MadsimRuntime::timeout(PATIENCE, writer.write_all(&bytes)).await;
+                    let _ = Runtime::timeout(PATIENCE, writer.write_all(&bytes)).await;
                 }
             }
             Disconnect::Silently if may_be_silent => {

@@ -26,7 +26,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use openraft_rt::{Watch as _, WatchSender as _};
+use openraft_rt::WatchSender as _;
 use scenario::Clients;
 
 pub(crate) use connection::AppClient;
@@ -34,7 +34,7 @@ pub(crate) use node_picker::NodePicker;
 
 use super::operator::Account;
 use crate::clocks::virtual_now;
-use crate::runtime::{Watch, WatchReceiver, WatchSender, locked};
+use crate::runtime::{WatchRx, WatchTx, locked, watched};
 
 /// The role of a simulated MQTT client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,8 +105,8 @@ struct ClientStatus {
 struct Shared {
     part: ClientRole,
     shown: Mutex<ClientStatus>,
-    wake: Mutex<WatchSender<u64>>,
-    woken: WatchReceiver<u64>,
+    wake: Mutex<WatchTx<u64>>,
+    woken: WatchRx<u64>,
 }
 
 /// A handle to observe and control a simulated MQTT client. Clones refer to the same client.
@@ -115,7 +115,7 @@ pub(crate) struct ClientHandle(Arc<Shared>);
 
 impl ClientHandle {
     fn new(part: ClientRole) -> Self {
-        let (wake, woken) = Watch::channel(0);
+        let (wake, woken) = watched(0);
         let (shown, wake) = (Mutex::default(), Mutex::new(wake));
         Self(Arc::new(Shared { part, shown, wake, woken }))
     }
@@ -205,7 +205,7 @@ impl ClientHandle {
 
     /// Returns a channel receiver that wakes the client whenever the simulator gives it a new
     /// instruction, for example to disconnect.
-    fn wakeups(&self) -> WatchReceiver<u64> {
+    fn wakeups(&self) -> WatchRx<u64> {
         self.0.woken.clone()
     }
 }

@@ -9,7 +9,7 @@ use openraft_rt::AsyncRuntime;
 
 use crate::clocks::virtual_now;
 use crate::net::{TcpReader, TcpStream, TcpWriter};
-use crate::runtime::MadsimRuntime;
+use crate::runtime::Runtime;
 use crate::world::fleet::state::world_now;
 
 /// Timeout for a response from a node.
@@ -32,7 +32,7 @@ pub(super) struct ScriptedClient {
 impl ScriptedClient {
     /// Connects to a node. Returns `None` if the node does not accept the client in time.
     pub(super) async fn connect(node: SocketAddr, config: ClientConfig) -> Option<Self> {
-        let stream = MadsimRuntime::timeout(PATIENCE, TcpStream::connect(node)).await;
+        let stream = Runtime::timeout(PATIENCE, TcpStream::connect(node)).await;
         let (reader, writer) = stream.ok()?.ok()?.split();
         let (client, heard, acknowledged) = (Client::new(world_now(), config), vec![], vec![]);
         let mut this = Self {
@@ -82,7 +82,7 @@ impl ScriptedClient {
                 return is_done(self);
             }
             let left = end.saturating_sub(virtual_now());
-            match MadsimRuntime::timeout(left, self.reader.read(16 << 10)).await {
+            match Runtime::timeout(left, self.reader.read(16 << 10)).await {
                 Ok(Ok(bytes)) if !bytes.is_empty() => self.client.handle_bytes(world_now(), &bytes),
                 Ok(_) => self.client.handle_end(),
                 Err(_) => return false,

@@ -24,7 +24,7 @@ use crate::clocks::virtual_now;
 use crate::marks::Mark;
 use crate::net::Sent;
 use crate::oracle::PartnerFact;
-use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
+use crate::runtime::{Runtime, locked, sleep_virtual};
 use crate::world::fleet::Fleet;
 use crate::world::machine::Machine;
 
@@ -188,7 +188,7 @@ impl Partner {
             };
             self.0.record.datagram(node, &self.sent(&pull_resp), Some(asked_at));
             self.fleet().instruct(place, node, &pull_resp);
-            if matches!(MadsimRuntime::timeout(LEAD, tx_ack).await, Ok(Ok(true))) {
+            if matches!(Runtime::timeout(LEAD, tx_ack).await, Ok(Ok(true))) {
                 let (mut answer, field) = (result("Success"), format!("DLFreq{window}"));
                 answer[&field] = meta[&field].clone();
                 return answer;

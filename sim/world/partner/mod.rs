@@ -38,7 +38,7 @@ use crate::clocks::virtual_now;
 use crate::node_world::BackendLink;
 use crate::oracle::{Fact, PartnerFact};
 use crate::rng::{Rng, Seed};
-use crate::runtime::{MadsimRuntime, locked, sleep_virtual};
+use crate::runtime::{Runtime, locked, sleep_virtual};
 
 const URL: &str = "https://roaming.example.org";
 const NET_ID: NetId = NetId::from_be_bytes([0, 0, 0x3C]);
@@ -178,7 +178,7 @@ impl Partner {
             let (message, token) = (message.clone(), Secret::new(token.to_owned()));
             let call = ops::TakeRoamingMessage { message, token };
             let call = node.call(Credentials::Anonymous, call.into());
-            match MadsimRuntime::timeout(PATIENCE, call).await {
+            match Runtime::timeout(PATIENCE, call).await {
                 Ok(Ok(Outcome::BackendMessage(response))) => {
                     return Some((machine.name().to_owned(), response.0.into()));
                 }
@@ -205,7 +205,7 @@ impl Partner {
             taken(node);
         }
         if self.0.is_asynchronous && response.is_some() {
-            response = MadsimRuntime::timeout(PATIENCE, answer).await.ok().and_then(Result::ok);
+            response = Runtime::timeout(PATIENCE, answer).await.ok().and_then(Result::ok);
         } else {
             self.travel().await;
         }

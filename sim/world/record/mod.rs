@@ -22,7 +22,7 @@ use std::time::Duration;
 use api::wire::Metric;
 use bytes::Bytes;
 use lorawan::{DevEui, DevNonce, FCntKind, GatewayEui, JoinEui};
-use openraft_rt::{Oneshot as _, OneshotSender as _};
+use openraft_rt::OneshotSender as _;
 use scenario::{FaultKind, Promise, Scenario};
 
 use self::{counts::Counts, painter::Painter};
@@ -39,7 +39,7 @@ use crate::marks::{Mark, Marks};
 use crate::net::Sent;
 use crate::oracle::{CallOutcome, Event, Fact, Observation, Reading};
 use crate::picture::Picture;
-use crate::runtime::{Once, OnceReceiver, OnceSender, locked};
+use crate::runtime::{OnceRx, OnceTx, locked, once};
 use crate::trace::Trace;
 
 struct Inner {
@@ -72,7 +72,7 @@ struct Inner {
     bootstraps: u32,
     membership: MembershipView,
     built: BTreeMap<Reading, u64>,
-    promises: Vec<(Promise, OnceSender<()>)>,
+    promises: Vec<(Promise, OnceTx<()>)>,
     painter: Option<Painter>,
     api_calls: ApiCalls,
     tampering: Tampering,
@@ -310,8 +310,8 @@ impl Record {
 
     /// Returns a receiver that is notified the next time a node does something of the given kind,
     /// such as acknowledging an uplink or sending a join-accept.
-    pub fn next_promise(&self, promise: Promise) -> OnceReceiver<()> {
-        let (sender, receiver) = Once::channel();
+    pub fn next_promise(&self, promise: Promise) -> OnceRx<()> {
+        let (sender, receiver) = once();
         locked(&self.0).promises.push((promise, sender));
         receiver
     }

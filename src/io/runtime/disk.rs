@@ -20,7 +20,7 @@ use std::task::{Context, Poll};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use host::env::disk::Disk;
+use host::env::disk::{Commit, Disk};
 use host::raft::LOW_SPACE_BYTES;
 use host::storage::{Batch, Database, Folder, FolderLock, Memory, StorageError};
 use tokio::sync::oneshot;
@@ -51,7 +51,7 @@ pub struct FileDisk {
 /// A future that resolves when a submitted batch has been durably written or rejected; see
 /// [`Disk::commit`].
 #[derive(Debug)]
-pub struct CommitFuture(oneshot::Receiver<Result<(), StorageError>>);
+struct CommitFuture(oneshot::Receiver<Result<(), StorageError>>);
 
 impl Future for CommitFuture {
     type Output = Result<(), StorageError>;
@@ -145,16 +145,14 @@ impl FileDisk {
 }
 
 impl Disk for FileDisk {
-    type Commit = CommitFuture;
-
-    fn commit(&self, batch: Batch) -> CommitFuture {
+    fn commit(&self, batch: Batch) -> Commit {
         let (reply, ticket) = oneshot::channel();
         let shared = &*self.writer.shared;
         let mut queue = lock(&shared.queue);
         // If the storage is closed, the batch is not queued. The response channel is then dropped,
         // so the caller receives `StorageError::Stopped`.
         if queue.closed {
-            return CommitFuture(ticket);
+            return Box::pin(CommitFuture(ticket));
         }
         // A lazy batch that overtakes no other one need not wake the thread.
         let is_idle = queue.waiting.is_empty() && !queue.is_busy;
@@ -168,7 +166,7 @@ impl Disk for FileDisk {
                 }
             }
         }
-        CommitFuture(ticket)
+        Box::pin(CommitFuture(ticket))
     }
 
     fn hasten_lazy(&self) {

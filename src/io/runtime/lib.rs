@@ -1,9 +1,5 @@
 //! Runs a node on a real machine: sockets, files and clocks through tokio, discovery, alerts and
 //! backups. It does not import the API, so a change in a handler does not recompile it.
-//!
-//! This is the only crate of the program that instantiates the generic code of `host`. A generic or
-//! `async` function is compiled in the crate that uses it. A public function that reaches `host` is
-//! therefore neither: it returns a boxed future.
 
 mod alerts;
 pub mod backup;
@@ -12,6 +8,7 @@ pub mod cookies;
 pub mod data_folder;
 mod discovery;
 pub mod disk;
+mod executor;
 pub mod listeners;
 mod local_node;
 mod machine_usage;

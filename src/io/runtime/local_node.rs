@@ -7,12 +7,10 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::service::{Addresses, Handle};
 
-use crate::world::RealWorld;
-
 /// A node that runs in this process. Clones refer to the same node.
 #[derive(Clone)]
 pub struct LocalNode {
-    pub(crate) handle: Handle<RealWorld>,
+    pub(crate) handle: Handle,
 }
 
 impl LocalNode {
@@ -33,6 +31,6 @@ impl LocalNode {
 
     /// Stops the node.
     pub fn stop(&self) -> BoxFuture<'_, ()> {
-        self.handle.stop().boxed()
+        self.handle.stop()
     }
 }

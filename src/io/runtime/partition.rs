@@ -52,22 +52,21 @@ pub(crate) struct Link {
 impl Link {
     /// Waits until neither end of the connection is isolated.
     pub(crate) async fn up(&mut self) {
-        self.wait(false).await;
-    }
-
-    /// Waits until an end of the connection is isolated.
-    pub(crate) async fn down(&mut self) {
-        self.wait(true).await;
-    }
-
-    async fn wait(&mut self, down: bool) {
         let ends = self.ends;
-        let is_so = |node: &Option<SocketAddr>| node.is_some_and(|it| ends.contains(&it)) == down;
         // An error means that the `Partition` has been dropped, so the change can never happen.
-        if self.isolated.wait_for(is_so).await.is_err() {
+        if self.isolated.wait_for(|node| !is_among(*node, ends)).await.is_err() {
             std::future::pending::<()>().await;
         }
     }
+
+    /// Returns whether an end of the connection is isolated.
+    pub(crate) fn is_down(&self) -> bool {
+        is_among(*self.isolated.borrow(), self.ends)
+    }
+}
+
+fn is_among(node: Option<SocketAddr>, ends: [SocketAddr; 2]) -> bool {
+    node.is_some_and(|node| ends.contains(&node))
 }
 
 #[cfg(test)]
@@ -76,18 +75,20 @@ mod tests {
     use std::time::Duration;
 
     use bytes::BytesMut;
-    use host::env::net::{Listener, Reader, Stream, Writer};
+    use host::env::net::{Reader, Writer};
     use host::env::world::World;
     use tokio::time::timeout;
 
     use super::*;
-    use crate::listeners::{TcpReader, TcpWriter};
     use crate::world::RealWorld;
 
     const SOON: Duration = Duration::from_millis(50);
 
     /// Sends a byte in each direction.
-    async fn echo(near: (&mut TcpReader, &mut TcpWriter), far: &mut (TcpReader, TcpWriter)) {
+    async fn echo(
+        near: (&mut Box<dyn Reader>, &mut Box<dyn Writer>),
+        far: &mut (Box<dyn Reader>, Box<dyn Writer>),
+    ) {
         let mut buffer = BytesMut::new();
         near.1.write_all(b"a").await.unwrap();
         assert_eq!(far.0.read(&mut buffer, 1).await.unwrap(), 1);

@@ -3,6 +3,7 @@
 //! node can serve traffic.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Backend;
@@ -287,7 +288,7 @@ pub(crate) async fn begin(
             free_bytes_min: settings.reserve_bytes.max(LOW_SPACE_BYTES).saturating_mul(2),
         }),
     };
-    let handle = service::start(world, disk, settings).await?;
+    let handle = service::start(Arc::new(world), Arc::new(disk), settings).await?;
     Ok(Started { node: LocalNode { handle }, folder, password, founder })
 }
 

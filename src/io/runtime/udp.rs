@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use host::env::net::{Arrival, Datagrams};
@@ -106,14 +107,19 @@ impl UdpSocketBound {
 }
 
 impl Datagrams for UdpSocketBound {
-    async fn recv(&self, buffer: &mut [u8]) -> io::Result<Arrival> {
+    fn poll_recv(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<Arrival>> {
         loop {
             if let Some((datagram, from, waited)) = lock(&self.received).waiting.pop_front() {
                 let length = datagram.len().min(buffer.len());
                 buffer[..length].copy_from_slice(&datagram[..length]);
-                return Ok(Arrival { length, from, waited });
+                return Poll::Ready(Ok(Arrival { length, from, waited }));
             }
-            self.socket.async_io(Interest::READABLE, || self.receive_batch()).await?;
+            ready!(self.socket.poll_recv_ready(context))?;
+            if let Err(error) = self.socket.try_io(Interest::READABLE, || self.receive_batch())
+                && error.kind() != io::ErrorKind::WouldBlock
+            {
+                return Poll::Ready(Err(error));
+            }
         }
     }
 
@@ -188,7 +194,8 @@ mod tests {
         client.try_send(destination, b"dddd").unwrap();
         let mut buffer = [0; 64];
         for expected in ["aaa", "bbb", "c", "", "dddd"] {
-            let Arrival { length, from, .. } = server.recv(&mut buffer).await.unwrap();
+            let Arrival { length, from, .. } =
+                <dyn Datagrams>::recv(&server, &mut buffer).await.unwrap();
             assert_eq!(&buffer[..length], expected.as_bytes());
             assert_eq!(from, client.local_addr().unwrap());
         }
@@ -201,7 +208,8 @@ mod tests {
         let to = client.local_addr().unwrap();
         lock(&server.local_addresses).insert(to, Ipv4Addr::BROADCAST.into());
         server.try_send(to, b"ack").unwrap();
-        let Arrival { length, from, .. } = client.recv(&mut [0; 8]).await.unwrap();
+        let Arrival { length, from, .. } =
+            <dyn Datagrams>::recv(&client, &mut [0; 8]).await.unwrap();
         assert_eq!((length, from), (3, server.local_addr().unwrap()));
     }
 

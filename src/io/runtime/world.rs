@@ -1,6 +1,7 @@
 //! Implements the [`World`] trait for production, using tokio, real sockets, and the operating
 //! system's clocks and random number generator.
 
+use std::any::Any;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,11 +10,10 @@ use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
 use cluster::identity::{NodeName, PeerAddress};
 use futures_util::future::BoxFuture;
-use host::env::net::PeerClaim;
+use host::env::net::{Datagrams, Listener, PeerClaim, Stream};
 use host::env::world::{StateFile, World};
 use host::peer::CookieKeys;
 use host::storage::{HistoryFolder, HistoryMedium};
-use openraft_rt_tokio::TokioRuntime;
 use reports::{BackupStatus, DiskUsage, MemberLog, MemoryUsage};
 use settings::alerts::AlertOptions;
 use settings::names::{NameEntry, Names};
@@ -25,13 +25,12 @@ use zeroize::Zeroizing;
 use crate::backup::folder::BackupFolder;
 use crate::cookies::Cookies;
 use crate::data_folder::DataFolder;
-use crate::disk::FileDisk;
 use crate::listeners::{TcpConnection, TcpListenerBound};
 use crate::partition::LinkFilter;
 use crate::peer_certificates::CertificatePolicy;
 use crate::system_clock::SystemClock;
 use crate::udp::UdpSocketBound;
-use crate::{alerts, machine_usage, recent_log};
+use crate::{alerts, executor, machine_usage, recent_log};
 
 /// Receive buffer size of each UDP socket for gateways, in bytes. The buffer is large enough to
 /// absorb a burst of datagrams.
@@ -118,6 +117,7 @@ impl RealWorld {
     /// the given IP version.
     #[must_use]
     pub fn without_folder_over(family: Family) -> Self {
+        executor::install();
         let (reason, listeners) = (WaitReason::default(), Arc::default());
         Self {
             clock: SystemClock::start(),
@@ -238,6 +238,26 @@ impl RealWorld {
     pub fn reason(&self) -> WaitReason {
         self.reason.clone()
     }
+
+    async fn connect_tcp(&self, address: SocketAddr) -> io::Result<TcpConnection> {
+        let mut link = self.link_filter.as_ref().map(|filter| Box::new(filter.link_to(address)));
+        if let Some(link) = &mut link {
+            link.up().await;
+        }
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        Ok(TcpConnection::plain(stream).over(link))
+    }
+}
+
+fn listen(address: SocketAddr) -> io::Result<TcpListenerBound> {
+    let socket = match address {
+        SocketAddr::V4(_) => tokio::net::TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => tokio::net::TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG).map(TcpListenerBound::new)
 }
 
 /// Returns 32 random bytes from the operating system.
@@ -248,97 +268,93 @@ pub fn random_bytes() -> [u8; 32] {
 }
 
 impl World for RealWorld {
-    type Runtime = TokioRuntime;
-    type Datagrams = UdpSocketBound;
-    type Listener = TcpListenerBound;
-    type Disk = FileDisk;
-
     fn now(&self) -> Now {
         self.clock.now()
     }
 
-    async fn sleep_until(&self, at: Instant) {
-        self.clock.sleep_until(at).await;
+    fn sleep_until(&self, at: Instant) -> BoxFuture<'_, ()> {
+        Box::pin(self.clock.sleep_until(at))
     }
 
     fn seed(&self) -> [u8; 32] {
         random_bytes()
     }
 
-    async fn bind_datagrams(&self, address: SocketAddr) -> io::Result<UdpSocketBound> {
-        UdpSocketBound::bind(address, &self.gateways)
+    fn bind_datagrams(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Arc<dyn Datagrams>>> {
+        Box::pin(async move { Ok(Arc::new(UdpSocketBound::bind(address, &self.gateways)?) as _) })
     }
 
-    async fn bind_listener(&self, address: SocketAddr) -> io::Result<TcpListenerBound> {
-        let socket = match address {
-            SocketAddr::V4(_) => tokio::net::TcpSocket::new_v4()?,
-            SocketAddr::V6(_) => tokio::net::TcpSocket::new_v6()?,
-        };
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        socket.listen(BACKLOG).map(TcpListenerBound::new)
+    fn bind_listener(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
+        Box::pin(async move { Ok(Box::new(listen(address)?) as _) })
     }
 
-    async fn bind_mqtt(&self, index: usize, address: SocketAddr) -> io::Result<TcpListenerBound> {
-        let mut listener = self.bind_listener(address).await?;
-        if let Some(extra) = index.checked_sub(1).and_then(|index| self.listeners.get(index)) {
-            listener.wrap(extra.transport.clone());
-        }
-        Ok(listener)
-    }
-
-    async fn bind_station(
+    fn bind_mqtt(
         &self,
         index: usize,
         address: SocketAddr,
-    ) -> io::Result<Option<TcpListenerBound>> {
+    ) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
+        Box::pin(async move {
+            let mut listener = listen(address)?;
+            if let Some(extra) = index.checked_sub(1).and_then(|index| self.listeners.get(index)) {
+                listener.wrap(extra.transport.clone());
+            }
+            Ok(Box::new(listener) as _)
+        })
+    }
+
+    fn bind_station(
+        &self,
+        index: usize,
+        address: SocketAddr,
+    ) -> BoxFuture<'_, io::Result<Option<Box<dyn Listener>>>> {
         let is_plain = index == 0 && self.stations.plain.is_some();
-        match self.bind_listener(address).await {
-            Ok(mut listener) => {
-                listener.take_stations(self.station_tls().filter(|_| !is_plain));
-                Ok(Some(listener))
+        Box::pin(async move {
+            match listen(address) {
+                Ok(mut listener) => {
+                    listener.take_stations(self.station_tls().filter(|_| !is_plain));
+                    Ok(Some(Box::new(listener) as _))
+                }
+                // Settings that worked before this listener existed must go on working.
+                Err(error) if is_plain && self.stations.is_default => {
+                    tracing::warn!(%address, %error, "no station can connect: set listen.station");
+                    Ok(None)
+                }
+                Err(error) => Err(error),
             }
-            // Settings that worked before this listener existed must go on working.
-            Err(error) if is_plain && self.stations.is_default => {
-                tracing::warn!(%address, %error, "no station can connect: set listen.station");
-                Ok(None)
+        })
+    }
+
+    fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async move {
+            let all = tokio::net::lookup_host(address).await?;
+            Ok(all.filter(|found| found.is_ipv6() == (self.family == Family::V6)).collect())
+        })
+    }
+
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move { Ok(Box::new(self.connect_tcp(address).await?) as _) })
+    }
+
+    fn connect_peer(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move {
+            if let Some(tls) = self.peer_tls() {
+                let stream = self.connect_tcp(address).await?;
+                if let Some(stream) = stream.connect_tls(tls).await? {
+                    return Ok(Box::new(stream) as _);
+                }
             }
-            Err(error) => Err(error),
-        }
+            // Whether a node may do without TLS is decided when it has proved its identity key.
+            self.connect(address).await
+        })
     }
 
-    async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
-        let all = tokio::net::lookup_host(address).await?;
-        let wanted = |one: &SocketAddr| one.is_ipv6() == (self.family == Family::V6);
-        Ok(all.filter(wanted).collect())
-    }
-
-    async fn connect(&self, address: SocketAddr) -> io::Result<TcpConnection> {
-        let mut link = self.link_filter.as_ref().map(|filter| Box::new(filter.link_to(address)));
-        if let Some(link) = &mut link {
-            link.up().await;
-        }
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        Ok(TcpConnection::plain(stream).over(link))
-    }
-
-    async fn connect_peer(&self, address: SocketAddr) -> io::Result<TcpConnection> {
-        if let Some(tls) = self.peer_tls() {
-            let stream = self.connect(address).await?;
-            if let Some(stream) = stream.connect_tls(tls).await? {
-                return Ok(stream);
-            }
-        }
-        // Whether a node may do without TLS is decided when it has proved its identity key.
-        self.connect(address).await
-    }
-
-    async fn accept_peer(&self, stream: TcpConnection) -> io::Result<TcpConnection> {
-        match self.peer_tls() {
-            Some(tls) => stream.accept_tls(tls).await,
-            None => Ok(stream),
-        }
+    fn accept_peer(&self, stream: Box<dyn Stream>) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move {
+            let Some(tls) = self.peer_tls() else { return Ok(stream) };
+            let stream: Box<dyn Any + Send> = stream;
+            let stream = stream.downcast::<TcpConnection>().expect("it comes from our listener");
+            Ok(Box::new(stream.accept_tls(tls).await?) as _)
+        })
     }
 
     fn check_peer(&self, peer: &PeerClaim<'_>) -> Result<(), String> {
@@ -388,18 +404,25 @@ impl World for RealWorld {
         self.cookies.as_ref()?.keys()
     }
 
-    async fn rotate_cookie(&self, step: Step) -> Result<Report, String> {
-        let cookies = self.cookies.clone().ok_or("there is no data folder")?;
-        let turned = tokio::task::spawn_blocking(move || cookies.turn(&step));
-        turned.await.map_err(|error| error.to_string())?
+    fn rotate_cookie(&self, step: Step) -> BoxFuture<'_, Result<Report, String>> {
+        Box::pin(async move {
+            let cookies = self.cookies.clone().ok_or("there is no data folder")?;
+            let turned = tokio::task::spawn_blocking(move || cookies.turn(&step));
+            turned.await.map_err(|error| error.to_string())?
+        })
     }
 
-    async fn usage(&self) -> (Option<MemoryUsage>, Option<DiskUsage>) {
-        let folder = self.folder.clone();
-        let measured = tokio::task::spawn_blocking(move || {
-            (machine_usage::memory(), folder.and_then(|folder| machine_usage::disk(folder.path())))
-        });
-        measured.await.unwrap_or_default()
+    fn usage(&self) -> BoxFuture<'_, (Option<MemoryUsage>, Option<DiskUsage>)> {
+        Box::pin(async move {
+            let folder = self.folder.clone();
+            let measured = tokio::task::spawn_blocking(move || {
+                (
+                    machine_usage::memory(),
+                    folder.and_then(|folder| machine_usage::disk(folder.path())),
+                )
+            });
+            measured.await.unwrap_or_default()
+        })
     }
 
     fn certificate_expires_at(&self) -> Option<WallTime> {
@@ -415,24 +438,26 @@ impl World for RealWorld {
         self.alerts.as_ref().map(|options| options.settings.clone())
     }
 
-    async fn notify(
-        &self,
+    fn notify<'a>(
+        &'a self,
         channel: store::alerts::AlertChannel,
-        notification: &host::alerts::Notification,
-    ) -> Result<host::alerts::Sent, String> {
-        let options = self.alerts.as_ref().ok_or("alerts are switched off")?;
-        alerts::send(options, channel, notification).await
+        notification: &'a host::alerts::Notification,
+    ) -> BoxFuture<'a, Result<host::alerts::Sent, String>> {
+        Box::pin(async move {
+            let options = self.alerts.as_ref().ok_or("alerts are switched off")?;
+            alerts::send(options, channel, notification).await
+        })
     }
 
     fn integration_connector(&self) -> Option<Arc<dyn host::integrations::Connector>> {
         Some(Arc::<connectors::Connectors>::clone(&self.connectors))
     }
 
-    async fn post_message(
+    fn post_message(
         &self,
         post: integration::backend_post::Post,
-    ) -> Result<backend_interfaces::HttpAnswer, String> {
-        self.connectors.post_message(post).await
+    ) -> BoxFuture<'_, Result<backend_interfaces::HttpAnswer, String>> {
+        Box::pin(async move { self.connectors.post_message(post).await })
     }
 
     fn run_script(&self, job: codec::Job, done: Box<dyn FnOnce(codec::Report) + Send>) {

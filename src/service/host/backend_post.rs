@@ -3,11 +3,11 @@
 use backend_interfaces::HttpAnswer;
 use integration::backend_post::{CALL_TIMEOUT, Post};
 
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 
 /// Errors: why no response has come. The call is not repeated, because it may have arrived.
-pub(crate) async fn post<W: World>(world: &W, post: Post) -> Result<HttpAnswer, String> {
-    let response = W::Runtime::timeout(CALL_TIMEOUT, world.post_message(post)).await;
+pub(crate) async fn post(world: &dyn World, post: Post) -> Result<HttpAnswer, String> {
+    let response = Runtime::timeout(CALL_TIMEOUT, world.post_message(post)).await;
     response.unwrap_or_else(|_| Err(format!("no response within {} s", CALL_TIMEOUT.as_secs())))
 }

@@ -1,5 +1,5 @@
-//! Runs one node on any async runtime. The crate contains the replicated log, the storage, the
-//! links to other nodes, and the loop that calls [`node::Node`].
+//! Runs one node, in the server and in the simulator. The crate contains the replicated log, the
+//! storage, the links to other nodes, and the loop that calls [`node::Node`].
 //!
 //! A program starts and controls a node through [`service`]. The folders, by job:
 //!

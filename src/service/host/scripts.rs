@@ -3,7 +3,7 @@
 use clock::Duration;
 use codec::{Job, Report};
 
-use crate::env::runtime::{AsyncRuntime, once};
+use crate::env::runtime::{AsyncRuntime as _, Runtime, once};
 use crate::env::world::World;
 use crate::raft::machine::respond;
 
@@ -11,14 +11,14 @@ use crate::raft::machine::respond;
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// Asks until the script has had its turn.
-pub(crate) async fn run<W: World>(world: &W, job: &Job) -> Report {
+pub(crate) async fn run(world: &dyn World, job: &Job) -> Report {
     loop {
-        let (to, report) = once::<W::Runtime, _>();
-        world.run_script(job.clone(), Box::new(move |it| respond::<W::Runtime, _>(to, it)));
+        let (to, report) = once();
+        world.run_script(job.clone(), Box::new(move |it| respond(to, it)));
         let report = report.await.unwrap_or_else(|_| Report::failed("the node stops"));
         if !report.is_busy {
             return report;
         }
-        W::Runtime::sleep(AGAIN_AFTER).await;
+        Runtime::sleep(AGAIN_AFTER).await;
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
+use std::sync::Arc;
 
 use cluster::bootstrap::BootstrapMode;
 use cluster::clock_skew::{SKEW_MAX, seconds};
@@ -12,6 +13,7 @@ use cluster::cookie::{
 };
 use cluster::identity::PeerAddress;
 use futures_util::future::join_all;
+use host::env::world::World;
 use host::recovery::parent_cluster::{HandshakeError, HandshakeInfo};
 use runtime::CertificatePolicy;
 use runtime::cookie_key;
@@ -72,6 +74,7 @@ pub(super) async fn examine(
     let policy = config.serve.peer_certificates.as_ref().map(CertificatePolicy::optional);
     let world =
         RealWorld::without_folder_over(config.serve.cluster.family).with_peer_policy(policy);
+    let world: Arc<dyn World> = Arc::new(world);
     let cluster = node.and_then(|node| node.cluster.as_ref());
     let me = cluster.and_then(|all| all.members.iter().find(|one| one.node_id == all.node_id));
     let own = me.map_or_else(|| own_address(config, port), |me| me.address.clone());
@@ -174,7 +177,7 @@ fn others(config: &Config, node: Option<&Node>) -> Vec<Target> {
 }
 
 /// Checks that this node's advertised address resolves to an IP address that other nodes can use.
-async fn own_name(world: &RealWorld, own: &str, others: &[Target], is_alone: bool) -> Finding {
+async fn own_name(world: &Arc<dyn World>, own: &str, others: &[Target], is_alone: bool) -> Finding {
     let advice = "other nodes must reach this one there: write a name or an address that they \
                   know into node.name (n1@10.0.0.1) or cluster.address";
     let places = match resolve(world, own).await {

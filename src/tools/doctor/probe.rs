@@ -3,13 +3,13 @@
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use host::env::world::World as _;
+use host::env::world::World;
 use host::peer::CookieKey;
 use host::recovery::parent_cluster::{self, HandshakeError, HandshakeInfo};
-use runtime::world::RealWorld;
 use tokio::time::timeout;
 
 /// Timeout for each step of a probe: name resolution, connecting and the handshake. This value
@@ -52,7 +52,10 @@ impl ProbeResult {
 /// Resolves `host:port` to a non-empty list of socket addresses.
 ///
 /// * Errors: a message that explains why name resolution failed.
-pub(super) async fn resolve(world: &RealWorld, address: &str) -> Result<Vec<SocketAddr>, String> {
+pub(super) async fn resolve(
+    world: &Arc<dyn World>,
+    address: &str,
+) -> Result<Vec<SocketAddr>, String> {
     match timeout(STEP_MAX, world.resolve(address)).await {
         Ok(Ok(places)) if places.is_empty() => {
             Err("it has no address of the IP version in node.proto_dist".to_owned())
@@ -66,7 +69,7 @@ pub(super) async fn resolve(world: &RealWorld, address: &str) -> Result<Vec<Sock
 /// Probes every IP address that `address` resolves to. Returns the best outcome, because a peer is
 /// reachable if any one of its IP addresses works.
 pub(super) async fn probe(
-    world: &RealWorld,
+    world: &Arc<dyn World>,
     address: &str,
     cookie: Option<&CookieKey>,
 ) -> ProbeResult {
@@ -79,7 +82,7 @@ pub(super) async fn probe(
 }
 
 async fn probe_address(
-    world: &RealWorld,
+    world: &Arc<dyn World>,
     place: SocketAddr,
     cookie: Option<&CookieKey>,
 ) -> ProbeResult {

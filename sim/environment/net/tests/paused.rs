@@ -1,13 +1,14 @@
 //! Tests a simulated host whose process is stopped by SIGSTOP. The kernel and the clocks of the
 //! host keep running.
 
-use openraft_rt::AsyncRuntime as _;
+use host::env::runtime::Moment;
+use openraft_rt::{AsyncRuntime as _, Instant as _};
 
 use super::*;
 use crate::clocks::Clocks;
 use crate::disk::{Disk, Speed};
 use crate::rng::Seed as RunSeed;
-use crate::runtime::{LocalInstant, MadsimRuntime, kill};
+use crate::runtime::{Runtime, kill};
 
 #[test]
 fn datagrams_wait_up_to_the_bound_of_the_queue() {
@@ -68,9 +69,9 @@ fn its_timers_fire_late_and_its_clocks_have_gone_on() {
     run(1, async {
         let (_net, [_, two]) = hosts();
         let sleeping = two.spawn(async {
-            let start = LocalInstant::current();
-            MadsimRuntime::sleep(Duration::from_secs(5)).await;
-            LocalInstant::current() - start
+            let start = Moment::now();
+            Runtime::sleep(Duration::from_secs(5)).await;
+            Moment::now() - start
         });
         ms(1_000).await;
         Handle::current().pause(two.id());
@@ -130,9 +131,9 @@ fn a_suspended_machine_finds_its_timers_where_it_left_them() {
     run(1, async {
         let (_net, [_, two]) = hosts();
         let sleeping = two.spawn(async {
-            let start = LocalInstant::current();
-            MadsimRuntime::sleep(Duration::from_secs(5)).await;
-            (LocalInstant::current() - start, virtual_now())
+            let start = Moment::now();
+            Runtime::sleep(Duration::from_secs(5)).await;
+            (Moment::now() - start, virtual_now())
         });
         ms(1_000).await;
         Clocks::current().freeze(two.id());
@@ -161,7 +162,7 @@ fn a_paused_host_that_loses_power_takes_no_leave_of_its_peers() {
         ms(10).await;
         net.announce_death(two.id(), Death::Power);
         kill(two.id());
-        let end = MadsimRuntime::timeout(Duration::from_secs(600), reader.read(10)).await;
+        let end = Runtime::timeout(Duration::from_secs(600), reader.read(10)).await;
         assert!(end.is_err(), "half-open: {end:?}");
     });
 }

@@ -20,7 +20,6 @@ use store::{Id, NodeId, State};
 use super::BackupError;
 use super::file::{Chunk, HistoryGaps, Metadata, Writer};
 use super::restore;
-use crate::world::RealWorld;
 
 /// The file in the data folder with the rows that the restored cluster has not taken yet.
 pub(crate) const WAITING_FILE: &str = "history.restore";
@@ -116,7 +115,7 @@ impl Waiting {
 
 /// Gives the rows that a restore has left in the data folder to the history, if there are any.
 /// Meanwhile this node's answers are marked as incomplete.
-pub(crate) async fn take_waiting(handle: &Handle<RealWorld>, data: &Path) {
+pub(crate) async fn take_waiting(handle: &Handle, data: &Path) {
     let path = data.join(WAITING_FILE);
     if !path.exists() {
         return;
@@ -133,7 +132,7 @@ pub(crate) async fn take_waiting(handle: &Handle<RealWorld>, data: &Path) {
 }
 
 /// Returns the number of rows that were taken.
-async fn put_all(handle: &Handle<RealWorld>, path: &Path) -> Result<usize, BackupError> {
+async fn put_all(handle: &Handle, path: &Path) -> Result<usize, BackupError> {
     let mut file = restore::open(path)?;
     let state = loop {
         match handle.backup_source().await {

@@ -8,12 +8,13 @@
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use eventual_store::{Row, TableId};
 use futures_util::future::LocalBoxFuture;
-use host::env::world::StateFile;
+use host::env::world::{StateFile, World};
 use host::recovery::new_cluster::NewClusterBatches;
 use host::recovery::parent_cluster::{FoundNode, find_member};
 use host::storage::{Batch, Database, Folder, Op, StorageError};
@@ -281,7 +282,7 @@ async fn check_no_parent(about: &Metadata, secrets: &Secrets) -> Result<(), Back
     let addresses: Vec<String> = about.members.iter().map(|one| one.address.clone()).collect();
     for family in [Family::V4, Family::V6] {
         let key = cookie_key(&secrets.cookie, &about.cluster_name);
-        let world = RealWorld::without_folder_over(family);
+        let world: Arc<dyn World> = Arc::new(RealWorld::without_folder_over(family));
         if let Some(FoundNode { name, address }) =
             find_member(&world, key, cluster, &addresses).await
         {

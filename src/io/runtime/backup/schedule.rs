@@ -16,7 +16,6 @@ use super::folder::{BackupFolder, Series, Stored};
 use super::take::Contents;
 use crate::Supervisor;
 use crate::node_config::DATA_KEY;
-use crate::world::RealWorld;
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_secs(600);
@@ -33,7 +32,7 @@ struct Failure {
 /// Runs until its future is dropped.
 pub(crate) async fn run(
     supervisor: &Supervisor,
-    handle: &Handle<RealWorld>,
+    handle: &Handle,
     folder: &BackupFolder,
     node: &str,
 ) -> Infallible {

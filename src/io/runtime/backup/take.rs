@@ -5,7 +5,6 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use host::env::disk::Disk as _;
 use host::history::HistoryHandle;
 use host::recovery::backup::BackupSource;
 use host::storage::StorageError;
@@ -16,7 +15,7 @@ use zeroize::Zeroizing;
 use super::file::{Member, Metadata, Writer};
 use super::history;
 use super::secrets::Secrets;
-use crate::world::{RealWorld, random_bytes};
+use crate::world::random_bytes;
 
 /// Maximum number of backup chunks that are buffered until the client reads them.
 const WAITING: usize = 4;
@@ -62,7 +61,7 @@ pub struct BackupOptions {
 
 /// Starts a thread that writes a backup. The thread exits after sending the last chunk of the
 /// backup, or when the receiver is dropped.
-pub fn take(frozen: BackupSource<RealWorld>, options: BackupOptions) -> Chunks {
+pub fn take(frozen: BackupSource, options: BackupOptions) -> Chunks {
     let (chunks, taken) = channel(WAITING);
     tokio::task::spawn_blocking(move || {
         if let Err(Some(error)) = write(&frozen, &options, &chunks) {
@@ -79,7 +78,7 @@ pub fn take(frozen: BackupSource<RealWorld>, options: BackupOptions) -> Chunks {
 ///
 /// * Errors: `Err(None)` means that the client has disconnected.
 fn write(
-    frozen: &BackupSource<RealWorld>,
+    frozen: &BackupSource,
     options: &BackupOptions,
     chunks: &Sender<io::Result<Bytes>>,
 ) -> Result<(), Option<io::Error>> {
@@ -115,11 +114,7 @@ fn write(
 ///
 /// The newest records might not have been written to disk yet, so this function waits briefly for
 /// them. The backup omits any event records that have not reached the disk within `EVENTS_WAIT`.
-fn read_events(
-    frozen: &BackupSource<RealWorld>,
-    from: u64,
-    to: u64,
-) -> io::Result<Option<Vec<(u64, Bytes)>>> {
+fn read_events(frozen: &BackupSource, from: u64, to: u64) -> io::Result<Option<Vec<(u64, Bytes)>>> {
     let since = Instant::now();
     if from >= to {
         return Ok(None);
@@ -142,7 +137,7 @@ fn read_events(
     }
 }
 
-fn metadata(frozen: &BackupSource<RealWorld>, options: &BackupOptions) -> Metadata {
+fn metadata(frozen: &BackupSource, options: &BackupOptions) -> Metadata {
     let BackupSource { state, data_key, has_quorum, .. } = frozen;
     let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
     let (drawn, more) = (random_bytes(), random_bytes());

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use host::raft::machine::StoredChunks;
 use host::raft::{Chunks, Consensus, Content, Entry, Machine, MachineError, Outcome, Settings};
 use host::storage::Op;
 use openraft_rt::WatchReceiver;
-use openraft_rt_tokio::TokioRuntime;
 
 use super::*;
 
@@ -43,7 +43,7 @@ async fn batches_are_durable_in_the_order_submitted() {
         Batch::new().with(Op::PutLog { after, index, record: Bytes::from_static(b"x") })
     };
     // The storage accepts batches of log entries only in index order.
-    let tickets: Vec<CommitFuture> = (0..10_000).map(|index| disk.commit(log(index))).collect();
+    let tickets: Vec<Commit> = (0..10_000).map(|index| disk.commit(log(index))).collect();
     for ticket in tickets.into_iter().rev() {
         ticket.await.unwrap();
     }
@@ -108,40 +108,44 @@ impl Chunks for View {
 }
 
 impl Machine for Counter {
-    type Snapshot = View;
-
-    async fn apply(&self, entries: Vec<Entry>) -> Result<Outcome, MachineError> {
-        let mut state = self.0.lock().unwrap();
-        let mut outcome = Outcome::default();
-        for entry in entries {
-            outcome.replies.push(if let Content::Command(command) = entry.content {
-                state.0 += 1;
-                state.1 = command.clone();
-                outcome.batch.push(Op::PutEvent { sequence: state.0, record: command.clone() });
-                command
-            } else {
-                Bytes::new()
-            });
-        }
-        Ok(outcome)
+    fn apply(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<Outcome, MachineError>> {
+        Box::pin(async move {
+            let mut state = self.0.lock().unwrap();
+            let mut outcome = Outcome::default();
+            for entry in entries {
+                outcome.replies.push(if let Content::Command(command) = entry.content {
+                    state.0 += 1;
+                    state.1 = command.clone();
+                    outcome.batch.push(Op::PutEvent { sequence: state.0, record: command.clone() });
+                    command
+                } else {
+                    Bytes::new()
+                });
+            }
+            Ok(outcome)
+        })
     }
 
-    async fn snapshot(&self) -> Result<View, MachineError> {
-        Ok(View(Some(Bytes::copy_from_slice(&self.0.lock().unwrap().0.to_le_bytes()))))
+    fn snapshot(&self) -> BoxFuture<'_, Result<Box<dyn Chunks>, MachineError>> {
+        Box::pin(async move {
+            let count = Bytes::copy_from_slice(&self.0.lock().unwrap().0.to_le_bytes());
+            Ok(Box::new(View(Some(count))) as _)
+        })
     }
 
-    async fn restore(&self, chunks: StoredChunks) -> Result<(), MachineError> {
-        for chunk in chunks {
-            let bytes = chunk.map_err(|e| MachineError { text: e.to_string() })?;
-            self.0.lock().unwrap().0 = u64::from_le_bytes(bytes[..].try_into().unwrap());
-        }
-        Ok(())
+    fn restore(&self, chunks: StoredChunks) -> BoxFuture<'_, Result<(), MachineError>> {
+        Box::pin(async move {
+            for chunk in chunks {
+                let bytes = chunk.map_err(|e| MachineError { text: e.to_string() })?;
+                self.0.lock().unwrap().0 = u64::from_le_bytes(bytes[..].try_into().unwrap());
+            }
+            Ok(())
+        })
     }
 }
 
-type Counters = Consensus<TokioRuntime, FileDisk, Counter>;
-
-async fn start(place: &TempDir) -> (Counters, Counter) {
+async fn start(place: &TempDir) -> (Consensus, Counter) {
+    crate::executor::install();
     // After a restart, tasks from the previous instance can briefly keep the data folder locked.
     let disk = loop {
         match FileDisk::open(&place.0, 0) {
@@ -150,7 +154,10 @@ async fn start(place: &TempDir) -> (Counters, Counter) {
         }
     };
     let counter = Counter::default();
-    let consensus = Counters::start(disk, counter.clone(), Settings::default()).await.unwrap();
+    let consensus =
+        Consensus::start(Arc::new(disk), Arc::new(counter.clone()), Settings::default())
+            .await
+            .unwrap();
     let mut health = consensus.health();
     while health.borrow_and_update().leader.is_none() {
         health.changed().await.unwrap();
@@ -159,7 +166,7 @@ async fn start(place: &TempDir) -> (Counters, Counter) {
 }
 
 /// Proposes many commands concurrently, and waits for all replies.
-async fn propose(consensus: &Counters, numbers: Range<u64>) {
+async fn propose(consensus: &Consensus, numbers: Range<u64>) {
     let mut pending = VecDeque::new();
     for number in numbers {
         let command =

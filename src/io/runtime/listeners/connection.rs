@@ -2,8 +2,11 @@
 //! WebSocket.
 
 use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
 use gateway::Failure;
@@ -111,10 +114,7 @@ impl TcpConnection {
 }
 
 impl Stream for TcpConnection {
-    type Reader = TcpReader;
-    type Writer = TcpWriter;
-
-    fn split(self) -> (TcpReader, TcpWriter) {
+    fn split(self: Box<Self>) -> (Box<dyn Reader>, Box<dyn Writer>) {
         let has_lines = self.first_line.is_some();
         let (reader, writer) = match self.layers {
             Layers::Plain(stream) => {
@@ -131,14 +131,9 @@ impl Stream for TcpConnection {
                 (Layers::WebSocket(reader), Layers::WebSocket(Box::new(writer)))
             }
         };
-        (
-            TcpReader {
-                half: reader,
-                link: self.link.clone(),
-                first_line: self.first_line.unwrap_or_default(),
-            },
-            TcpWriter { half: writer, link: self.link, has_lines },
-        )
+        let first_line = self.first_line.unwrap_or_default();
+        let reader = TcpReader { half: reader, first_line, link: self.link.clone(), link_up: None };
+        (Box::new(reader), Box::new(TcpWriter { half: writer, link: self.link, has_lines }))
     }
 
     fn certified_name(&self) -> Option<String> {
@@ -161,87 +156,105 @@ struct Messages {
 }
 
 impl Messages {
-    async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
+    fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut BytesMut,
+        limit: usize,
+    ) -> Poll<io::Result<usize>> {
         while self.rest.is_empty() && self.has_lines {
-            self.rest = match self.messages.next().await {
+            self.rest = match ready!(self.messages.poll_next_unpin(context)) {
                 Some(Ok(Message::Text(text))) => Line::encode(&text).into(),
                 Some(Ok(Message::Pong(_))) => Bytes::from_static(b"\n"),
                 Some(Ok(Message::Binary(_) | Message::Ping(_) | Message::Frame(_))) => continue,
                 Some(Err(error @ (Error::Capacity(_) | Error::Utf8(_)))) => {
                     Line::encode_failure(&Failure::Transport(error.to_string())).into()
                 }
-                Some(Ok(Message::Close(_)) | Err(_)) | None => return Ok(0),
+                Some(Ok(Message::Close(_)) | Err(_)) | None => return Poll::Ready(Ok(0)),
             };
         }
         while self.rest.is_empty() {
-            match self.messages.next().await.transpose().map_err(io::Error::other)? {
+            match ready!(self.messages.poll_next_unpin(context))
+                .transpose()
+                .map_err(io::Error::other)?
+            {
                 Some(Message::Binary(bytes)) => self.rest = bytes,
                 Some(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {}
                 // A WebSocket text message also ends the connection, because MQTT 5.0 §6 allows
                 // only binary data frames.
-                Some(Message::Text(_) | Message::Close(_)) | None => return Ok(0),
+                Some(Message::Text(_) | Message::Close(_)) | None => return Poll::Ready(Ok(0)),
             }
         }
         let part = self.rest.split_to(limit.min(self.rest.len()));
         buffer.extend_from_slice(&part);
-        Ok(part.len())
+        Poll::Ready(Ok(part.len()))
     }
 }
 
 type Source = Layers<OwnedReadHalf, ReadHalf<Box<dyn Io>>, Box<Messages>>;
 
 impl Source {
-    async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
+    fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut BytesMut,
+        limit: usize,
+    ) -> Poll<io::Result<usize>> {
         match self {
-            Self::Plain(reader) => read_now(reader, buffer, limit).await,
-            Self::Tls(reader) => read_now(reader, buffer, limit).await,
-            Self::WebSocket(messages) => messages.read(buffer, limit).await,
+            Self::Plain(reader) => read_now(reader, context, buffer, limit),
+            Self::Tls(reader) => read_now(reader, context, buffer, limit),
+            Self::WebSocket(messages) => messages.poll_read(context, buffer, limit),
         }
     }
 }
 
 /// The read half of a TCP connection.
-#[derive(Debug)]
-pub struct TcpReader {
+struct TcpReader {
     half: Source,
     first_line: Bytes,
     link: Option<Box<Link>>,
+    /// Resolves when a link that is down is up again.
+    link_up: Option<BoxFuture<'static, ()>>,
 }
 
 impl Reader for TcpReader {
-    async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
+    fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut BytesMut,
+        limit: usize,
+    ) -> Poll<io::Result<usize>> {
         if !self.first_line.is_empty() {
             let part = self.first_line.split_to(limit.min(self.first_line.len()));
             buffer.extend_from_slice(&part);
-            return Ok(part.len());
+            return Poll::Ready(Ok(part.len()));
         }
-        let Some(link) = &mut self.link else { return self.half.read(buffer, limit).await };
-        loop {
-            link.up().await;
-            tokio::select! {
-                biased;
-                () = link.down() => {}
-                read = self.half.read(buffer, limit) => return read,
-            }
+        if let Some(link) = self.link.as_ref().filter(|link| link.is_down()) {
+            let link_up = self.link_up.get_or_insert_with(|| {
+                let mut link = link.clone();
+                Box::pin(async move { link.up().await })
+            });
+            ready!(link_up.as_mut().poll(context));
         }
+        self.link_up = None;
+        self.half.poll_read(context, buffer, limit)
     }
 }
 
 /// Reads through a buffer on the stack, so that an idle connection does not keep a read buffer
 /// allocated.
 fn read_now(
-    reader: &mut (impl AsyncRead + Unpin + Send),
+    reader: &mut (impl AsyncRead + Unpin),
+    context: &mut Context<'_>,
     buffer: &mut BytesMut,
     limit: usize,
-) -> impl Future<Output = io::Result<usize>> + Send {
-    core::future::poll_fn(move |context| {
-        let mut space = [core::mem::MaybeUninit::uninit(); 32 << 10];
-        let length = limit.min(space.len());
-        let mut space = tokio::io::ReadBuf::uninit(&mut space[..length]);
-        core::pin::Pin::new(&mut *reader).poll_read(context, &mut space).map_ok(|()| {
-            buffer.extend_from_slice(space.filled());
-            space.filled().len()
-        })
+) -> Poll<io::Result<usize>> {
+    let mut space = [core::mem::MaybeUninit::uninit(); 32 << 10];
+    let length = limit.min(space.len());
+    let mut space = tokio::io::ReadBuf::uninit(&mut space[..length]);
+    Pin::new(reader).poll_read(context, &mut space).map_ok(|()| {
+        buffer.extend_from_slice(space.filled());
+        space.filled().len()
     })
 }
 
@@ -249,46 +262,50 @@ type Sink = Box<SplitSink<Socket, Message>>;
 
 /// The write half of a TCP connection.
 #[derive(Debug)]
-pub struct TcpWriter {
+struct TcpWriter {
     half: Layers<OwnedWriteHalf, WriteHalf<Box<dyn Io>>, Sink>,
     link: Option<Box<Link>>,
     has_lines: bool,
 }
 
 impl Writer for TcpWriter {
-    async fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if let Some(link) = &mut self.link {
-            link.up().await;
-        }
-        match &mut self.half {
-            Layers::Plain(writer) => writer.write_all(bytes).await,
-            Layers::Tls(writer) => {
-                writer.write_all(bytes).await?;
-                writer.flush().await
+    fn write_all<'a>(&'a mut self, bytes: &'a [u8]) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            if let Some(link) = &mut self.link {
+                link.up().await;
             }
-            Layers::WebSocket(sink) if self.has_lines => {
-                for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-                    let message = match Line::parse(line) {
-                        Line::Message(text) => {
-                            Message::text(String::from_utf8_lossy(text).into_owned())
-                        }
-                        Line::Pong | Line::Failed(_) => Message::Ping(Bytes::new()),
-                    };
-                    sink.feed(message).await.map_err(io::Error::other)?;
+            match &mut self.half {
+                Layers::Plain(writer) => writer.write_all(bytes).await,
+                Layers::Tls(writer) => {
+                    writer.write_all(bytes).await?;
+                    writer.flush().await
                 }
-                sink.flush().await.map_err(io::Error::other)
+                Layers::WebSocket(sink) if self.has_lines => {
+                    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+                        let message = match Line::parse(line) {
+                            Line::Message(text) => {
+                                Message::text(String::from_utf8_lossy(text).into_owned())
+                            }
+                            Line::Pong | Line::Failed(_) => Message::Ping(Bytes::new()),
+                        };
+                        sink.feed(message).await.map_err(io::Error::other)?;
+                    }
+                    sink.flush().await.map_err(io::Error::other)
+                }
+                Layers::WebSocket(sink) => {
+                    sink.send(Message::binary(bytes.to_vec())).await.map_err(io::Error::other)
+                }
             }
-            Layers::WebSocket(sink) => {
-                sink.send(Message::binary(bytes.to_vec())).await.map_err(io::Error::other)
-            }
-        }
+        })
     }
 
-    async fn shutdown(&mut self) -> io::Result<()> {
-        match &mut self.half {
-            Layers::Plain(writer) => writer.shutdown().await,
-            Layers::Tls(writer) => writer.shutdown().await,
-            Layers::WebSocket(sink) => sink.close().await.map_err(io::Error::other),
-        }
+    fn shutdown(&mut self) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            match &mut self.half {
+                Layers::Plain(writer) => writer.shutdown().await,
+                Layers::Tls(writer) => writer.shutdown().await,
+                Layers::WebSocket(sink) => sink.close().await.map_err(io::Error::other),
+            }
+        })
     }
 }

@@ -15,15 +15,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use host::env::net::Listener;
+use futures_util::future::BoxFuture;
+use host::env::net::{Listener, Stream};
 use settings::Transport;
 use tls::{Failures, HANDSHAKE_MAX, StationTls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
+pub use self::connection::TcpConnection;
 use self::connection::{Io, Layers};
-pub use self::connection::{TcpConnection, TcpReader, TcpWriter};
 
 /// Maximum number of handshakes in progress on one listener. When the limit is reached, the
 /// listener accepts no new connections until a handshake finishes.
@@ -112,12 +113,8 @@ impl TcpListenerBound {
     pub(crate) fn wrap(&mut self, transport: Transport) {
         self.transport = transport;
     }
-}
 
-impl Listener for TcpListenerBound {
-    type Stream = TcpConnection;
-
-    async fn accept(&mut self) -> io::Result<(TcpConnection, SocketAddr)> {
+    async fn next_connection(&mut self) -> io::Result<(TcpConnection, SocketAddr)> {
         if let Some(stations) = &mut self.stations {
             return stations.accept(&self.socket).await;
         }
@@ -142,6 +139,15 @@ impl Listener for TcpListenerBound {
                 (opening.await.unwrap_or_else(|late| Err(late.into())), peer)
             });
         }
+    }
+}
+
+impl Listener for TcpListenerBound {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>> {
+        Box::pin(async move {
+            let (connection, peer) = self.next_connection().await?;
+            Ok((Box::new(connection) as _, peer))
+        })
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

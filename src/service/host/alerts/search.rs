@@ -9,21 +9,17 @@ use reports::alert_text::describe;
 use store::alerts::{ALERT_STEPS_MAX, AlertStep};
 use store::{Command, Reply, RequestId};
 
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::membership::commands::MembershipApi;
 use crate::peer::rpc::MemberContext;
 
-pub(super) async fn view_of<W: World>(context: &MemberContext<W>) -> Option<View> {
+pub(super) async fn view_of(context: &MemberContext) -> Option<View> {
     context.with_node(|node, now| node.alert_view(now)).await
 }
 
 /// Returns whether the cluster has committed the command in time.
-pub(crate) async fn commit<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
-    command: Command,
-) -> bool {
+pub(crate) async fn commit(world: &dyn World, context: &MemberContext, command: Command) -> bool {
     let mut request = [0; 16];
     request.copy_from_slice(&world.seed()[..16]);
     context.commit(RequestId(request), command).await == Some(Reply::Done)
@@ -36,15 +32,15 @@ struct Leader {
 }
 
 /// Searches until the node stops.
-pub(crate) async fn run<W: World>(
-    membership: MembershipApi<W>,
-    context: Arc<MemberContext<W>>,
+pub(crate) async fn run(
+    membership: MembershipApi,
+    context: Arc<MemberContext>,
     settings: Settings,
 ) {
     let mut own_rules = Rules::new(settings.delay);
     let mut leader: Option<Leader> = None;
     loop {
-        W::Runtime::sleep(settings.check_interval()).await;
+        Runtime::sleep(settings.check_interval()).await;
         let Some(view) = view_of(&context).await else { return };
         let steps = own_rules.decide(view.now, &view.own, &Findings::of_own(&view));
         log(&steps);
@@ -60,10 +56,10 @@ pub(crate) async fn run<W: World>(
 }
 
 impl Leader {
-    async fn search<W: World>(
+    async fn search(
         &mut self,
-        membership: &MembershipApi<W>,
-        context: &MemberContext<W>,
+        membership: &MembershipApi,
+        context: &MemberContext,
         view: View,
     ) -> Option<()> {
         let cluster = membership.members(context).await.ok()?;
@@ -78,14 +74,14 @@ impl Leader {
                 fleet.search(&cluster.members, &mut findings);
                 findings
             };
-            findings = W::Runtime::spawn_blocking(search).await.ok()?;
+            findings = Runtime::spawn_blocking(search).await.ok()?;
         }
         findings.keep_to_level(&view.state);
         let steps = self.rules.decide(view.now, &view.state.alerts(), &findings);
         for part in steps.chunks(ALERT_STEPS_MAX) {
             // A leader that was cut off meanwhile would report the others as down.
             view_of(context).await.filter(View::leads)?;
-            commit(&membership.world, context, Command::RecordAlerts(part.to_vec()))
+            commit(&*membership.world, context, Command::RecordAlerts(part.to_vec()))
                 .await
                 .then_some(())?;
             log(part);

@@ -9,7 +9,7 @@ use reports::alert_text::{channel_name, one_line, without_error_numbers};
 use store::alerts::AlertChannel;
 
 use super::search::{commit, view_of};
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
 
@@ -19,22 +19,22 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const FROZEN_FOR: Duration = Duration::from_secs(10);
 
 /// Waits until the next look for changes.
-async fn pause<W: World>(world: &W) {
+async fn pause(world: &dyn World) {
     let before = world.now().instant;
-    W::Runtime::sleep(POLL_INTERVAL).await;
+    Runtime::sleep(POLL_INTERVAL).await;
     if world.now().instant.since(before) > FROZEN_FOR {
-        W::Runtime::sleep(FROZEN_FOR).await;
+        Runtime::sleep(FROZEN_FOR).await;
     }
 }
 
 /// Makes one try, and counts it.
-pub(crate) async fn try_once<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
+pub(crate) async fn try_once(
+    world: &dyn World,
+    context: &MemberContext,
     channel: AlertChannel,
     notification: &Notification,
 ) -> Result<Sent, String> {
-    let result = W::Runtime::timeout(SEND_TIMEOUT, world.notify(channel, notification)).await;
+    let result = Runtime::timeout(SEND_TIMEOUT, world.notify(channel, notification)).await;
     // A server that expects TLS from the start never greets.
     let advice = match channel {
         AlertChannel::Mail => ": check that its port fits alerts.mail.security",
@@ -54,30 +54,30 @@ pub(crate) async fn try_once<W: World>(
 }
 
 /// Sends for one channel of the operator, until the node stops.
-pub(crate) async fn run<W: World>(
-    world: W,
-    context: Arc<MemberContext<W>>,
+pub(crate) async fn run(
+    world: Arc<dyn World>,
+    context: Arc<MemberContext>,
     channel: AlertChannel,
     settings: Settings,
 ) {
     let mut outbox = Outbox::new(Audience::Operator(channel), &settings);
     context.with_node(move |node, _| node.count_notifications(channel, 0, 0)).await;
     loop {
-        pause(&world).await;
+        pause(&*world).await;
         let Some(mut view) = view_of(&context).await else { return };
-        step(&world, &context, &mut outbox, &mut view).await;
+        step(&*world, &context, &mut outbox, &mut view).await;
     }
 }
 
 /// Sends the mail of the tenants, one after the other, until the node stops.
-pub(crate) async fn run_for_tenants<W: World>(
-    world: W,
-    context: Arc<MemberContext<W>>,
+pub(crate) async fn run_for_tenants(
+    world: Arc<dyn World>,
+    context: Arc<MemberContext>,
     settings: Settings,
 ) {
     let mut outboxes = BTreeMap::new();
     loop {
-        pause(&world).await;
+        pause(&*world).await;
         let Some(mut view) = view_of(&context).await else { return };
         outboxes.retain(|tenant, _| !view.state.alert_recipients(*tenant).is_empty());
         for tenant in view.state.tenants_with_recipients() {
@@ -86,16 +86,16 @@ pub(crate) async fn run_for_tenants<W: World>(
                 .or_insert_with(|| Outbox::new(Audience::Tenant(tenant), &settings));
         }
         for outbox in outboxes.values_mut() {
-            step(&world, &context, outbox, &mut view).await;
+            step(&*world, &context, outbox, &mut view).await;
         }
     }
 }
 
 /// Sends what is due, and records it. `view` is renewed after each wait, because the node may have
 /// lost the lead meanwhile.
-async fn step<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
+async fn step(
+    world: &dyn World,
+    context: &MemberContext,
     outbox: &mut Outbox,
     view: &mut View,
 ) -> Option<()> {

@@ -17,7 +17,7 @@ use store::audit::{AuditCommand, Filter, RECORDS_KEPT, Record, TRIMMED_MAX};
 
 use super::POLL_EVERY;
 use crate::alerts::search::commit;
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::event_loop::handle::Handle;
 use crate::peer::rpc::MemberContext;
@@ -43,10 +43,10 @@ struct Archive {
 }
 
 /// Runs until the node stops.
-pub(crate) async fn run<W: World>(world: W, context: Arc<MemberContext<W>>) {
+pub(crate) async fn run(world: Arc<dyn World>, context: Arc<MemberContext>) {
     let (mut archive, mut has_restored) = (Archive::default(), false);
     loop {
-        W::Runtime::sleep(POLL_EVERY).await;
+        Runtime::sleep(POLL_EVERY).await;
         let look = context.with_node(|node, _| {
             (node.state().clone(), node.unstored_notes(), node.leads(), node.has_quorum())
         });
@@ -60,28 +60,28 @@ pub(crate) async fn run<W: World>(world: W, context: Arc<MemberContext<W>>) {
         for _ in 0..if leads { archive.trims_due(&state) } else { 0 } {
             let trim = AuditCommand::Trim(archive.trim_below(&state));
             // Without a quorum each would wait for its timeout, and the notes with it.
-            if !commit(&world, &context, trim.into()).await {
+            if !commit(&*world, &context, trim.into()).await {
                 break;
             }
         }
     }
 }
 
-impl<W: World> Handle<W> {
+impl Handle {
     /// Stores the notes that are only in memory. Call it when the API has taken its last call.
     pub async fn store_audit_notes(&self) {
         let storing = async {
             let notes = self.context.with_node(|node, _| node.unstored_notes()).await;
             store_notes(&self.context, &notes.unwrap_or_default()).await
         };
-        if !W::Runtime::timeout(STORE_MAX, storing).await.unwrap_or(false) {
+        if !Runtime::timeout(STORE_MAX, storing).await.unwrap_or(false) {
             tracing::warn!("the last refusals and reads may be missing from the audit log");
         }
     }
 }
 
 /// Returns whether the notes are on this node's disk now.
-async fn store_notes<W: World>(context: &MemberContext<W>, notes: &[Record]) -> bool {
+async fn store_notes(context: &MemberContext, notes: &[Record]) -> bool {
     let Some(last) = notes.last().map(|note| note.id) else { return true };
     let is_stored = put(context, notes.iter(), Record::to_waiting_row).await;
     if is_stored {
@@ -91,7 +91,7 @@ async fn store_notes<W: World>(context: &MemberContext<W>, notes: &[Record]) -> 
 }
 
 /// Gives the node the notes that the history has as waiting. Returns whether it has taken all.
-async fn restore_notes<W: World>(context: &MemberContext<W>, now: WallTime) -> bool {
+async fn restore_notes(context: &MemberContext, now: WallTime) -> bool {
     let filter = Filter { is_waiting: Some(true), ..Filter::default() }.to_bytes();
     let time = WallTime::UNIX_EPOCH
         .saturating_add(now.since(WallTime::UNIX_EPOCH).saturating_sub(RESTORED_FOR));
@@ -118,8 +118,8 @@ async fn restore_notes<W: World>(context: &MemberContext<W>, now: WallTime) -> b
 }
 
 /// Returns whether the records are on this node's disk now.
-async fn put<'a, W: World>(
-    context: &MemberContext<W>,
+async fn put<'a>(
+    context: &MemberContext,
     records: impl Iterator<Item = &'a Record>,
     to_row: fn(&Record) -> Row,
 ) -> bool {
@@ -137,7 +137,7 @@ async fn put<'a, W: World>(
 }
 
 impl Archive {
-    async fn copy<W: World>(&mut self, context: &MemberContext<W>, state: &State) {
+    async fn copy(&mut self, context: &MemberContext, state: &State) {
         loop {
             let part: Vec<_> = state.audit_records(self.next).take(ROWS_MAX).collect();
             let records: Vec<&Record> = part.iter().map(|(_, record)| record.as_ref()).collect();

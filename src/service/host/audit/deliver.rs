@@ -12,7 +12,7 @@ use store::{Id, State};
 
 use super::POLL_EVERY;
 use crate::alerts::search::commit;
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::integrations::Connector;
 use crate::peer::rpc::MemberContext;
@@ -23,9 +23,9 @@ const RECORDS_MAX: usize = 200;
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 /// Runs until the node stops.
-pub(crate) async fn run<W: World>(
-    world: W,
-    context: Arc<MemberContext<W>>,
+pub(crate) async fn run(
+    world: Arc<dyn World>,
+    context: Arc<MemberContext>,
     connector: Arc<dyn Connector>,
 ) {
     loop {
@@ -37,17 +37,17 @@ pub(crate) async fn run<W: World>(
             None => return,
             Some(None) => POLL_EVERY,
             Some(Some((target, state))) => {
-                step(&world, &context, &*connector, &target, state).await
+                step(&*world, &context, &*connector, &target, state).await
             }
         };
-        W::Runtime::sleep(pause).await;
+        Runtime::sleep(pause).await;
     }
 }
 
 /// Posts the next records, and returns the pause before the next look.
-async fn step<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
+async fn step(
+    world: &dyn World,
+    context: &MemberContext,
     connector: &dyn Connector,
     target: &Target,
     state: State,
@@ -63,7 +63,7 @@ async fn step<W: World>(
     drop(state);
     let posted = connector.post_audit_records(target, (id, world.now().wall), json);
     let late = |_| Err(format!("no answer within {} s", target.timeout().as_secs()));
-    match W::Runtime::timeout(target.timeout(), posted).await.unwrap_or_else(late) {
+    match Runtime::timeout(target.timeout(), posted).await.unwrap_or_else(late) {
         Ok(()) => {
             let note = AuditCommand::NoteDelivery(last + 1, String::new());
             if commit(world, context, note.into()).await { Duration::ZERO } else { AGAIN_AFTER }

@@ -10,15 +10,14 @@ use reports::{
     MemberLog, MemberPreview, MembershipResponse, PingResult, UpgradeInfo,
 };
 
-use crate::env::world::World;
 use crate::event_loop::handle::Handle;
 use crate::membership::commands::{Handled, MembershipApi};
 use crate::membership::{cookie_rotation, discovery_probe, upgrade};
 use crate::peer::rpc::MemberContext;
 use crate::recovery::parent_check;
 
-impl<W: World> Handle<W> {
-    pub(super) fn commands(&self) -> (MembershipApi<W>, Arc<MemberContext<W>>) {
+impl Handle {
+    pub(super) fn commands(&self) -> (MembershipApi, Arc<MemberContext>) {
         let commands = MembershipApi { world: self.world.clone(), rpc: Arc::clone(&self.rpc) };
         (commands, Arc::clone(&self.context))
     }
@@ -26,7 +25,7 @@ impl<W: World> Handle<W> {
     /// Runs an operation that can end in a restart. The caller gets its answer before that.
     fn run_and_restart(
         &self,
-        operation: impl Future<Output = Result<Handled<W>, ApiError>> + Send + 'static,
+        operation: impl Future<Output = Result<Handled, ApiError>> + Send + 'static,
     ) -> Pending<'static, MembershipResponse> {
         let (sender, result) = oneshot::channel();
         let local = self.local.clone();
@@ -43,7 +42,7 @@ impl<W: World> Handle<W> {
     }
 }
 
-impl<W: World> Membership for Handle<W> {
+impl Membership for Handle {
     fn describe(&self) -> Pending<'_, ClusterInfo> {
         let (commands, context) = self.commands();
         self.run(async move { commands.describe(&context).await })

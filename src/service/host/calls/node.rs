@@ -10,9 +10,7 @@ use reports::{Health, Metric};
 use secrets::Secret;
 use store::EventRecord;
 
-use crate::env::disk::Disk as _;
-use crate::env::runtime::{AsyncRuntime, once};
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime, once};
 use crate::event_loop::driver::READ_AGAIN;
 use crate::event_loop::handle::Handle;
 use crate::event_loop::message::{Local, StopReason};
@@ -23,19 +21,19 @@ use crate::storage::{StorageError, read_records};
 
 const STOPPING: ApiError = ApiError::Unavailable(Unavailable::Stopping);
 
-impl<W: World> Handle<W> {
+impl Handle {
     fn backend(&self) -> &dyn Backend {
         self
     }
 
     fn spawn_blocking(&self, job: impl FnOnce() + Send + 'static) {
-        self.spawn(async move { drop(W::Runtime::spawn_blocking(job).await) });
+        self.spawn(async move { drop(Runtime::spawn_blocking(job).await) });
     }
 }
 
-impl<W: World> Backend for Handle<W> {
+impl Backend for Handle {
     fn sleep(&self, duration: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(W::Runtime::sleep(duration))
+        Box::pin(Runtime::sleep(duration))
     }
 
     fn read_barrier(&self) -> Pending<'_, ()> {
@@ -69,7 +67,7 @@ impl<W: World> Backend for Handle<W> {
                 match self.backend().compute(read).await? {
                     Ok(records) => return Ok(records),
                     // A full disk closes the file for a moment.
-                    Err(StorageError::Full) => W::Runtime::sleep(READ_AGAIN).await,
+                    Err(StorageError::Full) => Runtime::sleep(READ_AGAIN).await,
                     Err(error) => {
                         self.local.push(Local::End(StopReason::Failed(error.to_string())));
                         return Err(STOPPING);
@@ -80,10 +78,10 @@ impl<W: World> Backend for Handle<W> {
     }
 
     fn run_script(&self, job: codec::Job) -> Pending<'_, codec::Report> {
-        let (to, report) = once::<W::Runtime, _>();
+        let (to, report) = once();
         let world = self.world.clone();
         self.run_in_loop(Box::new(move |_, _| {
-            world.run_script(job, Box::new(move |report| respond::<W::Runtime, _>(to, report)));
+            world.run_script(job, Box::new(move |report| respond(to, report)));
         }));
         Box::pin(async move { report.await.map_err(|_| STOPPING) })
     }

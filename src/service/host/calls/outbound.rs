@@ -9,10 +9,9 @@ use reports::IntegrationTestResult;
 use store::alerts::AlertChannel;
 
 use crate::alerts::send::try_once;
-use crate::env::world::World;
 use crate::event_loop::handle::Handle;
 
-impl<W: World> Outbound for Handle<W> {
+impl Outbound for Handle {
     fn alert_settings(&self) -> Option<Settings> {
         self.world.alert_settings()
     }
@@ -24,13 +23,13 @@ impl<W: World> Outbound for Handle<W> {
     ) -> Pending<'_, Result<(), String>> {
         let (commands, context) = self.commands();
         self.run(async move {
-            Ok(try_once(&commands.world, &context, channel, &notification).await.map(drop))
+            Ok(try_once(&*commands.world, &context, channel, &notification).await.map(drop))
         })
     }
 
     fn post_message(&self, post: Post) -> Pending<'_, Result<HttpAnswer, String>> {
         let world = self.world.clone();
-        self.run(async move { Ok(crate::backend_post::post(&world, post).await) })
+        self.run(async move { Ok(crate::backend_post::post(&*world, post).await) })
     }
 
     fn test_integration(&self, test: IntegrationTest) -> Pending<'_, IntegrationTestResult> {

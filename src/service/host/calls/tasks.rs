@@ -4,15 +4,14 @@ use backend::{ApiError, Pending};
 use futures_channel::oneshot;
 
 use crate::env::runtime::detach;
-use crate::env::world::World;
 use crate::event_loop::handle::Handle;
 
-impl<W: World> Handle<W> {
+impl Handle {
     /// Starts a task that goes on when the caller leaves, and ends when the node stops. The loop
     /// starts it, because in the simulator a task belongs to the machine that starts it.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let task = Box::pin(self.peers.clone().while_open(task));
-        self.callers.jobs.push(Box::new(move |_, _| detach::<W::Runtime>(task)));
+        self.callers.jobs.push(Box::new(move |_, _| detach(task)));
     }
 
     /// Like [`Self::spawn`], and waits for the result.

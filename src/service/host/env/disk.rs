@@ -1,13 +1,13 @@
 //! The interface through which a node's tasks use the disk. To write, a task submits a batch and
 //! waits until the batch is durable. Reads are possible at any time.
 //!
-//! The crate `server` implements the disk with one thread, which writes all waiting batches in one
+//! The crate `runtime` implements the disk with one thread, which writes all waiting batches in one
 //! transaction (group commit). The simulator's disk adds a random latency and can tear writes. The
 //! server and the simulator both call [`Database::commit`](crate::storage::Database::commit), which
 //! also handles failures. After a failed fsync, nothing more is written. A full disk is only a
 //! temporary failure: writes succeed again as soon as space is freed.
 
-use std::future::Future;
+use futures_util::future::BoxFuture;
 
 use crate::storage::{Batch, Database, StorageError};
 
@@ -16,12 +16,11 @@ use crate::storage::{Batch, Database, StorageError};
 /// disk is nearly full can still store Raft votes and snapshots, and purge its log.
 pub const RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Writes batches durably and in order, and gives access to the stored data.
-pub trait Disk: Clone + Send + Sync + 'static {
-    /// The result of a submitted batch: a future that resolves when the batch is durable or has
-    /// been rejected.
-    type Commit: Future<Output = Result<(), StorageError>> + Send + 'static;
+/// Resolves when a submitted batch is durable or has been rejected.
+pub type Commit = BoxFuture<'static, Result<(), StorageError>>;
 
+/// Writes batches durably and in order, and gives access to the stored data.
+pub trait Disk: Send + Sync + 'static {
     /// Submits a batch of writes. Batches are written in the order of the calls, not in the order
     /// in which the futures are polled.
     ///
@@ -32,7 +31,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// * Errors: [`StorageError::Full`] and [`StorageError::LogGap`] are recoverable, so later
     ///   batches can succeed. All errors except those two are permanent, and make every later batch
     ///   fail.
-    fn commit(&self, batch: Batch) -> Self::Commit;
+    fn commit(&self, batch: Batch) -> Commit;
 
     /// Asks for the lazy batches to become durable soon. It is only a hint.
     fn hasten_lazy(&self) {}

@@ -8,38 +8,35 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
+use crate::env::runtime::{WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
 
 /// The sending end of the queue. Clones of a `Mailbox` all share one receiver.
-pub(crate) struct Mailbox<R: AsyncRuntime, T: Send> {
+pub(crate) struct Mailbox<T: Send> {
     /// The queued items, or `None` if the `Inbox` has been dropped.
     waiting: Arc<Mutex<Option<Vec<T>>>>,
-    // The mutex is needed because `AsyncRuntime` does not guarantee that a `WatchTx` can be shared
-    // between threads.
-    signal: Arc<Mutex<WatchTx<R, u64>>>,
+    signal: WatchTx<u64>,
 }
 
-impl<R: AsyncRuntime, T: Send> Clone for Mailbox<R, T> {
+impl<T: Send> Clone for Mailbox<T> {
     fn clone(&self) -> Self {
-        Self { waiting: Arc::clone(&self.waiting), signal: Arc::clone(&self.signal) }
+        Self { waiting: Arc::clone(&self.waiting), signal: self.signal.clone() }
     }
 }
 
 /// The receiving end of the queue.
-pub(crate) struct Inbox<R: AsyncRuntime, T: Send> {
+pub(crate) struct Inbox<T: Send> {
     waiting: Arc<Mutex<Option<Vec<T>>>>,
-    signal: WatchRx<R, u64>,
+    signal: WatchRx<u64>,
 }
 
 /// Creates a queue and returns both ends.
-pub(crate) fn mailbox<R: AsyncRuntime, T: Send>() -> (Mailbox<R, T>, Inbox<R, T>) {
+pub(crate) fn mailbox<T: Send>() -> (Mailbox<T>, Inbox<T>) {
     let waiting = Arc::new(Mutex::new(Some(Vec::new())));
-    let (sender, receiver) = watched::<R, u64>(0);
-    let signal = Arc::new(Mutex::new(sender));
+    let (signal, receiver) = watched::<u64>(0);
     (Mailbox { waiting: Arc::clone(&waiting), signal }, Inbox { waiting, signal: receiver })
 }
 
-impl<R: AsyncRuntime, T: Send> Mailbox<R, T> {
+impl<T: Send> Mailbox<T> {
     /// Adds an item to the end of the queue. If the receiver no longer exists, the item is dropped.
     pub(crate) fn push(&self, item: T) {
         let first = {
@@ -49,8 +46,7 @@ impl<R: AsyncRuntime, T: Send> Mailbox<R, T> {
             waiting.len() == 1
         };
         if first {
-            let signal = self.signal.lock().unwrap_or_else(PoisonError::into_inner);
-            signal.send_if_modified(|count| {
+            self.signal.send_if_modified(|count| {
                 *count += 1;
                 true
             });
@@ -58,7 +54,7 @@ impl<R: AsyncRuntime, T: Send> Mailbox<R, T> {
     }
 }
 
-impl<R: AsyncRuntime, T: Send> Inbox<R, T> {
+impl<T: Send> Inbox<T> {
     /// Waits until the queue contains items, then removes and returns all of them. Returns `None`
     /// if every sender was dropped and no item is left. This function is cancel-safe.
     pub(crate) async fn take(&mut self) -> Option<Vec<T>> {
@@ -81,7 +77,7 @@ impl<R: AsyncRuntime, T: Send> Inbox<R, T> {
 
 /// Drops all queued items when the receiver is dropped. Any caller that is waiting for the response
 /// to a queued request then gets an error.
-impl<R: AsyncRuntime, T: Send> Drop for Inbox<R, T> {
+impl<T: Send> Drop for Inbox<T> {
     fn drop(&mut self) {
         let left = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
         drop(left);
@@ -89,13 +85,13 @@ impl<R: AsyncRuntime, T: Send> Drop for Inbox<R, T> {
 }
 
 /// An inbox that returns one item at a time, so that its owner can do other work between two items.
-pub(crate) struct ItemInbox<R: AsyncRuntime, T: Send> {
-    inbox: Inbox<R, T>,
+pub(crate) struct ItemInbox<T: Send> {
+    inbox: Inbox<T>,
     taken: VecDeque<T>,
 }
 
-impl<R: AsyncRuntime, T: Send> ItemInbox<R, T> {
-    pub(crate) const fn new(inbox: Inbox<R, T>) -> Self {
+impl<T: Send> ItemInbox<T> {
+    pub(crate) const fn new(inbox: Inbox<T>) -> Self {
         Self { inbox, taken: VecDeque::new() }
     }
 
@@ -132,13 +128,12 @@ impl<R: AsyncRuntime, T: Send> ItemInbox<R, T> {
 
 #[cfg(test)]
 mod tests {
-    use openraft_rt_tokio::TokioRuntime;
 
     use super::*;
 
     #[test]
     fn chosen_items_overtake_the_others() {
-        let (sender, inbox) = mailbox::<TokioRuntime, u8>();
+        let (sender, inbox) = mailbox::<u8>();
         let mut inbox = ItemInbox::new(inbox);
         (1..=3).for_each(|item| sender.push(item));
         assert_eq!(inbox.next(), Some(1));
@@ -150,7 +145,7 @@ mod tests {
 
     #[test]
     fn what_waits_for_a_receiver_that_goes_is_dropped() {
-        let (sender, inbox) = mailbox::<TokioRuntime, Arc<()>>();
+        let (sender, inbox) = mailbox::<Arc<()>>();
         let item = Arc::new(());
         sender.push(Arc::clone(&item));
         assert_eq!(Arc::strong_count(&item), 2);

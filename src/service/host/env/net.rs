@@ -4,13 +4,16 @@
 //! `TCP_NODELAY` on every connection. Without `TCP_NODELAY`, MQTT messages would be delayed by 20
 //! to 40 ms.
 
-use std::future::Future;
+use std::any::Any;
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use clock::Duration;
 use cluster::identity::NodeKey;
+use futures_util::future::BoxFuture;
 
 /// Part of the message that refuses a node without a certificate. Do not change the wording: a
 /// restore recognises a running node by it.
@@ -44,14 +47,13 @@ pub struct Arrival {
 
 /// A bound UDP socket, shared by reference between tasks.
 pub trait Datagrams: Send + Sync + 'static {
-    /// Waits for one datagram and copies it to the front of `buffer`.
+    /// Copies the next datagram to the front of `buffer`. Only one task may receive.
     ///
     /// * A longer datagram is truncated, so callers should pass a buffer of 65,535 bytes.
-    /// * Cancel-safe: a dropped future loses no datagram.
     /// * Errors: any error from the operating system. Some errors are temporary, such as an ICMP
     ///   error caused by an earlier datagram. After an error, the caller should wait briefly and
-    ///   then call `recv` again.
-    fn recv(&self, buffer: &mut [u8]) -> impl Future<Output = io::Result<Arrival>> + Send;
+    ///   then try again.
+    fn poll_recv(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<Arrival>>;
 
     /// Sends one datagram immediately or returns an error, but never waits. The datagram leaves
     /// from the local address to which `to` has last sent.
@@ -68,32 +70,31 @@ pub trait Datagrams: Send + Sync + 'static {
     }
 }
 
+impl dyn Datagrams {
+    /// Waits for one datagram; see [`Datagrams::poll_recv`]. This function is cancel-safe.
+    pub async fn recv(&self, buffer: &mut [u8]) -> io::Result<Arrival> {
+        poll_fn(|context| self.poll_recv(context, buffer)).await
+    }
+}
+
 /// A bound TCP listener.
 pub trait Listener: Send + 'static {
-    /// The type of an accepted connection.
-    type Stream: Stream;
-
     /// Waits for the next connection and accepts it. This function is cancel-safe.
     ///
     /// Errors: any error from the operating system. Some errors are temporary, such as having too
     /// many open files. After an error, the caller should wait briefly and then call `accept`
     /// again.
-    fn accept(&mut self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>>;
 
     /// Returns the address to which the listener is bound, with the actual port number.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
 
 /// A TCP connection, which can be split into a read half and a write half.
-pub trait Stream: Send + 'static {
-    /// The type of the connection's read half.
-    type Reader: Reader;
-    /// The type of the connection's write half.
-    type Writer: Writer;
-
+pub trait Stream: Any + Send {
     /// Splits the connection into its two halves. The connection closes when both halves are
     /// dropped.
-    fn split(self) -> (Self::Reader, Self::Writer);
+    fn split(self: Box<Self>) -> (Box<dyn Reader>, Box<dyn Writer>);
 
     /// Returns the common name in the peer's certificate, if the listener has verified one.
     fn certified_name(&self) -> Option<String> {
@@ -110,14 +111,21 @@ pub trait Stream: Send + 'static {
 pub trait Reader: Send + 'static {
     /// Appends at most `limit` received bytes to `buffer`.
     ///
-    /// * Returns the number of appended bytes. A return value of 0 means end of stream, unless
-    ///   `limit` is 0.
-    /// * Cancel-safe: no bytes are lost if the future is dropped.
-    fn read(
+    /// Returns the number of appended bytes. A return value of 0 means end of stream, unless
+    /// `limit` is 0.
+    fn poll_read(
         &mut self,
+        context: &mut Context<'_>,
         buffer: &mut BytesMut,
         limit: usize,
-    ) -> impl Future<Output = io::Result<usize>> + Send;
+    ) -> Poll<io::Result<usize>>;
+}
+
+impl dyn Reader {
+    /// Waits for bytes; see [`Reader::poll_read`]. This function is cancel-safe.
+    pub async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
+        poll_fn(|context| self.poll_read(context, buffer, limit)).await
+    }
 }
 
 /// The write half of a connection.
@@ -125,8 +133,8 @@ pub trait Writer: Send + 'static {
     /// Sends all of `bytes`. If the peer is reading too slowly, this function waits.
     ///
     /// Not cancel-safe: after an error or a dropped future, the caller must close the connection.
-    fn write_all(&mut self, bytes: &[u8]) -> impl Future<Output = io::Result<()>> + Send;
+    fn write_all<'a>(&'a mut self, bytes: &'a [u8]) -> BoxFuture<'a, io::Result<()>>;
 
     /// Closes the sending direction, so that the peer knows that no more bytes will follow.
-    fn shutdown(&mut self) -> impl Future<Output = io::Result<()>> + Send;
+    fn shutdown(&mut self) -> BoxFuture<'_, io::Result<()>>;
 }

@@ -1,11 +1,11 @@
 //! Defines everything that a node needs from its environment, as one trait.
 //!
-//! A node's code accesses its environment only through the [`World`] trait. The crate `server`
+//! A node's code accesses its environment only through the [`World`] trait. The crate `runtime`
 //! implements [`World`] with tokio, real sockets and real files. The simulator implements [`World`]
 //! with madsim and a simulated network, disk and clock. The monotonic clock, the wall clock and all
 //! random numbers come from this trait, so that the simulator can reproduce a run from its seed.
 
-use std::future::Future;
+use std::future::ready;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,25 +16,16 @@ use cluster::identity::{NodeName, PeerAddress};
 use eventual_store::{Counts, EventualStore, Receipt, Row, TableId};
 use futures_util::future::BoxFuture;
 use history::Owner;
-use openraft_rt::AsyncRuntime;
 use reports::{BackupStatus, DiskUsage, MemberLog, MemoryUsage};
 use store::{Reply, RequestId, State};
 
 use zeroize::Zeroizing;
 
-use crate::env::disk::Disk;
 use crate::env::net::{Datagrams, Listener, PeerClaim, Stream};
 use crate::env::runtime::detach;
 use crate::event_loop::message::Entry;
 use crate::peer::cookie_key::CookieKeys;
 use crate::storage::HistoryMedium;
-
-/// The type that a [`World`] implementation uses for TCP connections.
-pub type StreamOf<W> = <<W as World>::Listener as Listener>::Stream;
-/// The receiving half of a TCP connection.
-pub(crate) type ReaderOf<W> = <StreamOf<W> as Stream>::Reader;
-/// The sending half of a TCP connection.
-pub(crate) type WriterOf<W> = <StreamOf<W> as Stream>::Writer;
 
 /// Identifies one of the small files that a node keeps outside its database. The files must not be
 /// readable by other users of the machine.
@@ -73,20 +64,8 @@ pub enum HistoryStep<'a> {
     Status(&'a EventualStore),
 }
 
-/// Provides one node with its async runtime, network, disk, clocks and random numbers.
-///
-/// A value of this type is a cheap handle, and all its clones give access to the same network, disk
-/// and clocks.
-pub trait World: Clone + Send + Sync + 'static {
-    /// The async runtime, with tasks, timers and channels.
-    type Runtime: AsyncRuntime;
-    /// The type of a bound UDP socket.
-    type Datagrams: Datagrams;
-    /// The type of a bound TCP listener.
-    type Listener: Listener;
-    /// The disk that contains the node's single storage file.
-    type Disk: Disk;
-
+/// Provides one node with its network, files, clocks and random numbers.
+pub trait World: Send + Sync + 'static {
     /// Returns two clock readings: the monotonic time since this node booted, and the wall-clock
     /// time.
     ///
@@ -98,7 +77,7 @@ pub trait World: Clone + Send + Sync + 'static {
     /// immediately if the deadline has already passed.
     ///
     /// The future never resolves before the deadline. This function is cancel-safe.
-    fn sleep_until(&self, at: Instant) -> impl Future<Output = ()> + Send;
+    fn sleep_until(&self, at: Instant) -> BoxFuture<'_, ()>;
 
     /// Returns 32 new, unpredictable random bytes at each call.
     fn seed(&self) -> [u8; 32];
@@ -106,18 +85,12 @@ pub trait World: Clone + Send + Sync + 'static {
     /// Binds a UDP socket. If the port is 0, the operating system chooses a port.
     ///
     /// Errors: any error from the operating system, such as `AddrInUse` if the port is in use.
-    fn bind_datagrams(
-        &self,
-        address: SocketAddr,
-    ) -> impl Future<Output = io::Result<Self::Datagrams>> + Send;
+    fn bind_datagrams(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Arc<dyn Datagrams>>>;
 
     /// Binds a TCP listener. If the port is 0, the operating system chooses a port.
     ///
     /// Errors: any error from the operating system, such as `AddrInUse` if the port is in use.
-    fn bind_listener(
-        &self,
-        address: SocketAddr,
-    ) -> impl Future<Output = io::Result<Self::Listener>> + Send;
+    fn bind_listener(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>>;
 
     /// Binds a listener for MQTT clients. The argument `index` identifies one of the configured
     /// MQTT listeners. The implementation of this trait decides whether the listener's connections
@@ -126,7 +99,7 @@ pub trait World: Clone + Send + Sync + 'static {
         &self,
         index: usize,
         address: SocketAddr,
-    ) -> impl Future<Output = io::Result<Self::Listener>> + Send {
+    ) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         let _ = index;
         self.bind_listener(address)
     }
@@ -137,40 +110,31 @@ pub trait World: Clone + Send + Sync + 'static {
         &self,
         index: usize,
         address: SocketAddr,
-    ) -> impl Future<Output = io::Result<Option<Self::Listener>>> + Send {
+    ) -> BoxFuture<'_, io::Result<Option<Box<dyn Listener>>>> {
         let _ = index;
-        async move { self.bind_listener(address).await.map(Some) }
+        Box::pin(async move { self.bind_listener(address).await.map(Some) })
     }
 
     /// Resolves `host:port` to IP addresses.
     ///
     /// Errors: if the operating system reports an error, or if the name has no address.
-    fn resolve(&self, address: &str) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send;
+    fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>>;
 
     /// Connects to a TCP listener.
     ///
     /// Errors: any error from the operating system.
-    fn connect(
-        &self,
-        address: SocketAddr,
-    ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send;
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>>;
 
     /// Connects to another node, with TLS if both have certificates.
     ///
     /// Errors: as [`World::connect`], and `InvalidData` if the TLS handshake is refused.
-    fn connect_peer(
-        &self,
-        address: SocketAddr,
-    ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send {
+    fn connect_peer(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
         self.connect(address)
     }
 
     /// Performs the TLS handshake with a node that has called, if it begins one.
-    fn accept_peer(
-        &self,
-        stream: StreamOf<Self>,
-    ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send {
-        std::future::ready(Ok(stream))
+    fn accept_peer(&self, stream: Box<dyn Stream>) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(ready(Ok(stream)))
     }
 
     /// Decides whether another node's certificate, or the lack of one, is acceptable.
@@ -222,13 +186,13 @@ pub trait World: Clone + Send + Sync + 'static {
 
     /// Resolves when all fsyncs of the history's file so far are complete. A real fsync blocks
     /// until then, so only a simulated one needs this.
-    fn history_synced(&self) -> impl Future<Output = io::Result<()>> + Send {
-        std::future::ready(Ok(()))
+    fn history_synced(&self) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(ready(Ok(())))
     }
 
     /// Runs the history's task to its end. The task blocks while it uses its file.
     fn run_history(&self, task: BoxFuture<'static, ()>) {
-        detach::<Self::Runtime>(task);
+        detach(task);
     }
 
     /// A callback with which the simulator checks the history. Implementations must not call back
@@ -262,15 +226,15 @@ pub trait World: Clone + Send + Sync + 'static {
     /// resolves when the result is stored on disk and reflected in [`World::cookie_keys`].
     ///
     /// Errors: a message that explains the failure to an operator.
-    fn rotate_cookie(&self, step: Step) -> impl Future<Output = Result<Report, String>> + Send {
+    fn rotate_cookie(&self, step: Step) -> BoxFuture<'_, Result<Report, String>> {
         drop(step);
-        async { Err("this node cannot store a cookie".to_owned()) }
+        Box::pin(async { Err("this node cannot store a cookie".to_owned()) })
     }
 
     /// Measures the machine's memory, and the disk under the data folder. A figure that the system
     /// does not tell is `None`.
-    fn usage(&self) -> impl Future<Output = (Option<MemoryUsage>, Option<DiskUsage>)> + Send {
-        std::future::ready((None, None))
+    fn usage(&self) -> BoxFuture<'_, (Option<MemoryUsage>, Option<DiskUsage>)> {
+        Box::pin(ready((None, None)))
     }
 
     /// Returns when the node's TLS certificate ends, if it is overdue for renewal.
@@ -291,13 +255,13 @@ pub trait World: Clone + Send + Sync + 'static {
     /// Makes one try to send a notification. The caller limits its time.
     ///
     /// Errors: a message for operators, without secrets.
-    fn notify(
-        &self,
+    fn notify<'a>(
+        &'a self,
         channel: store::alerts::AlertChannel,
-        notification: &node::alerts::Notification,
-    ) -> impl Future<Output = Result<node::alerts::Sent, String>> + Send {
+        notification: &'a node::alerts::Notification,
+    ) -> BoxFuture<'a, Result<node::alerts::Sent, String>> {
         let _ = (channel, notification);
-        std::future::ready(Err("this node cannot send notifications".to_owned()))
+        Box::pin(ready(Err("this node cannot send notifications".to_owned())))
     }
 
     /// Returns what reaches the targets of integrations. With `None` the node serves none.
@@ -311,9 +275,9 @@ pub trait World: Clone + Send + Sync + 'static {
     fn post_message(
         &self,
         post: integration::backend_post::Post,
-    ) -> impl Future<Output = Result<backend_interfaces::HttpAnswer, String>> + Send {
+    ) -> BoxFuture<'_, Result<backend_interfaces::HttpAnswer, String>> {
         drop(post);
-        std::future::ready(Err("this node cannot reach other servers".to_owned()))
+        Box::pin(ready(Err("this node cannot reach other servers".to_owned())))
     }
 
     /// Starts the script of a payload codec without waiting for it. `done` must be called once.

@@ -16,7 +16,7 @@ use store::{Command, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, Stat
 use crate::env::disk::Disk;
 use crate::env::mailbox::{ItemInbox, Mailbox};
 use crate::env::net::Datagrams;
-use crate::env::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach, once};
+use crate::env::runtime::{AsyncRuntime as _, OnceTx, Runtime, Rx, WatchSender, detach, once};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::api_queue::ApiQueue;
 use crate::event_loop::datagram_queue::DatagramQueue;
@@ -40,31 +40,31 @@ use crate::storage::{Batch, Op, StorageError, read_records};
 /// Delay before retrying an event log read that failed because of a full disk.
 pub(crate) const READ_AGAIN: clock::Duration = clock::Duration::from_millis(200);
 
-pub(crate) struct EventLoop<W: World> {
-    pub(crate) world: W,
-    pub(crate) disk: W::Disk,
+pub(crate) struct EventLoop {
+    pub(crate) world: Arc<dyn World>,
+    pub(crate) disk: Arc<dyn Disk>,
     pub(crate) node: Node,
-    pub(crate) sockets: Vec<Arc<W::Datagrams>>,
-    pub(crate) raft_calls: Rx<W::Runtime, Call<W::Runtime>>,
-    pub(crate) locals: ItemInbox<W::Runtime, Local<W::Runtime>>,
-    pub(crate) api: ApiQueue<W::Runtime>,
-    pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    pub(crate) events: Rx<W::Runtime, Event<W::Runtime>>,
+    pub(crate) sockets: Vec<Arc<dyn Datagrams>>,
+    pub(crate) raft_calls: Rx<Call>,
+    pub(crate) locals: ItemInbox<Local>,
+    pub(crate) api: ApiQueue,
+    pub(crate) local: Mailbox<Local>,
+    pub(crate) events: Rx<Event>,
     pub(crate) datagrams: DatagramQueue,
-    pub(crate) gateway_streams: GatewayStreams<OnceTx<W::Runtime, ()>>,
+    pub(crate) gateway_streams: GatewayStreams<OnceTx<()>>,
     pub(crate) pacer: Pacer,
     /// Whether the pacer's next turn is for `gateway_streams`, if datagrams wait too.
     pub(crate) streams_are_next: bool,
-    pub(crate) streams: StreamInputs<OnceTx<W::Runtime, ()>>,
+    pub(crate) streams: StreamInputs<OnceTx<()>>,
     /// Where the log waits while another thread decodes a snapshot. Its next call waits, too.
-    pub(crate) restoring: Option<OnceTx<W::Runtime, Result<(), MachineError>>>,
-    pub(crate) proposer: Mailbox<W::Runtime, ProposerMessage<W::Runtime>>,
+    pub(crate) restoring: Option<OnceTx<Result<(), MachineError>>>,
+    pub(crate) proposer: Mailbox<ProposerMessage>,
     /// Reply channels for pending membership commands, keyed by request id.
-    pub(crate) commit_replies: BTreeMap<RequestId, OnceTx<W::Runtime, Reply>>,
+    pub(crate) commit_replies: BTreeMap<RequestId, OnceTx<Reply>>,
     /// Reply channels for pending drain requests. A reply is sent when this node has finished its
     /// outstanding work and is ready to shut down.
-    pub(crate) drains: Vec<OnceTx<W::Runtime, ()>>,
-    pub(crate) peers: Peers<W>,
+    pub(crate) drains: Vec<OnceTx<()>>,
+    pub(crate) peers: Peers,
     pub(crate) raft_id: u64,
     /// Size of one snapshot chunk, in bytes.
     pub(crate) chunk_bytes: usize,
@@ -73,13 +73,13 @@ pub(crate) struct EventLoop<W: World> {
     pub(crate) queued_messages: Arc<AtomicUsize>,
     /// Tracks the gaps in this node's copy of the event log. Installing a snapshot can leave a gap,
     /// because snapshots do not contain events.
-    pub(crate) backfill: Arc<Backfill<W::Runtime, W::Disk>>,
-    pub(crate) fatal: Fatal<W::Runtime>,
-    pub(crate) controls: BTreeMap<StreamId, StreamControl<W::Runtime>>,
-    pub(crate) rpc: Arc<PeerRpc<W>>,
+    pub(crate) backfill: Arc<Backfill>,
+    pub(crate) fatal: Fatal,
+    pub(crate) controls: BTreeMap<StreamId, StreamControl>,
+    pub(crate) rpc: Arc<PeerRpc>,
     /// What this node most recently announced to other nodes as its cluster's content.
     pub(crate) holdings: Option<store::Inventory>,
-    pub(crate) applying: Option<Applying<W::Runtime>>,
+    pub(crate) applying: Option<Applying>,
     pub(crate) load: Arc<Load>,
     pub(crate) history: Feed,
 }
@@ -90,14 +90,14 @@ const APPLY_SLICE: clock::Duration = clock::Duration::from_millis(20);
 const LOG_BYTES_PER_QUEUE_ENTRY: u64 = 32;
 
 /// A batch of log entries that is applied in part.
-pub(crate) struct Applying<R: AsyncRuntime> {
+pub(crate) struct Applying {
     entries: std::vec::IntoIter<raft::Entry>,
     outcome: Outcome,
-    to: OnceTx<R, Result<Outcome, MachineError>>,
+    to: OnceTx<Result<Outcome, MachineError>>,
 }
 
-impl<W: World> EventLoop<W> {
-    pub(crate) fn commit(&mut self, call: Call<W::Runtime>) -> bool {
+impl EventLoop {
+    pub(crate) fn commit(&mut self, call: Call) -> bool {
         match call {
             Call::Apply { entries, response: to } => {
                 let (entries, outcome) = (entries.into_iter(), Outcome::default());
@@ -106,15 +106,15 @@ impl<W: World> EventLoop<W> {
             Call::Snapshot { response: to } => {
                 let reader = self.node.state().snapshot().in_chunks_of(self.chunk_bytes);
                 let frozen: Box<dyn Chunks> = Box::new(SnapshotChunks(reader));
-                respond::<W::Runtime, _>(to, Ok(frozen));
+                respond(to, Ok(frozen));
                 true
             }
             Call::Restore { chunks, response: to } => {
                 // Decoding a large state takes seconds, in which the node goes on with the old one.
                 self.restoring = Some(to);
                 let local = self.local.clone();
-                detach::<W::Runtime>(async move {
-                    let read = W::Runtime::spawn_blocking(move || read_state(chunks)).await;
+                detach(async move {
+                    let read = Runtime::spawn_blocking(move || read_state(chunks)).await;
                     let read = read.unwrap_or_else(|error| Err(error.to_string()));
                     local.push(Local::Restored(read.map(Box::new)));
                 });
@@ -128,7 +128,7 @@ impl<W: World> EventLoop<W> {
         let Some(to) = self.restoring.take() else { return };
         let read = read.map_err(|text| MachineError { text });
         let old = self.node.state().clone();
-        respond::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
+        respond(to, read.and_then(|state| self.restore(*state)));
         // Freeing a large state takes long, too.
         self.api.long_jobs.push(Box::new(move || drop(old)));
     }
@@ -156,18 +156,18 @@ impl<W: World> EventLoop<W> {
 
     /// Applies entries for [`APPLY_SLICE`] at most, and keeps the rest of the batch in `applying`.
     /// Returns false if an entry cannot be applied.
-    pub(crate) fn apply_slice(&mut self, mut batch: Applying<W::Runtime>) -> bool {
+    pub(crate) fn apply_slice(&mut self, mut batch: Applying) -> bool {
         let result = self.apply(&mut batch);
         let is_ok = result.is_ok();
         if is_ok && batch.entries.len() > 0 {
             self.applying = Some(batch);
         } else {
-            respond::<W::Runtime, _>(batch.to, result.map(|()| batch.outcome));
+            respond(batch.to, result.map(|()| batch.outcome));
         }
         is_ok
     }
 
-    fn apply(&mut self, batch: &mut Applying<W::Runtime>) -> Result<(), MachineError> {
+    fn apply(&mut self, batch: &mut Applying) -> Result<(), MachineError> {
         let Applying { entries, outcome, .. } = batch;
         let mut looked = self.world.now().instant;
         let until = looked + APPLY_SLICE;
@@ -189,7 +189,7 @@ impl<W: World> EventLoop<W> {
             self.world.applied(&entry, &applied.replies, self.node.state());
             for (request, reply) in &applied.replies {
                 if let Some(to) = self.commit_replies.remove(request) {
-                    respond::<W::Runtime, _>(to, reply.clone());
+                    respond(to, reply.clone());
                 }
             }
             let committed = applied.replies.iter().map(|(request, _)| *request).collect();
@@ -249,7 +249,7 @@ impl<W: World> EventLoop<W> {
                 Effect::TransferLeadership => self.transfer_leadership(),
                 Effect::Drained => {
                     for waiting in self.drains.drain(..) {
-                        respond::<W::Runtime, _>(waiting, ());
+                        respond(waiting, ());
                     }
                 }
                 Effect::Propose(proposal) => self.propose(proposal),
@@ -304,8 +304,8 @@ impl<W: World> EventLoop<W> {
 
     fn post_message(&self, request: RequestId, post: Box<Post>) {
         let (world, local) = (self.world.clone(), self.local.clone());
-        detach::<W::Runtime>(async move {
-            let response = crate::backend_post::post(&world, *post).await;
+        detach(async move {
+            let response = crate::backend_post::post(&*world, *post).await;
             local.push(Local::Input(Input::MessagePosted { request, response }));
         });
     }
@@ -325,7 +325,7 @@ impl<W: World> EventLoop<W> {
 
     fn transfer_leadership(&self) {
         let Some(context) = self.rpc.context.get().map(Arc::clone) else { return };
-        detach::<W::Runtime>(async move {
+        detach(async move {
             let status = context.consensus.status();
             if status.leader == Some(status.id)
                 && let Some(transfer_target) = context.consensus.transfer_target()
@@ -403,25 +403,25 @@ impl<W: World> EventLoop<W> {
         if !matches!(intent, PendingChange::Merge { .. }) {
             return self.fatal.raise(StopReason::Rejoin);
         }
-        let ((done, drained), fatal) = (once::<W::Runtime, _>(), self.fatal.clone());
+        let ((done, drained), fatal) = (once(), self.fatal.clone());
         self.local.push(Local::Drain(done));
-        detach::<W::Runtime>(async move {
+        detach(async move {
             if drained.await.is_ok() {
                 fatal.raise(StopReason::Merge);
             }
         });
     }
 
-    pub(crate) fn buffer_frames(&mut self, done: OnceTx<W::Runtime, ()>) {
+    pub(crate) fn buffer_frames(&mut self, done: OnceTx<()>) {
         self.handle(Input::BufferFrames);
         self.do_effects();
         // Batches become durable in order, so this one completes after the frames.
         let written = self.disk.commit(Batch::new());
-        detach::<W::Runtime>(async move {
+        detach(async move {
             if let Err(error) = written.await {
                 tracing::error!(%error, "the frames that were just received are not stored");
             }
-            respond::<W::Runtime, _>(done, ());
+            respond(done, ());
         });
     }
 
@@ -429,7 +429,7 @@ impl<W: World> EventLoop<W> {
         let op = Op::PutLocalRecord { key: key.into(), value: value.into() };
         let commit = self.disk.commit(Batch::new().with(op));
         let (local, fatal) = (self.local.clone(), self.fatal.clone());
-        detach::<W::Runtime>(async move {
+        detach(async move {
             match commit.await {
                 Ok(()) => local.push(Local::Input(Input::RecordPersisted { token })),
                 // The disk is full, so the write failed. Do not send `RecordPersisted`, because
@@ -450,8 +450,8 @@ impl<W: World> EventLoop<W> {
             // Retry the read later.
             Err(StorageError::Full) => {
                 let local = self.local.clone();
-                detach::<W::Runtime>(async move {
-                    W::Runtime::sleep(READ_AGAIN).await;
+                detach(async move {
+                    Runtime::sleep(READ_AGAIN).await;
                     local.push(Local::ReadEvents(token, from, limit));
                 });
             }
@@ -462,8 +462,8 @@ impl<W: World> EventLoop<W> {
     /// Runs slow work outside the node's main loop, and sends the result back to the loop.
     fn work(&self, run: impl FnOnce() -> Input + Send + 'static) {
         let local = self.local.clone();
-        detach::<W::Runtime>(async move {
-            if let Ok(input) = W::Runtime::spawn_blocking(run).await {
+        detach(async move {
+            if let Ok(input) = Runtime::spawn_blocking(run).await {
                 local.push(Local::Input(input));
             }
         });

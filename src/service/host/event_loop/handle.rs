@@ -8,13 +8,13 @@ use std::sync::{Arc, Weak};
 
 use clock::Duration;
 use cluster::bootstrap::BootstrapMode;
+use futures_util::future::BoxFuture;
 use store::{Id, NodeId, NodeIdentity};
 use zeroize::Zeroizing;
 
-use crate::env::disk::Disk as _;
 use crate::env::mailbox::Mailbox;
-use crate::env::net::Datagrams as _;
-use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, once};
+use crate::env::net::Datagrams;
+use crate::env::runtime::{AsyncRuntime as _, Runtime, WatchReceiver, WatchRx, once};
 use crate::env::world::World;
 use crate::event_loop::api_queue::ApiSender;
 use crate::event_loop::load::Load;
@@ -26,7 +26,7 @@ use crate::membership::bootstrap::BootstrapError;
 use crate::membership::discovery::DiscoveryHandle;
 use crate::peer::rpc::{MemberContext, PeerRpc};
 use crate::peer::{CookieKey, Peers};
-use crate::raft::{ConsensusError, ConsensusOf};
+use crate::raft::{Consensus, ConsensusError};
 use crate::recovery::after_removal;
 use crate::recovery::saved_uplinks::export_uplinks;
 use crate::storage::StorageError;
@@ -155,40 +155,24 @@ pub enum StartError {
 }
 
 /// A handle to a running node. Clones of a handle refer to the same node.
-pub struct Handle<W: World> {
-    pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    pub(crate) callers: Arc<ApiSender<W::Runtime>>,
-    pub(crate) fatal: WatchRx<W::Runtime, Option<StopReason>>,
-    pub(crate) context: Arc<MemberContext<W>>,
-    pub(crate) rpc: Arc<PeerRpc<W>>,
-    pub(crate) peers: Peers<W>,
-    pub(crate) consensus: ConsensusOf<W>,
-    pub(crate) bound: Arc<Bound<W>>,
+#[derive(Clone)]
+pub struct Handle {
+    pub(crate) local: Mailbox<Local>,
+    pub(crate) callers: Arc<ApiSender>,
+    pub(crate) fatal: WatchRx<Option<StopReason>>,
+    pub(crate) context: Arc<MemberContext>,
+    pub(crate) rpc: Arc<PeerRpc>,
+    pub(crate) peers: Peers,
+    pub(crate) consensus: Consensus,
+    pub(crate) bound: Arc<Bound>,
     pub(crate) load: Arc<Load>,
-    pub(crate) world: W,
-}
-
-impl<W: World> Clone for Handle<W> {
-    fn clone(&self) -> Self {
-        Self {
-            local: self.local.clone(),
-            callers: Arc::clone(&self.callers),
-            fatal: self.fatal.clone(),
-            consensus: self.consensus.clone(),
-            context: Arc::clone(&self.context),
-            rpc: Arc::clone(&self.rpc),
-            peers: self.peers.clone(),
-            bound: Arc::clone(&self.bound),
-            load: Arc::clone(&self.load),
-            world: self.world.clone(),
-        }
-    }
+    pub(crate) world: Arc<dyn World>,
 }
 
 /// The sockets that a node has bound. They close with the node, not with its last handle.
-pub(crate) struct Bound<W: World> {
+pub(crate) struct Bound {
     pub(crate) addresses: Addresses,
-    pub(crate) udp: Vec<Weak<W::Datagrams>>,
+    pub(crate) udp: Vec<Weak<dyn Datagrams>>,
 }
 
 /// The addresses on which a node listens, with the actual port numbers.
@@ -204,7 +188,7 @@ pub struct Addresses {
     pub peers: Option<SocketAddr>,
 }
 
-impl<W: World> Handle<W> {
+impl Handle {
     /// Counts the members that vote, or will when they have caught up; `None` if the node stops.
     pub async fn voter_places(&self) -> Option<usize> {
         let count = self.context.with_state(|state| {
@@ -223,7 +207,7 @@ impl<W: World> Handle<W> {
             load: self.load.percent(self.world.now().instant),
             udp_drops: self.bound.udp.iter().map(|socket| socket.upgrade()?.dropped()).sum(),
             free_bytes: self.context.disk.free_bytes(),
-            full: DiskStatus::collect::<W>(&self.consensus, &self.peers).full,
+            full: DiskStatus::collect(&self.consensus, &self.peers).full,
             messages: self.context.queued_messages.load(Ordering::Relaxed),
             lags: self.consensus.membership().lag,
             clocks: self.peers.clocks(),
@@ -278,51 +262,55 @@ impl<W: World> Handle<W> {
     ///
     /// A node that has already ended cannot drain. Unless it has failed, it writes its uncommitted
     /// frames to disk instead.
-    pub async fn drain(&self) {
-        let ended = self.fatal.borrow_watched().clone();
-        let (done, drained) = once::<W::Runtime, _>();
-        let drained = W::Runtime::timeout(DRAIN_MAX, drained);
-        match ended {
-            Some(StopReason::Failed(_)) => {}
-            Some(
-                StopReason::Removed
-                | StopReason::Rejoin
-                | StopReason::Again
-                | StopReason::Recover
-                | StopReason::Merge,
-            ) => {
-                self.local.push(Local::BufferFrames(done));
-                let _ = drained.await;
+    pub fn drain(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let ended = self.fatal.borrow_watched().clone();
+            let (done, drained) = once();
+            let drained = Runtime::timeout(DRAIN_MAX, drained);
+            match ended {
+                Some(StopReason::Failed(_)) => {}
+                Some(
+                    StopReason::Removed
+                    | StopReason::Rejoin
+                    | StopReason::Again
+                    | StopReason::Recover
+                    | StopReason::Merge,
+                ) => {
+                    self.local.push(Local::BufferFrames(done));
+                    let _ = drained.await;
+                }
+                None => {
+                    self.local.push(Local::Drain(done));
+                    Runtime::select2(drained, self.ended()).await;
+                }
             }
-            None => {
-                self.local.push(Local::Drain(done));
-                W::Runtime::select2(drained, self.ended()).await;
-            }
-        }
+        })
     }
 
     /// Drains the node, and then stops it. If the node is the leader, it first transfers the
     /// leadership to another node. The node also completes its pending writes before it stops.
-    pub async fn stop(&self) {
-        self.drain().await;
-        self.transfer_leadership().await;
-        let is_removed = *self.fatal.borrow_watched() == Some(StopReason::Removed);
-        if is_removed {
-            after_removal::hand_over(&self.peers, &self.context).await;
-        }
-        self.consensus.shutdown().await;
-        self.peers.close();
-        if self.context.disk.database().is_in_memory()
-            && let Err(error) = export_uplinks(&self.world, &self.context.disk)
-        {
-            tracing::error!(%error, "the frames that wait in this node's memory are lost");
-        }
-        self.local.push(Local::Stop);
-        if self.history().is_on()
-            && W::Runtime::timeout(HISTORY_STOP_MAX, self.history().ended()).await.is_err()
-        {
-            tracing::warn!("the history's file was not closed in time");
-        }
+    pub fn stop(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.drain().await;
+            self.transfer_leadership().await;
+            let is_removed = *self.fatal.borrow_watched() == Some(StopReason::Removed);
+            if is_removed {
+                after_removal::hand_over(&self.peers, &self.context).await;
+            }
+            self.consensus.shutdown().await;
+            self.peers.close();
+            if self.context.disk.database().is_in_memory()
+                && let Err(error) = export_uplinks(&*self.world, &*self.context.disk)
+            {
+                tracing::error!(%error, "the frames that wait in this node's memory are lost");
+            }
+            self.local.push(Local::Stop);
+            if self.history().is_on()
+                && Runtime::timeout(HISTORY_STOP_MAX, self.history().ended()).await.is_err()
+            {
+                tracing::warn!("the history's file was not closed in time");
+            }
+        })
     }
 
     /// If this node is the leader, transfers the leadership to the voter with the longest log.
@@ -336,6 +324,6 @@ impl<W: World> Handle<W> {
         let mut health = self.consensus.health();
         let own = self.consensus.status().id;
         let moved = health.wait_until(|now| now.leader.is_some_and(|leader| leader != own));
-        let _ = W::Runtime::timeout(TRANSFER_TIMEOUT, moved).await;
+        let _ = Runtime::timeout(TRANSFER_TIMEOUT, moved).await;
     }
 }

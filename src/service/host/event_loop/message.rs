@@ -14,7 +14,7 @@ use node::Input;
 use store::{Id, Proposal, ProposalError, Reply, RequestId, State};
 
 use crate::env::mailbox::Mailbox;
-use crate::env::runtime::{AsyncRuntime, OnceTx, WatchRx, WatchSender, WatchTx, watched};
+use crate::env::runtime::{OnceTx, WatchRx, WatchSender, WatchTx, watched};
 use crate::event_loop::datagram_queue::Datagram;
 use crate::peer::message::Response;
 
@@ -49,7 +49,7 @@ pub enum Content {
 
 /// An input that one of this node's tasks sends to the node's main loop. Sending an input to the
 /// main loop never blocks the sending task.
-pub(crate) enum Local<R: AsyncRuntime> {
+pub(crate) enum Local {
     /// An input to pass on to [`node::Node`]. Most inputs report the result of an operation that
     /// the node requested earlier.
     Input(Input),
@@ -57,7 +57,7 @@ pub(crate) enum Local<R: AsyncRuntime> {
     /// read, and the `usize` is the maximum number of records.
     ReadEvents(broker::Token, u64, usize),
     /// Propose a membership command, and send the state machine's reply to the given channel.
-    Commit(Box<Proposal>, OnceTx<R, Reply>),
+    Commit(Box<Proposal>, OnceTx<Reply>),
     /// A message from another node.
     PeerMessage {
         /// Raft id of the node that sent the message.
@@ -85,9 +85,9 @@ pub(crate) enum Local<R: AsyncRuntime> {
     /// Drain the node before shutdown: stop accepting new work, and finish processing the uplinks
     /// and messages that the node has already acknowledged. The channel is notified when the node
     /// has finished draining.
-    Drain(OnceTx<R, ()>),
+    Drain(OnceTx<()>),
     /// Write the uncommitted frames to disk. The channel is notified when they are durable.
-    BufferFrames(OnceTx<R, ()>),
+    BufferFrames(OnceTx<()>),
     /// The log is open, and what was committed before the start has been applied again.
     Replayed,
     /// Stop the node's main loop.
@@ -95,7 +95,7 @@ pub(crate) enum Local<R: AsyncRuntime> {
 }
 
 /// A message to the proposer, the task that submits this node's proposals to the Raft leader.
-pub(crate) enum ProposerMessage<R: AsyncRuntime> {
+pub(crate) enum ProposerMessage {
     /// The main loop asks the proposer task to submit this proposal to the Raft leader. The number
     /// is the work of applying it: see [`State::steps_of`].
     Propose(Box<Proposal>, usize),
@@ -105,7 +105,7 @@ pub(crate) enum ProposerMessage<R: AsyncRuntime> {
     Withdrawn(RequestId),
     /// Another node has forwarded these proposals, because it believes that this node is the
     /// leader.
-    Forwarded(Vec<Proposal>, OnceTx<R, Response>),
+    Forwarded(Vec<Proposal>, OnceTx<Response>),
     /// The result of sending a batch of proposals to the leader. The batch covers the sequence
     /// numbers from `first` to `last`.
     ForwardResult { first: u64, last: u64, result: Result<(), ForwardError> },
@@ -125,14 +125,14 @@ pub(crate) enum ForwardError {
 }
 
 /// An input that a network task sends to the node's main loop.
-pub(crate) enum Event<R: AsyncRuntime> {
+pub(crate) enum Event {
     /// A datagram from a gateway.
     Datagram(Datagram),
     /// The kernel has dropped so many more datagrams of a gateway socket.
     KernelDrops(u64),
     /// An input from an MQTT connection. The main loop drops the sender when it has handled the
     /// input.
-    Stream(Input, Option<OnceTx<R, ()>>),
+    Stream(Input, Option<OnceTx<()>>),
     /// The node has accepted a new MQTT connection.
     StreamOpened {
         /// Id of the new MQTT connection.
@@ -140,7 +140,7 @@ pub(crate) enum Event<R: AsyncRuntime> {
         /// Where the connection comes from.
         origin: broker::Origin,
         /// The channels through which the node's main loop controls the connection.
-        control: StreamControl<R>,
+        control: StreamControl,
     },
     /// The node has closed a new MQTT connection, because too many connections were open.
     ConnectionRefused {
@@ -150,11 +150,11 @@ pub(crate) enum Event<R: AsyncRuntime> {
 }
 
 /// The channels through which the node's main loop controls one MQTT connection.
-pub(crate) struct StreamControl<R: AsyncRuntime> {
+pub(crate) struct StreamControl {
     /// The queue for the task that writes to the connection.
-    pub(crate) outbox: Mailbox<R, Outgoing>,
+    pub(crate) outbox: Mailbox<Outgoing>,
     /// True while the task that reads from the connection must pause.
-    pub(crate) pause: WatchTx<R, bool>,
+    pub(crate) pause: WatchTx<bool>,
 }
 
 /// An instruction from the node's main loop to the task that writes to a connection.
@@ -189,22 +189,17 @@ pub enum StopReason {
 
 /// A handle through which any task can stop the node and report the reason. If several tasks report
 /// a reason, only the first reason is kept.
-pub(crate) struct Fatal<R: AsyncRuntime>(Arc<Mutex<WatchTx<R, Option<StopReason>>>>);
+#[derive(Clone)]
+pub(crate) struct Fatal(Arc<Mutex<WatchTx<Option<StopReason>>>>);
 
-impl<R: AsyncRuntime> Clone for Fatal<R> {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
-    }
-}
-
-impl<R: AsyncRuntime> Fatal<R> {
-    pub(crate) fn new(first: Mutex<WatchTx<R, Option<StopReason>>>) -> Self {
+impl Fatal {
+    pub(crate) fn new(first: Mutex<WatchTx<Option<StopReason>>>) -> Self {
         Self(Arc::new(first))
     }
 
     /// Returns a new handle, and the channel on which the reason arrives.
-    pub(crate) fn open() -> (Self, WatchRx<R, Option<StopReason>>) {
-        let (first, reason) = watched::<R, _>(None);
+    pub(crate) fn open() -> (Self, WatchRx<Option<StopReason>>) {
+        let (first, reason) = watched(None);
         (Self::new(Mutex::new(first)), reason)
     }
 

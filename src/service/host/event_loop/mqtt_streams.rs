@@ -22,10 +22,9 @@ use planted_bugs::Bug;
 use crate::env::mailbox::{Inbox, mailbox};
 use crate::env::net::{Listener, Reader, Stream, Writer};
 use crate::env::runtime::{
-    AsyncRuntime, MpscSender, Select2, Tx, WatchReceiver, WatchRx, WatchSender, WatchTx, detach,
-    once, watched,
+    AsyncRuntime as _, MpscSender, Runtime, Select2, Tx, WatchReceiver, WatchRx, WatchSender,
+    WatchTx, detach, once, watched,
 };
-use crate::env::world::{ReaderOf, StreamOf, World, WriterOf};
 use crate::event_loop::message::{Event, Outgoing, StreamControl};
 
 /// Maximum number of bytes to read from a connection at a time.
@@ -36,30 +35,26 @@ const CLOSE_GRACE: Duration = Duration::from_secs(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The state that is shared by all of a node's MQTT connections.
-pub(crate) struct Connections<W: World> {
-    events: Tx<W::Runtime, Event<W::Runtime>>,
+pub(crate) struct Connections {
+    events: Tx<Event>,
     next: AtomicU64,
     open: AtomicUsize,
     limit: usize,
 }
 
-impl<W: World> Connections<W> {
+impl Connections {
     /// * `first`: the id of the first connection.
-    pub(crate) fn new(
-        events: Tx<W::Runtime, Event<W::Runtime>>,
-        first: StreamId,
-        limit: usize,
-    ) -> Arc<Self> {
+    pub(crate) fn new(events: Tx<Event>, first: StreamId, limit: usize) -> Arc<Self> {
         Arc::new(Self { events, next: AtomicU64::new(first.0), open: AtomicUsize::new(0), limit })
     }
 
     /// Accepts MQTT connections until the node stops.
     ///
     /// * `listener`: index of the listening socket.
-    pub(crate) async fn serve(self: Arc<Self>, listener: u8, mut socket: W::Listener) {
+    pub(crate) async fn serve(self: Arc<Self>, listener: u8, mut socket: Box<dyn Listener>) {
         loop {
             let Ok((stream, peer)) = socket.accept().await else {
-                W::Runtime::sleep(ACCEPT_PAUSE).await;
+                Runtime::sleep(ACCEPT_PAUSE).await;
                 continue;
             };
             if self.open.load(Ordering::Relaxed) >= self.limit {
@@ -77,7 +72,7 @@ impl<W: World> Connections<W> {
     async fn open_stream(
         self: &Arc<Self>,
         listener: u8,
-        stream: StreamOf<W>,
+        stream: Box<dyn Stream>,
         peer: SocketAddr,
     ) -> Result<(), ()> {
         let id = StreamId(self.next.fetch_add(1, Ordering::Relaxed));
@@ -85,34 +80,34 @@ impl<W: World> Connections<W> {
         let origin = Origin { listener, peer, certified: stream.certified_name() };
         let (reader, writer) = stream.split();
         let (outbox, inbox) = mailbox();
-        let (pause, paused) = watched::<W::Runtime, bool>(false);
+        let (pause, paused) = watched::<bool>(false);
         let control = StreamControl { outbox, pause };
         let event = Event::StreamOpened { stream: id, origin, control };
         self.events.send(event).await.map_err(|_| ())?;
-        let (finished, ended) = watched::<W::Runtime, bool>(false);
-        detach::<W::Runtime>(Arc::clone(self).read(id, reader, ended, paused));
-        detach::<W::Runtime>(Arc::clone(self).write(id, writer, inbox, finished));
+        let (finished, ended) = watched::<bool>(false);
+        detach(Arc::clone(self).read(id, reader, ended, paused));
+        detach(Arc::clone(self).write(id, writer, inbox, finished));
         Ok(())
     }
 
     async fn read(
         self: Arc<Self>,
         stream: StreamId,
-        mut reader: ReaderOf<W>,
-        mut ended: WatchRx<W::Runtime, bool>,
-        mut paused: WatchRx<W::Runtime, bool>,
+        mut reader: Box<dyn Reader>,
+        mut ended: WatchRx<bool>,
+        mut paused: WatchRx<bool>,
     ) {
         let mut buffer = BytesMut::new();
         let mut handled = None;
         loop {
             while *paused.borrow_and_update() {
-                let changed = W::Runtime::select2(ended.changed(), paused.changed()).await;
+                let changed = Runtime::select2(ended.changed(), paused.changed()).await;
                 let Select2::Second(Ok(())) = changed else { break };
             }
-            let read = W::Runtime::select2(ended.changed(), reader.read(&mut buffer, READ_MAX));
+            let read = Runtime::select2(ended.changed(), reader.read(&mut buffer, READ_MAX));
             let Select2::Second(Ok(1..)) = read.await else { break };
             let bytes = core::mem::take(&mut buffer).freeze();
-            let (guard, next) = once::<W::Runtime, ()>();
+            let (guard, next) = once::<()>();
             if let Some(last) = handled.replace(next) {
                 let _ = last.await;
             }
@@ -133,19 +128,19 @@ impl<W: World> Connections<W> {
     async fn write(
         self: Arc<Self>,
         stream: StreamId,
-        mut writer: WriterOf<W>,
-        mut inbox: Inbox<W::Runtime, Outgoing>,
-        finished: WatchTx<W::Runtime, bool>,
+        mut writer: Box<dyn Writer>,
+        mut inbox: Inbox<Outgoing>,
+        finished: WatchTx<bool>,
     ) {
         let mut waiting = Waiting::default();
         while !waiting.closing && !waiting.shuts_down {
             let Some(items) = inbox.take().await else { break };
             waiting.extend(items);
-            if !self.send_waiting(stream, &mut writer, &mut inbox, &mut waiting).await {
+            if !self.send_waiting(stream, &mut *writer, &mut inbox, &mut waiting).await {
                 break;
             }
         }
-        let _ = W::Runtime::timeout(CLOSE_GRACE, writer.shutdown()).await;
+        let _ = Runtime::timeout(CLOSE_GRACE, writer.shutdown()).await;
         while waiting.shuts_down && !waiting.closing {
             let Some(items) = inbox.take().await else { break };
             waiting.closing = items.iter().any(|item| matches!(item, Outgoing::Close));
@@ -162,8 +157,8 @@ impl<W: World> Connections<W> {
     async fn send_waiting(
         &self,
         stream: StreamId,
-        writer: &mut WriterOf<W>,
-        inbox: &mut Inbox<W::Runtime, Outgoing>,
+        writer: &mut dyn Writer,
+        inbox: &mut Inbox<Outgoing>,
         waiting: &mut Waiting,
     ) -> bool {
         while !waiting.bytes.is_empty() {
@@ -171,9 +166,9 @@ impl<W: World> Connections<W> {
             let mut writing = pin!(writer.write_all(&together));
             let written = loop {
                 if waiting.closing {
-                    break W::Runtime::timeout(CLOSE_GRACE, writing.as_mut()).await.is_ok_and(ok);
+                    break Runtime::timeout(CLOSE_GRACE, writing.as_mut()).await.is_ok_and(ok);
                 }
-                match W::Runtime::select2(writing.as_mut(), inbox.take()).await {
+                match Runtime::select2(writing.as_mut(), inbox.take()).await {
                     Select2::First(result) => break ok(result),
                     Select2::Second(Some(items)) => waiting.extend(items),
                     Select2::Second(None) => waiting.closing = true,

@@ -14,8 +14,7 @@ use std::task::Poll;
 use clock::{Duration, Instant};
 use node::Input;
 
-use crate::env::runtime::{AsyncRuntime, MpscReceiver, OnceTx, Select2, Select4};
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, MpscReceiver, OnceTx, Runtime, Select2, Select4};
 use crate::event_loop::datagram_queue::Datagram;
 use crate::event_loop::driver::EventLoop;
 use crate::event_loop::message::{Event, Local, ProposerMessage};
@@ -52,7 +51,7 @@ const STALE_AFTER: Duration = Duration::from_secs(2);
 /// A time that is later than any deadline.
 const NO_DEADLINE: Instant = Instant::from_secs(u64::MAX / 4_000_000);
 
-impl<W: World> EventLoop<W> {
+impl EventLoop {
     pub(crate) async fn run(mut self) {
         self.report_missing_events();
         loop {
@@ -105,11 +104,13 @@ impl<W: World> EventLoop<W> {
         let deadline = self.frames_due().map_or(deadline, |at| at.min(deadline));
         let begun = self.world.now().instant;
         let (calls, is_restoring) = (&mut self.raft_calls, self.restoring.is_some());
-        let next = W::Runtime::select4(
+        let world = &self.world;
+        let next = Runtime::select4(
             async move { if is_restoring { pending().await } else { calls.recv().await } },
             self.events.recv(),
-            W::Runtime::select2(self.locals.ready(), self.api.inbox.ready()),
-            self.world.sleep_until(deadline),
+            Runtime::select2(self.locals.ready(), self.api.inbox.ready()),
+            // The timer is allocated only if nothing else is ready.
+            async { world.sleep_until(deadline).await },
         );
         let next = next.await;
         let now = self.world.now().instant;
@@ -184,7 +185,7 @@ impl<W: World> EventLoop<W> {
         }
     }
 
-    fn take_locals(&mut self, is_chosen: impl Fn(&Local<W::Runtime>) -> bool) -> bool {
+    fn take_locals(&mut self, is_chosen: impl Fn(&Local) -> bool) -> bool {
         let begun = self.world.now().instant;
         for _ in 0..INPUTS_PER_TURN {
             let Some(local) = self.locals.next_of(&is_chosen) else { break };
@@ -330,10 +331,7 @@ impl<W: World> EventLoop<W> {
         Some(Input::DeferredDatagram { listener, from, bytes, waited: now.since(at) + in_socket })
     }
 
-    fn take_streams(
-        &mut self,
-        queue: impl Fn(&mut Self) -> &mut StreamInputs<OnceTx<W::Runtime, ()>>,
-    ) {
+    fn take_streams(&mut self, queue: impl Fn(&mut Self) -> &mut StreamInputs<OnceTx<()>>) {
         let begun = self.world.now().instant;
         let mut last = begun;
         for _ in 0..INPUTS_PER_TURN {
@@ -357,7 +355,7 @@ impl<W: World> EventLoop<W> {
         }
     }
 
-    fn handle_event(&mut self, event: Event<W::Runtime>) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Datagram(datagram) => self.datagrams.push(datagram),
             Event::KernelDrops(count) => self.node.count_kernel_drops(self.world.now(), count),

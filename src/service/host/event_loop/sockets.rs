@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cluster::identity::PeerAddress;
 
-use crate::env::net::{Arrival, Datagrams};
-use crate::env::runtime::{AsyncRuntime, MpscSender, Tx};
+use crate::env::net::{Arrival, Datagrams, Listener};
+use crate::env::runtime::{AsyncRuntime as _, MpscSender, Runtime, Tx};
 use crate::env::world::World;
 use crate::event_loop::datagram_queue::Datagram;
 use crate::event_loop::handle::StartError;
@@ -35,10 +35,10 @@ pub(crate) fn advertised(text: &str, bound: Option<SocketAddr>) -> Result<PeerAd
 
 /// Opens the listener for peer connections. The candidate addresses are tried in order until a free
 /// port is found.
-pub(crate) async fn bind_peers<W: World>(
-    world: &W,
+pub(crate) async fn bind_peers(
+    world: &dyn World,
     candidates: &[SocketAddr],
-) -> Result<Option<W::Listener>, StartError> {
+) -> Result<Option<Box<dyn Listener>>, StartError> {
     for address in candidates {
         match world.bind_listener(*address).await {
             Ok(listener) => return Ok(Some(listener)),
@@ -56,23 +56,23 @@ pub(crate) async fn bind_peers<W: World>(
     }
 }
 
-pub(crate) async fn bind_gateways<W: World>(
-    world: &W,
+pub(crate) async fn bind_gateways(
+    world: &dyn World,
     addresses: &[SocketAddr],
-) -> Result<Vec<Arc<W::Datagrams>>, StartError> {
+) -> Result<Vec<Arc<dyn Datagrams>>, StartError> {
     let mut sockets = Vec::new();
     for address in addresses {
         let bound = world.bind_datagrams(*address).await;
         let error = |source| StartError::Bind { what: "udp", address: *address, source };
-        sockets.push(Arc::new(bound.map_err(error)?));
+        sockets.push(bound.map_err(error)?);
     }
     Ok(sockets)
 }
 
-pub(crate) async fn bind_mqtt<W: World>(
-    world: &W,
+pub(crate) async fn bind_mqtt(
+    world: &dyn World,
     addresses: &[SocketAddr],
-) -> Result<Vec<W::Listener>, StartError> {
+) -> Result<Vec<Box<dyn Listener>>, StartError> {
     let mut listeners = Vec::new();
     for address in addresses {
         let bound = world.bind_mqtt(listeners.len(), *address).await;
@@ -82,10 +82,10 @@ pub(crate) async fn bind_mqtt<W: World>(
     Ok(listeners)
 }
 
-pub(crate) async fn bind_stations<W: World>(
-    world: &W,
+pub(crate) async fn bind_stations(
+    world: &dyn World,
     addresses: &[SocketAddr],
-) -> Result<Vec<W::Listener>, StartError> {
+) -> Result<Vec<Box<dyn Listener>>, StartError> {
     let mut listeners = Vec::new();
     for (index, address) in addresses.iter().enumerate() {
         let error = |source| StartError::Bind { what: "tcp", address: *address, source };
@@ -94,17 +94,17 @@ pub(crate) async fn bind_stations<W: World>(
     Ok(listeners)
 }
 
-pub(crate) async fn receive<W: World>(
-    world: W,
+pub(crate) async fn receive(
+    world: Arc<dyn World>,
     listener: u8,
-    socket: Arc<W::Datagrams>,
-    events: Tx<W::Runtime, Event<W::Runtime>>,
+    socket: Arc<dyn Datagrams>,
+    events: Tx<Event>,
 ) {
     let mut buffer = vec![0; DATAGRAM_MAX];
     let (mut dropped, mut checked_at) = (0, world.now().instant);
     loop {
         let Ok(Arrival { length, from, waited }) = socket.recv(&mut buffer).await else {
-            W::Runtime::sleep(clock::Duration::from_millis(1)).await;
+            Runtime::sleep(clock::Duration::from_millis(1)).await;
             continue;
         };
         let bytes = Bytes::copy_from_slice(&buffer[..length]);

@@ -13,7 +13,7 @@ use cluster::clock_skew::{ClockComparison, SetBackTimer, SkewWarnings, is_clock_
 use reports::MemberInfo;
 use store::{Command, Feature, Reply, RequestId};
 
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::peer::Peers;
 use crate::peer::rpc::MemberContext;
@@ -24,11 +24,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const REMEDY: &str = "from the network (`timedatectl set-ntp true`)";
 
 /// Compares the members' wall clocks periodically until the node stops.
-pub(crate) async fn watch<W: World>(world: W, peers: Peers<W>, context: Arc<MemberContext<W>>) {
+pub(crate) async fn watch(world: Arc<dyn World>, peers: Peers, context: Arc<MemberContext>) {
     let me = context.identity.raft_id;
     let (mut reported, mut set_back) = (SkewWarnings::default(), SetBackTimer::default());
     loop {
-        W::Runtime::sleep(CHECK_INTERVAL).await;
+        Runtime::sleep(CHECK_INTERVAL).await;
         let clocks = peers.clocks();
         let compared = ClockComparison::new(me, &clocks);
         for (id, is_wrong) in reported.update(&compared) {
@@ -49,17 +49,12 @@ pub(crate) async fn watch<W: World>(world: W, peers: Peers<W>, context: Arc<Memb
         let is_due = set_back.is_due(now, state_time, is_clock_right(0, &others));
         let status = context.consensus.status();
         if is_due && Feature::ClockJumps.is_in(level) && status.leader == Some(status.id) {
-            set_time_back(&world, &context, state_time, now.wall).await;
+            set_time_back(&*world, &context, state_time, now.wall).await;
         }
     }
 }
 
-async fn set_time_back<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
-    from: WallTime,
-    to: WallTime,
-) {
+async fn set_time_back(world: &dyn World, context: &MemberContext, from: WallTime, to: WallTime) {
     let mut request = [0; 16];
     request.copy_from_slice(&world.seed()[..16]);
     let reply = context.commit(RequestId(request), Command::SetTimeBack(to)).await;
@@ -71,11 +66,7 @@ async fn set_time_back<W: World>(
 /// Sets the clock offset of each member in `members`, relative to this node's clock.
 ///
 /// * Returns advice for the operator about each wrong clock.
-pub(crate) fn advice<W: World>(
-    peers: &Peers<W>,
-    me: u64,
-    members: &mut [MemberInfo],
-) -> Vec<String> {
+pub(crate) fn advice(peers: &Peers, me: u64, members: &mut [MemberInfo]) -> Vec<String> {
     let clocks = peers.clocks();
     for member in members {
         let ahead = clocks.get(&member.node_id).copied().flatten();
@@ -85,7 +76,7 @@ pub(crate) fn advice<W: World>(
     compared.wrong().map(|(id, _)| skew_warning(peers, me, &compared, id)).collect()
 }
 
-fn name_of<W: World>(peers: &Peers<W>, me: u64, id: u64) -> String {
+fn name_of(peers: &Peers, me: u64, id: u64) -> String {
     if id == me {
         return peers.hello().name;
     }
@@ -94,12 +85,7 @@ fn name_of<W: World>(peers: &Peers<W>, me: u64, id: u64) -> String {
 }
 
 /// Returns a message that describes a member's wrong clock and tells the operator how to fix it.
-fn skew_warning<W: World>(
-    peers: &Peers<W>,
-    me: u64,
-    compared: &ClockComparison,
-    id: u64,
-) -> String {
+fn skew_warning(peers: &Peers, me: u64, compared: &ClockComparison, id: u64) -> String {
     let ahead = compared.ahead.get(&id).copied().flatten().unwrap_or(0);
     let (name, reference) = (name_of(peers, me, id), name_of(peers, me, compared.reference));
     format_skew(&name, ahead, (!compared.is_right).then_some(reference.as_str()))

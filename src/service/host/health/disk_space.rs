@@ -4,9 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::env::world::World;
 use crate::peer::Peers;
-use crate::raft::ConsensusOf;
+use crate::raft::Consensus;
 
 /// The disk status of the cluster members, as seen by this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,7 +20,7 @@ pub(crate) struct DiskStatus {
 impl DiskStatus {
     /// Checks whether this node's disk is full, and collects the disk status that each other member
     /// last reported.
-    pub(crate) fn collect<W: World>(consensus: &ConsensusOf<W>, peers: &Peers<W>) -> Self {
+    pub(crate) fn collect(consensus: &Consensus, peers: &Peers) -> Self {
         let states = peers.statuses();
         let others = peers.contacts().into_iter().filter_map(|one| {
             let state = states.get(&one.raft_id).filter(|state| state.responsive.is_some())?;
@@ -59,7 +58,7 @@ impl DiskStatus {
 
     /// Logs which disks are full, but only if the situation has changed since the previous check.
     /// `before` is the result of the previous check.
-    pub(crate) fn note_change<W: World>(&self, before: &Self, peers: &Peers<W>) {
+    pub(crate) fn note_change(&self, before: &Self, peers: &Peers) {
         match (before.advice(), self.advice()) {
             (before, Some(now)) if before.as_ref() != Some(&now) => {
                 peers.note(now.clone(), |_| tracing::warn!("{now}"));

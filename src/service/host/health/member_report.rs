@@ -6,7 +6,6 @@ use backend::Unavailable;
 use reports::{HistoryReport, MemberReport, NodeState};
 use serde::Serialize;
 
-use crate::env::world::World;
 use crate::health::history_report;
 use crate::peer::Peers;
 use crate::peer::acceptor::Caller;
@@ -14,11 +13,11 @@ use crate::peer::message::member::MemberCall;
 use crate::peer::message::{Rejection, Response};
 use crate::peer::rpc::MemberContext;
 
-impl<W: World> MemberContext<W> {
+impl MemberContext {
     /// Answers another member. A node that merely knows the cookie gets nothing.
     pub(crate) async fn answer_member(
         &self,
-        peers: &Peers<W>,
+        peers: &Peers,
         caller: &Caller,
         call: MemberCall,
     ) -> Response {
@@ -29,7 +28,7 @@ impl<W: World> MemberContext<W> {
     }
 
     /// Answers a call, whether it comes from this node or from another member.
-    pub(crate) async fn answer(&self, peers: &Peers<W>, call: MemberCall) -> Response {
+    pub(crate) async fn answer(&self, peers: &Peers, call: MemberCall) -> Response {
         match call {
             MemberCall::Report => {
                 let report = self.report(peers).await;
@@ -63,7 +62,7 @@ impl<W: World> MemberContext<W> {
         }
     }
 
-    async fn report(&self, peers: &Peers<W>) -> Option<MemberReport> {
+    async fn report(&self, peers: &Peers) -> Option<MemberReport> {
         let report = self.with_node(|node, now| node.member_report(now)).await?;
         let health = self.health(peers).await?;
         let (memory, disk) = peers.world().usage().await;
@@ -82,7 +81,7 @@ impl<W: World> MemberContext<W> {
     }
 
     /// Describes this node's part of the history, if it keeps one.
-    pub(crate) async fn history_report(&self, peers: &Peers<W>) -> Option<HistoryReport> {
+    pub(crate) async fn history_report(&self, peers: &Peers) -> Option<HistoryReport> {
         let status = self.history.status()?;
         let cluster = self.with_state(|state| {
             let names = state.live_members().map(|(id, one)| (id.0, one.identity.name.clone()));

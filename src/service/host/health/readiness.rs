@@ -15,7 +15,7 @@ use backend::ApiError;
 use reports::metrics::catalog::READY;
 use reports::{Health, MembershipResponse, Metric, NodeState};
 
-use crate::env::world::{StateFile, World};
+use crate::env::world::StateFile;
 use crate::health::disk_space::DiskStatus;
 use crate::membership::identity::PendingChange;
 use crate::membership::rejoin;
@@ -68,7 +68,7 @@ pub const fn reason(state: NodeState) -> &'static str {
 }
 
 /// Names the members to which this node has no link, as the end of a [`reason`].
-fn unreached<W: World>(peers: &Peers<W>) -> String {
+fn unreached(peers: &Peers) -> String {
     let own = peers.hello().raft_id;
     let others = peers.contacts().into_iter().filter(|one| Some(one.raft_id) != own);
     let named: Vec<String> = others
@@ -87,7 +87,7 @@ fn unreached<W: World>(peers: &Peers<W>) -> String {
     )
 }
 
-impl<W: World> MemberContext<W> {
+impl MemberContext {
     /// Returns whether this node is out of service after leaving its cluster. After leaving its
     /// cluster, a node becomes ready again as soon as it is back in use. It is in use if it has a
     /// registered gateway or device, or has formed a cluster with other nodes. Running
@@ -111,15 +111,15 @@ impl<W: World> MemberContext<W> {
     /// because disks are full, the text names the members with full disks. If a second cluster is
     /// serving the same devices, a warning about that cluster takes priority over any other reason.
     /// The warning names a node of the second cluster.
-    fn reason(&self, peers: &Peers<W>, state: NodeState) -> String {
+    fn reason(&self, peers: &Peers, state: NodeState) -> String {
         if let Some(warning) = self.parent.warning() {
             return warning;
         }
         if let Some(seeker) = peers.seeker().filter(|_| state == NodeState::Left) {
             return rejoin::advice(&seeker);
         }
-        let full = (state == NodeState::DiskFull)
-            .then(|| DiskStatus::collect::<W>(&self.consensus, peers));
+        let full =
+            (state == NodeState::DiskFull).then(|| DiskStatus::collect(&self.consensus, peers));
         let named = full.and_then(|disks| disks.advice());
         let waits = matches!(state, NodeState::Starting | NodeState::NoQuorum);
         let missing = if waits { unreached(peers) } else { String::new() };
@@ -128,7 +128,7 @@ impl<W: World> MemberContext<W> {
 
     /// Returns the node's health, with what only the host knows. For example, [`node::Node`] calls
     /// itself ready also after it has left its cluster. Returns `None` if the node has stopped.
-    pub(crate) async fn health(&self, peers: &Peers<W>) -> Option<Health> {
+    pub(crate) async fn health(&self, peers: &Peers) -> Option<Health> {
         let mut health = self.with_node(|node, now| node.health(now)).await?;
         // Every start is recorded in the log, so a node with a full disk cannot finish its start.
         if health.state == NodeState::Starting && !self.consensus.has_space() {
@@ -143,7 +143,7 @@ impl<W: World> MemberContext<W> {
     }
 
     /// Adds what the status of the cluster must say about this node.
-    pub(crate) async fn add_own_advice(&self, peers: &Peers<W>, advice: &mut Vec<String>) {
+    pub(crate) async fn add_own_advice(&self, peers: &Peers, advice: &mut Vec<String>) {
         if let Some(seeker) = peers.seeker() {
             advice.insert(0, rejoin::advice(&seeker));
         } else if self.is_left().await {
@@ -167,7 +167,7 @@ impl<W: World> MemberContext<W> {
     }
 
     /// Handles `tern cluster standalone`, which makes this node an independent single-node cluster.
-    pub(crate) fn stand_alone(&self, peers: &Peers<W>) -> Result<MembershipResponse, ApiError> {
+    pub(crate) fn stand_alone(&self, peers: &Peers) -> Result<MembershipResponse, ApiError> {
         let name = peers.hello().name;
         if peers.hello().joining {
             let why = "this node is joining a cluster at this moment: see `tern cluster status`";

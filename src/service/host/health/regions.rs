@@ -8,13 +8,12 @@
 //! warns the operator.
 
 use crate::env::runtime::WatchReceiver;
-use crate::env::world::World;
 use crate::peer::Peers;
 use crate::peer::link::LinkState;
 
 /// Returns a warning if the member's region differs from the region of this node. Returns `None` if
 /// either region is unknown.
-fn differs<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<String> {
+fn differs(peers: &Peers, raft_id: u64) -> Option<String> {
     let own = peers.hello();
     let link = peers.link(raft_id)?;
     let state = link.watch();
@@ -31,13 +30,13 @@ fn differs<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<String> {
 }
 
 /// Returns a warning for each member whose region differs from this node's region.
-pub(crate) fn advice<W: World>(peers: &Peers<W>) -> Vec<String> {
+pub(crate) fn advice(peers: &Peers) -> Vec<String> {
     let members = peers.contacts().into_iter().map(|one| one.raft_id);
     members.filter_map(|id| differs(peers, id)).collect()
 }
 
 /// Logs a warning if a newly connected member has a different region than this node.
-pub(crate) fn note<W: World>(peers: &Peers<W>, raft_id: u64) {
+pub(crate) fn note(peers: &Peers, raft_id: u64) {
     if let Some(why) = differs(peers, raft_id) {
         peers.note(format!("region of {raft_id}"), |_| tracing::warn!("{why}"));
     }

@@ -7,7 +7,6 @@
 use clock::{Duration, Instant};
 use eventual_store::Status;
 
-use crate::env::world::World;
 use crate::history::handle::HistoryHandle;
 use crate::peer::Peers;
 use crate::peer::message::{Rejection, Request, Response};
@@ -57,11 +56,7 @@ impl HandOver {
     /// Returns whether `member` must stay for now.
     ///
     /// * `epoch`: that of the current layout, in which the member holds nothing.
-    pub(crate) async fn holds_back<W: World>(
-        &mut self,
-        peers: &Peers<W>,
-        (member, epoch): (u64, u64),
-    ) -> bool {
+    pub(crate) async fn holds_back(&mut self, peers: &Peers, (member, epoch): (u64, u64)) -> bool {
         if self.0.is_some_and(|wait| wait.member == member && wait.is_over) {
             return false;
         }

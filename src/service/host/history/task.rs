@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use store::EventRecord;
 
 use crate::env::disk::Disk;
-use crate::env::world::{HistoryStep, World};
+use crate::env::world::HistoryStep;
 use crate::event_loop::load::Load;
 use crate::history::environment::Environment;
 use crate::history::handle::HistoryHandle;
@@ -22,19 +22,19 @@ use crate::peer::message::Notification;
 use crate::storage::backfill::Backfill;
 use crate::storage::{HistoryMedium, StorageError, read_records};
 
-struct Bound<W: World> {
-    peers: Peers<W>,
-    disk: W::Disk,
-    backfill: Arc<Backfill<W::Runtime, W::Disk>>,
+struct Bound {
+    peers: Peers,
+    disk: Arc<dyn Disk>,
+    backfill: Arc<Backfill>,
     load: Arc<Load>,
 }
 
 /// Starts the task, unless `settings` is `None`. It opens its file when the cluster has a history.
-pub(crate) fn spawn<W: World>(
+pub(crate) fn spawn(
     (raft_id, settings): (u64, Option<Settings>),
-    peers: &Peers<W>,
-    disk: &W::Disk,
-    backfill: &Arc<Backfill<W::Runtime, W::Disk>>,
+    peers: &Peers,
+    disk: &Arc<dyn Disk>,
+    backfill: &Arc<Backfill>,
     load: &Arc<Load>,
 ) -> HistoryHandle {
     let Some(settings) = settings else { return HistoryHandle::default() };
@@ -56,7 +56,7 @@ fn prepare(
     (HistoryHandle(Some(mailbox)), worker.run().boxed())
 }
 
-impl<W: World> Environment for Bound<W> {
+impl Environment for Bound {
     fn now(&self) -> Now {
         self.peers.world().now()
     }

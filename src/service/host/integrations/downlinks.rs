@@ -32,9 +32,9 @@ pub struct Downlink {
 /// Takes a downlink. It answers `false` if the broker should bring the downlink again.
 pub type DownlinkSink = Arc<dyn Fn(Downlink) -> BoxFuture<'static, bool> + Send + Sync>;
 
-pub(super) fn sink<W: World>(
-    world: W,
-    context: Weak<MemberContext<W>>,
+pub(super) fn sink(
+    world: Arc<dyn World>,
+    context: Weak<MemberContext>,
     integration: &Integration,
 ) -> DownlinkSink {
     let origin = Origin {
@@ -48,15 +48,15 @@ pub(super) fn sink<W: World>(
         (integration.application_id, Caller { origin, ..Caller::default() });
     Arc::new(move |downlink| {
         let (world, context, caller) = (world.clone(), context.clone(), caller.clone());
-        async move { queue(&world, &*context.upgrade()?, (application, caller), downlink).await }
+        async move { queue(&*world, &*context.upgrade()?, (application, caller), downlink).await }
             .map(|done| done.is_some())
             .boxed()
     })
 }
 
-async fn queue<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
+async fn queue(
+    world: &dyn World,
+    context: &MemberContext,
     (application, caller): (Id, Caller),
     downlink: Downlink,
 ) -> Option<()> {
@@ -80,9 +80,9 @@ async fn queue<W: World>(
 }
 
 /// Returns `None` if the node has stopped.
-async fn enqueue<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
+async fn enqueue(
+    world: &dyn World,
+    context: &MemberContext,
     down: DownCommand,
     caller: Caller,
 ) -> Option<Result<(), ApiError>> {

@@ -12,13 +12,12 @@ use store::integrations::Integration;
 
 use super::task::{Connection, Counts, Task, is_unavailable, next_answer};
 use super::{Connector, POLL_EVERY, redecode};
-use crate::env::runtime::AsyncRuntime;
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 
 /// How often the node learns of the error and the lag.
 const REPORT_EVERY: Duration = Duration::from_millis(500);
 
-impl<W: World> Task<W> {
+impl Task {
     /// Ends when the quorum is back, or the integration has changed.
     pub(super) async fn serve_locally(&self, connector: &dyn Connector) -> Option<()> {
         self.deliver_locally(connector).await;
@@ -60,7 +59,7 @@ impl<W: World> Task<W> {
             match step {
                 LocalStep::ReadLog(from, limit) => {
                     let mut records = self.read(from, limit).await?;
-                    redecode::replace_objects(&self.world, &view.state, one, &mut records).await;
+                    redecode::replace_objects(&*self.world, &view.state, one, &mut records).await;
                     delivery.handle_log(records);
                 }
                 LocalStep::ReadBuffer(after, limit) => {
@@ -99,7 +98,7 @@ impl<W: World> Task<W> {
             return None;
         }
         let report = match payload_codec::begin_for_event(state, &held.record)? {
-            Step::Script(job) => crate::scripts::run(&self.world, &job).await,
+            Step::Script(job) => crate::scripts::run(&*self.world, &job).await,
             Step::Done(report) => report,
         };
         report.into_json().ok()
@@ -112,8 +111,8 @@ impl<W: World> Task<W> {
         counts: &mut Counts,
         one: &Integration,
     ) {
-        let Some(open) = connection.as_mut() else { return W::Runtime::sleep(POLL_EVERY).await };
-        let Some((request, outcomes)) = next_answer::<W>(open).await else { return };
+        let Some(open) = connection.as_mut() else { return Runtime::sleep(POLL_EVERY).await };
+        let Some((request, outcomes)) = next_answer(open).await else { return };
         let is_broken = !open.target.kind.is_http() && outcomes.iter().any(is_unavailable);
         let delivered = outcomes.iter().filter(|it| **it == Outcome::Delivered).count();
         let (failed, was_failing) = (outcomes.len() - delivered, delivery.error().is_some());

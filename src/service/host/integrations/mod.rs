@@ -22,7 +22,7 @@ use store::{Command, EventRecord, Id, NodeId, State};
 pub use self::downlinks::{Downlink, DownlinkSink};
 use self::task::Task;
 use crate::alerts::search::commit;
-use crate::env::runtime::{AsyncRuntime, detach};
+use crate::env::runtime::{AsyncRuntime as _, Runtime, detach};
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
 
@@ -90,7 +90,7 @@ pub struct Batch<'a> {
     pub is_redecoded: bool,
 }
 
-async fn send_in_time<W: World>(
+async fn send_in_time(
     client: &dyn TargetClient,
     batch: Batch<'_>,
     timeout: Duration,
@@ -99,27 +99,27 @@ async fn send_in_time<W: World>(
         let why = format!("no answer within {} s", timeout.as_secs());
         vec![Cause::Unavailable.because(why); batch.events.len()]
     };
-    let outcomes = W::Runtime::timeout(timeout, client.send(batch)).await.unwrap_or_else(late);
+    let outcomes = Runtime::timeout(timeout, client.send(batch)).await.unwrap_or_else(late);
     outcomes.into_iter().map(|outcome| outcome.shortened(one_line)).collect()
 }
 
 /// Sends one event that is not in the log, over a connection of its own. Errors: the reason.
-pub(crate) async fn test<W: World>(world: &W, test: &IntegrationTest) -> Result<(), String> {
+pub(crate) async fn test(world: &dyn World, test: &IntegrationTest) -> Result<(), String> {
     let connector = world.integration_connector().ok_or("this node serves no integrations")?;
     let client = connector.client(&test.integration, &test.target, None);
     let events = core::slice::from_ref(&test.event);
     let batch = Batch { events, state: &test.state, now: world.now().wall, is_redecoded: false };
     let timeout = test.target.timeout().min(TEST_TIMEOUT_MAX);
-    match send_in_time::<W>(&*client, batch, timeout).await.pop() {
+    match send_in_time(&*client, batch, timeout).await.pop() {
         Some(Outcome::Failed(_, why)) => Err(why),
         Some(Outcome::Delivered) | None => Ok(()),
     }
 }
 
 /// Tests an integration for another member. Returns `None` unless this node has the same settings.
-pub(crate) async fn test_as_owner<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
+pub(crate) async fn test_as_owner(
+    world: &dyn World,
+    context: &MemberContext,
     (id, updated_at, event): (Id, WallTime, Id),
 ) -> Option<Result<(), String>> {
     let view = context.with_node(|node, _| node.delivery_view()).await??;
@@ -130,10 +130,10 @@ pub(crate) async fn test_as_owner<W: World>(
 }
 
 /// Does not wait. The state shows what has become of the proposal.
-fn propose<W: World>(world: &W, context: Arc<MemberContext<W>>, id: Id, step: DeliveryStep) {
+fn propose(world: &Arc<dyn World>, context: Arc<MemberContext>, id: Id, step: DeliveryStep) {
     let world = world.clone();
-    detach::<W::Runtime>(async move {
-        commit(&world, &context, Command::StepDelivery(id, step)).await;
+    detach(async move {
+        commit(&*world, &context, Command::StepDelivery(id, step)).await;
     });
 }
 
@@ -141,9 +141,9 @@ fn propose<W: World>(world: &W, context: Arc<MemberContext<W>>, id: Id, step: De
 type Latest = Mutex<Option<Arc<DeliveryView>>>;
 
 /// Runs until the node stops.
-pub(crate) async fn run<W: World>(
-    world: W,
-    context: Arc<MemberContext<W>>,
+pub(crate) async fn run(
+    world: Arc<dyn World>,
+    context: Arc<MemberContext>,
     connector: Arc<dyn Connector>,
 ) {
     let (latest, mut running) = (Arc::new(Latest::default()), BTreeMap::<Id, Weak<Id>>::new());
@@ -171,7 +171,7 @@ pub(crate) async fn run<W: World>(
                 let task = Task { world: world.clone(), context, latest, id: Arc::new(one.id) };
                 let is_running = Arc::downgrade(&task.id);
                 let connector = Arc::clone(&connector);
-                detach::<W::Runtime>(async move {
+                detach(async move {
                     if is_cut_off {
                         task.serve_locally(&*connector).await;
                     } else {
@@ -187,6 +187,6 @@ pub(crate) async fn run<W: World>(
             let is_busy = !running.is_empty() && BUSY_POLL_EVERY * events > pause;
             if is_busy { BUSY_POLL_EVERY } else { POLL_EVERY }
         });
-        W::Runtime::sleep(pause).await;
+        Runtime::sleep(pause).await;
     }
 }

@@ -8,8 +8,8 @@ use crate::env::world::World;
 
 /// If the codec fails, an event that the target has had already goes without an object. Its first
 /// one would undo an earlier correction there.
-pub(super) async fn replace_objects<W: World>(
-    world: &W,
+pub(super) async fn replace_objects(
+    world: &dyn World,
     state: &State,
     one: &Integration,
     records: &mut [EventRecord],

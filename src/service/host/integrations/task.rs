@@ -18,16 +18,15 @@ use super::{
     BUSY_POLL_EVERY, Batch, Connector, Latest, POLL_EVERY, TargetClient, downlinks, propose,
     redecode, send_in_time,
 };
-use crate::env::disk::Disk as _;
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
 use crate::storage::read_records;
 
 /// It holds the node only weakly, so that a target that hangs does not keep the storage open.
-pub(super) struct Task<W: World> {
-    pub(super) world: W,
-    pub(super) context: Weak<MemberContext<W>>,
+pub(super) struct Task {
+    pub(super) world: Arc<dyn World>,
+    pub(super) context: Weak<MemberContext>,
     pub(super) latest: Weak<Latest>,
     pub(super) id: Arc<Id>,
 }
@@ -56,7 +55,7 @@ impl Counts {
     }
 }
 
-impl<W: World> Task<W> {
+impl Task {
     pub(super) fn view(&self) -> Option<Arc<DeliveryView>> {
         self.latest.upgrade()?.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -90,13 +89,13 @@ impl<W: World> Task<W> {
                 Step::Propose(step) => propose(&self.world, self.context.upgrade()?, one.id, step),
                 Step::Read(from, limit) => {
                     let mut records = self.read(from, limit).await?;
-                    redecode::replace_objects(&self.world, &view.state, one, &mut records).await;
+                    redecode::replace_objects(&*self.world, &view.state, one, &mut records).await;
                     delivery.handle_read(self.now(), (&view.state, one), records);
                 }
                 Step::Send(request) => self.begin(open, &view, request),
                 Step::Wait => {
                     self.flush(&mut counts).await?;
-                    let Some((request, outcomes)) = next_answer::<W>(open).await else { continue };
+                    let Some((request, outcomes)) = next_answer(open).await else { continue };
                     // An HTTP client replaces a connection that has broken by itself.
                     if !open.target.kind.is_http() && outcomes.iter().any(is_unavailable) {
                         connection = None;
@@ -116,7 +115,7 @@ impl<W: World> Task<W> {
     pub(super) async fn read(&self, from: u64, limit: usize) -> Option<Vec<EventRecord>> {
         let disk = self.context.upgrade()?.disk.clone();
         let read = move || read_records(disk.database().events(from, limit));
-        let records = W::Runtime::spawn_blocking(read).await.ok()?;
+        let records = Runtime::spawn_blocking(read).await.ok()?;
         Some(records.inspect_err(|error| tracing::debug!(%error, "no events")).unwrap_or_default())
     }
 
@@ -134,7 +133,7 @@ impl<W: World> Task<W> {
         });
         let send = async move {
             let batch = Batch { events: &request.events, state: &view.state, now, is_redecoded };
-            (request.id, send_in_time::<W>(&*client, batch, timeout).await)
+            (request.id, send_in_time(&*client, batch, timeout).await)
         };
         connection.requests.push(send.boxed());
         connection.short_waits = 5;
@@ -170,16 +169,14 @@ impl<W: World> Task<W> {
 }
 
 /// Returns `None` when it is time to look for new events.
-pub(super) async fn next_answer<W: World>(
-    connection: &mut Connection,
-) -> Option<(u64, Vec<Outcome>)> {
+pub(super) async fn next_answer(connection: &mut Connection) -> Option<(u64, Vec<Outcome>)> {
     if connection.requests.is_empty() {
         let pause = if connection.short_waits > 0 { BUSY_POLL_EVERY } else { POLL_EVERY };
         connection.short_waits = connection.short_waits.saturating_sub(1);
-        W::Runtime::sleep(pause).await;
+        Runtime::sleep(pause).await;
         return None;
     }
-    W::Runtime::timeout(POLL_EVERY, connection.requests.next()).await.ok()?
+    Runtime::timeout(POLL_EVERY, connection.requests.next()).await.ok()?
 }
 
 pub(super) const fn is_unavailable(outcome: &Outcome) -> bool {

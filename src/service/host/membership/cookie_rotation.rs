@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 use reports::CookieRotation;
 use store::MemberStatus;
 
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::peer::Peers;
 use crate::peer::acceptor::UNKNOWN_REQUEST;
@@ -42,8 +42,8 @@ enum StepError {
 /// Asks one member to perform a step of the cookie rotation. The member can be this node itself.
 ///
 /// * `timeout`: how long to keep retrying the request if the member does not respond.
-async fn send<W: World>(
-    (context, peers): (&MemberContext<W>, &Peers<W>),
+async fn send(
+    (context, peers): (&MemberContext, &Peers),
     raft_id: u64,
     step: Step,
     timeout: Duration,
@@ -61,16 +61,16 @@ async fn send<W: World>(
                 return Err(StepError::TooOld);
             }
             Ok(_) | Err(_) if peers.now() >= until => return Err(StepError::Away),
-            Ok(_) | Err(_) => W::Runtime::sleep(STEP_AGAIN).await,
+            Ok(_) | Err(_) => Runtime::sleep(STEP_AGAIN).await,
         }
     }
 }
 
 /// Asks every member how far it has progressed in replacing the cluster cookie. Returns the
 /// members' Raft ids and their responses.
-async fn collect_statuses<W: World>(
-    context: &MemberContext<W>,
-    peers: &Peers<W>,
+async fn collect_statuses(
+    context: &MemberContext,
+    peers: &Peers,
 ) -> Result<(Vec<u64>, Vec<Participant>), ApiError> {
     let members = context.with_state(|state| {
         let members = state.live_members();
@@ -92,9 +92,9 @@ async fn collect_statuses<W: World>(
 }
 
 /// Rotates the cluster cookie as the operator has requested.
-pub(crate) async fn rotate<W: World>(
-    context: &MemberContext<W>,
-    peers: &Peers<W>,
+pub(crate) async fn rotate(
+    context: &MemberContext,
+    peers: &Peers,
     order: &RotationRequest,
 ) -> Result<CookieRotation, ApiError> {
     let (ids, mut participants) = collect_statuses(context, peers).await?;
@@ -130,7 +130,7 @@ pub(crate) async fn rotate<W: World>(
 
 /// Returns a warning for the cluster status, if one is needed. The warning reports an unfinished
 /// cookie rotation on this node, or an outdated `cluster.cookie` setting.
-pub(crate) async fn advice<W: World>(world: &W) -> Option<String> {
+pub(crate) async fn advice(world: &dyn World) -> Option<String> {
     let report = world.rotate_cookie(Step::Status).await.ok()?;
     let text = if report.stage != Stage::Settled {
         "a rotation of the cookie is unfinished, and this node accepts two cookies: repeat `tern \

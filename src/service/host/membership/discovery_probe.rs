@@ -17,7 +17,7 @@ use cluster::identity::NodeKey;
 use reports::DiscoveryInfo;
 use store::{Command, Feature, RequestId, State};
 
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::message::{Local, StopReason};
 use crate::membership::bootstrap::intent_of;
@@ -66,12 +66,12 @@ fn summary_of(state: &State) -> StateSummary {
 }
 
 /// Returns whether the node has left a cluster. Leaving a cluster turns discovery off.
-pub(crate) fn is_apart<W: World>(world: &W) -> bool {
+pub(crate) fn is_apart(world: &dyn World) -> bool {
     matches!(intent_of(world), Ok(Some(PendingChange::Alone | PendingChange::Standalone)))
 }
 
 /// Looks for other nodes until this node stops.
-pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>) {
+pub(crate) async fn watch(rpc: Arc<PeerRpc>) {
     let (peers, discovery) = (&rpc.peers, &rpc.discovery);
     for checks_left in (0..CHECKS_PER_PROBE).rev().cycle() {
         let context = rpc.context.get();
@@ -93,17 +93,13 @@ pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>) {
                 handle_second_cluster(peers, discovery, context, &summary, &states).await;
             }
         }
-        W::Runtime::sleep(CHECK_INTERVAL).await;
+        Runtime::sleep(CHECK_INTERVAL).await;
     }
 }
 
 /// Refreshes this node's description of itself. Peer handshakes (`Hello`) and discovery
 /// announcements both carry the description.
-fn announce<W: World>(
-    peers: &Peers<W>,
-    discovery: &DiscoveryHandle,
-    summary: Option<&StateSummary>,
-) {
+fn announce(peers: &Peers, discovery: &DiscoveryHandle, summary: Option<&StateSummary>) {
     let discovery_state = match summary {
         _ if is_apart(peers.world()) => DiscoveryState::Apart,
         Some(summary) => summary.discovery_state,
@@ -129,10 +125,7 @@ fn announce<W: World>(
 /// Tries to connect to every discovered address, and returns the state of each connection. Nodes
 /// that have recently connected to this node are probed too. If a working link to a member already
 /// exists, this function reports that link instead of opening a new one.
-async fn probe<W: World>(
-    peers: &Peers<W>,
-    discovery: &DiscoveryHandle,
-) -> Vec<(String, LinkState)> {
+async fn probe(peers: &Peers, discovery: &DiscoveryHandle) -> Vec<(String, LinkState)> {
     let (ours, listed) = (peers.hello(), discovery.addresses());
     let mut wanted: BTreeSet<String> = listed.iter().cloned().chain(peers.visitors()).collect();
     wanted.remove(&ours.address);
@@ -173,10 +166,10 @@ fn foreign_nodes<'a>(
 /// Handles the case in which discovery finds a second cluster. This node might warn the operator.
 /// If this node's cluster holds no user data, the node might propose to dissolve it, so that the
 /// two clusters can merge. The node might also restart in order to join the second cluster.
-async fn handle_second_cluster<W: World>(
-    peers: &Peers<W>,
+async fn handle_second_cluster(
+    peers: &Peers,
     discovery: &DiscoveryHandle,
-    context: &MemberContext<W>,
+    context: &MemberContext,
     summary: &StateSummary,
     states: &[(String, LinkState)],
 ) {
@@ -240,14 +233,10 @@ fn note_second_cluster(discovery: &DiscoveryHandle, rival: Option<&String>) {
 
 /// Restarts this node so that it joins the cluster of `target`. The cluster that the node leaves
 /// holds no user data. During the restart, the node archives its old storage.
-pub(crate) async fn move_to<W: World>(
-    peers: &Peers<W>,
-    context: &MemberContext<W>,
-    target: String,
-) {
+pub(crate) async fn move_to(peers: &Peers, context: &MemberContext, target: String) {
     tracing::warn!(target, "this empty cluster ends: its nodes join another one");
     peers.begin_joining();
-    W::Runtime::sleep(LINGER).await;
+    Runtime::sleep(LINGER).await;
     let from = Some(context.identity.cluster);
     let intent = PendingChange::Join { target, from, to: None, admission: None }.encode();
     context.local.push(Local::End(
@@ -261,7 +250,7 @@ pub(crate) async fn move_to<W: World>(
 /// Warns if DNS discovery seems to return a load balancer instead of the nodes. The function
 /// suspects a load balancer if DNS returns a single IP address and no known node has that address.
 /// A Kubernetes service resolves to such a virtual address unless the service is headless.
-async fn note_balanced<W: World>(peers: &Peers<W>, discovery: &DiscoveryHandle) {
+async fn note_balanced(peers: &Peers, discovery: &DiscoveryHandle) {
     let responses = discovery.lookups();
     let mut hosts: BTreeSet<&str> = responses.addresses().iter().map(|one| one.host()).collect();
     let mut only =
@@ -269,7 +258,7 @@ async fn note_balanced<W: World>(peers: &Peers<W>, discovery: &DiscoveryHandle) 
     let others = peers.contacts().into_iter().map(|one| one.address).chain(peers.visitors());
     for address in [peers.hello().address].into_iter().chain(others) {
         let Some(host) = only else { break };
-        let found = W::Runtime::timeout(RESOLVE_MAX, peers.world().resolve(&address)).await;
+        let found = Runtime::timeout(RESOLVE_MAX, peers.world().resolve(&address)).await;
         let found = found.ok().and_then(Result::ok).unwrap_or_default();
         only = only.filter(|_| found.iter().all(|resolved| resolved.ip().to_string() != host));
     }
@@ -287,10 +276,7 @@ async fn note_balanced<W: World>(peers: &Peers<W>, discovery: &DiscoveryHandle) 
 }
 
 /// Probes all discovered addresses immediately, and returns a report of the results.
-pub(crate) async fn describe<W: World>(
-    peers: &Peers<W>,
-    discovery: &DiscoveryHandle,
-) -> DiscoveryInfo {
+pub(crate) async fn describe(peers: &Peers, discovery: &DiscoveryHandle) -> DiscoveryInfo {
     probe(peers, discovery).await;
     let mut info = discovery.info();
     let responsive = peers.responsive();
@@ -320,9 +306,9 @@ pub(crate) enum EnableOutcome {
 ///
 /// * Errors: discovery is not configured. The call also fails if this node is a single-node cluster
 ///   and finds no other cluster to join.
-pub(crate) async fn enable<W: World>(
-    rpc: &PeerRpc<W>,
-    context: &MemberContext<W>,
+pub(crate) async fn enable(
+    rpc: &PeerRpc,
+    context: &MemberContext,
 ) -> Result<EnableOutcome, ApiError> {
     let (peers, discovery) = (&rpc.peers, &rpc.discovery);
     let refused = |why: &str| ApiError::Conflict(why.to_owned());

@@ -53,7 +53,7 @@ impl Identity {
     }
 
     /// Saves the node's identity and waits until the write is durable.
-    pub(crate) async fn write(&self, disk: &impl Disk) -> Result<(), StorageError> {
+    pub(crate) async fn write(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         disk.commit(Batch::new().with(self.note())).await
     }
 

@@ -92,7 +92,7 @@ impl LeaderTerm {
 
 /// Periodically checks whether Raft's membership configuration needs a change, and makes the
 /// change. Runs until the node stops.
-pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<MemberContext<W>>) {
+pub(crate) async fn run(world: Arc<dyn World>, peers: Peers, context: Arc<MemberContext>) {
     let (mut term, mut tried, mut hand_over) = (None, None, HandOver::default());
     loop {
         peers.pause(CHECK_INTERVAL).await;
@@ -147,7 +147,7 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
             if tried != Some(step) {
                 tracing::info!("membership: {}", in_words(step, &peers));
             }
-            execute(&world, &peers, &context, step).await;
+            execute(&*world, &peers, &context, step).await;
         }
         tried = step;
     }
@@ -155,11 +155,11 @@ pub(crate) async fn run<W: World>(world: W, peers: Peers<W>, context: Arc<Member
 
 /// Returns the next step, unless it would cut off a member that has yet to pass on its rows of the
 /// history. That can take until a holder returns, so other changes go on meanwhile.
-async fn step_after_hand_over<W: World>(
+async fn step_after_hand_over(
     mut view: View,
     hand_over: &mut HandOver,
-    peers: &Peers<W>,
-    context: &MemberContext<W>,
+    peers: &Peers,
+    context: &MemberContext,
 ) -> Option<Step> {
     let step = reconciler::next_step(&view)?;
     let Some(id) = removed_by(step).filter(|_| context.history.is_on()) else { return Some(step) };
@@ -202,11 +202,11 @@ fn members_of(state: &State) -> BTreeMap<u64, reconciler::Member> {
     state.live_members().filter_map(member).collect()
 }
 
-fn view_of<W: World>(
+fn view_of(
     me: u64,
     members: BTreeMap<u64, reconciler::Member>,
     composition: &MembershipView,
-    peers: &Peers<W>,
+    peers: &Peers,
 ) -> View {
     let MembershipView { voters, learners, changing, lag, .. } = composition;
     let reachable: BTreeSet<u64> = peers.responsive().into_iter().collect();
@@ -222,7 +222,7 @@ fn view_of<W: World>(
 }
 
 /// Says for the log what a step does.
-fn in_words<W: World>(step: Step, peers: &Peers<W>) -> String {
+fn in_words(step: Step, peers: &Peers) -> String {
     let contacts = peers.contacts();
     let name = |id: u64| match contacts.iter().find(|one| one.raft_id == id) {
         Some(contact) => format!("{} (raft id {id})", contact.name),
@@ -243,7 +243,7 @@ fn in_words<W: World>(step: Step, peers: &Peers<W>) -> String {
     }
 }
 
-async fn execute<W: World>(world: &W, peers: &Peers<W>, context: &MemberContext<W>, step: Step) {
+async fn execute(world: &dyn World, peers: &Peers, context: &MemberContext, step: Step) {
     let consensus = &context.consensus;
     let done = match step {
         Step::AddLearner(id) => consensus.add_learner(id).await,
@@ -265,9 +265,9 @@ async fn execute<W: World>(world: &W, peers: &Peers<W>, context: &MemberContext<
     }
 }
 
-async fn set<W: World>(
-    world: &W,
-    context: &MemberContext<W>,
+async fn set(
+    world: &dyn World,
+    context: &MemberContext,
     id: u64,
     status: MemberStatus,
 ) -> Result<(), String> {

@@ -14,9 +14,7 @@ use std::sync::atomic::Ordering;
 use clock::Duration;
 use store::{Command, NodeId, RequestId, SchemaCopy, State};
 
-use crate::env::disk::Disk as _;
-use crate::env::runtime::AsyncRuntime;
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::event_loop::message::Local;
 use crate::membership::discovery::Problem;
 use crate::membership::discovery_probe::{is_apart, move_to};
@@ -61,7 +59,7 @@ fn summary_of(state: &State, own: NodeId) -> StateSummary {
 
 /// Watches for a cluster that calls for this node, and moves the node when its cluster has
 /// dissolved, for whatever reason.
-pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>, context: Arc<MemberContext<W>>) {
+pub(crate) async fn watch(rpc: Arc<PeerRpc>, context: Arc<MemberContext>) {
     let (peers, own) = (&rpc.peers, NodeId(context.identity.raft_id));
     while let Some(summary) = context.with_state(move |state| summary_of(state, own)).await {
         let StateSummary { is_empty, members, dissolved_into, schema } = summary;
@@ -84,18 +82,13 @@ pub(crate) async fn watch<W: World>(rpc: Arc<PeerRpc<W>>, context: Arc<MemberCon
         }
         let changes = schema != SchemaCopy::Disc || context.disk.database().is_in_memory();
         let may_move = is_empty || !has_cluster || changes;
-        W::Runtime::sleep(if may_move { CHECK_INTERVAL } else { WARN_EVERY }).await;
+        Runtime::sleep(if may_move { CHECK_INTERVAL } else { WARN_EVERY }).await;
     }
 }
 
 /// Ends this cluster if the caller's would admit this node. Returns whether it has ended. The log
 /// refuses the end if anybody has stored something meanwhile.
-async fn dissolve<W: World>(
-    peers: &Peers<W>,
-    context: &MemberContext<W>,
-    seeker: Contact,
-    members: u32,
-) -> bool {
+async fn dissolve(peers: &Peers, context: &MemberContext, seeker: Contact, members: u32) -> bool {
     let Ok(other) = peers.dial(&seeker.address, Some(seeker.key)).await else { return false };
     let response = other.link.request(&Request::MayJoin, REQUEST_TIMEOUT).await;
     if let Ok(Response::No(Rejection::Because(why))) = &response {
@@ -111,7 +104,7 @@ async fn dissolve<W: World>(
 }
 
 /// Stops taking frames, and tells how many the empty node has had to refuse.
-async fn report_refused<W: World>(rpc: &PeerRpc<W>, context: &MemberContext<W>) {
+async fn report_refused(rpc: &PeerRpc, context: &MemberContext) {
     context.local.push(Local::Input(node::Input::Halt { halted: true }));
     if let Some(frames @ 1..) = context.with_node(|node, _| node.unregistered_frames()).await {
         let text = format!(

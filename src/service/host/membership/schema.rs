@@ -18,8 +18,7 @@ use cluster::schema::check_without_vote;
 use store::levels::FINISH_FIRST;
 use store::{Command, Feature, MemberStatus, NodeId, Reply, RequestId, SchemaCopy, State};
 
-use crate::env::disk::Disk as _;
-use crate::env::runtime::{AsyncRuntime, once};
+use crate::env::runtime::{AsyncRuntime as _, Runtime, once};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::message::{Local, StopReason};
 use crate::history::hand_over;
@@ -41,7 +40,7 @@ const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// * `configured`: whether the settings say so. What the node has been told since comes first.
 /// * Errors: the node's pending membership change cannot be read.
-pub fn starts_in_memory<W: World>(world: &W, configured: bool) -> Result<bool, BootstrapError> {
+pub fn starts_in_memory(world: &dyn World, configured: bool) -> Result<bool, BootstrapError> {
     Ok(intent_of(world)?.map_or(configured, |intent| intent.is_in_memory(configured)))
 }
 
@@ -49,9 +48,9 @@ pub fn starts_in_memory<W: World>(world: &W, configured: bool) -> Result<bool, B
 /// wish, and does nothing if the member has that copy already.
 ///
 /// * Errors: a message that says why the change is refused, or there is no quorum.
-pub(crate) async fn set_schema_copy<W: World>(
-    context: &MemberContext<W>,
-    peers: &Peers<W>,
+pub(crate) async fn set_schema_copy(
+    context: &MemberContext,
+    peers: &Peers,
     node: NodeId,
     on_disk: bool,
 ) -> Result<(), ApiError> {
@@ -89,7 +88,7 @@ pub(crate) async fn set_schema_copy<W: World>(
     }
 }
 
-async fn await_join<W: World>(context: &MemberContext<W>, node: NodeId) {
+async fn await_join(context: &MemberContext, node: NodeId) {
     let is_joining = move |state: &State| {
         state.member(node).is_some_and(|member| member.status == MemberStatus::Joining)
     };
@@ -97,14 +96,14 @@ async fn await_join<W: World>(context: &MemberContext<W>, node: NodeId) {
         if context.with_state(is_joining).await != Some(true) {
             return;
         }
-        W::Runtime::sleep(JOIN_CHECK_INTERVAL).await;
+        Runtime::sleep(JOIN_CHECK_INTERVAL).await;
     }
 }
 
 /// Checks what the replicated state does not know: who runs, and who votes.
-fn check_change<W: World>(
-    context: &MemberContext<W>,
-    peers: &Peers<W>,
+fn check_change(
+    context: &MemberContext,
+    peers: &Peers,
     node: u64,
     status: MemberStatus,
     on_disk: bool,
@@ -144,11 +143,7 @@ pub(crate) fn due(state: &State, own: NodeId) -> SchemaCopy {
 /// Does what this node's entry in the member list asks of it. Call it again and again.
 ///
 /// * Returns true if the node ends, to start with the other storage.
-pub(crate) async fn follow<W: World>(
-    context: &MemberContext<W>,
-    peers: &Peers<W>,
-    schema: SchemaCopy,
-) -> bool {
+pub(crate) async fn follow(context: &MemberContext, peers: &Peers, schema: SchemaCopy) -> bool {
     match schema {
         SchemaCopy::Disc => false,
         SchemaCopy::Ram => {
@@ -163,7 +158,7 @@ pub(crate) async fn follow<W: World>(
 }
 
 /// Returns whether the cluster needs nothing from this node's disk any more.
-async fn has_handed_over<W: World>(context: &MemberContext<W>, peers: &Peers<W>) -> bool {
+async fn has_handed_over(context: &MemberContext, peers: &Peers) -> bool {
     if !context.read_barrier(peers).await {
         return false;
     }
@@ -189,7 +184,7 @@ async fn has_handed_over<W: World>(context: &MemberContext<W>, peers: &Peers<W>)
 /// Stores how the node starts the next time, and where it then finds its cluster.
 ///
 /// * Returns false if that fails, or the node is about to leave the cluster.
-fn store_intent<W: World>(context: &MemberContext<W>, peers: &Peers<W>, in_memory: bool) -> bool {
+fn store_intent(context: &MemberContext, peers: &Peers, in_memory: bool) -> bool {
     let wanted = PendingChange::schema(context.identity.cluster, &peers.contacts(), in_memory);
     let stored = intent_of(peers.world()).and_then(|known| match known {
         Some(known) if known == wanted => Ok(true),
@@ -209,31 +204,28 @@ fn store_intent<W: World>(context: &MemberContext<W>, peers: &Peers<W>, in_memor
     })
 }
 
-async fn restart<W: World>(context: &MemberContext<W>, peers: &Peers<W>, in_memory: bool) -> bool {
+async fn restart(context: &MemberContext, peers: &Peers, in_memory: bool) -> bool {
     if !store_intent(context, peers, in_memory) {
         return false;
     }
     let schema = if in_memory { "ram" } else { "disc" };
     tracing::info!(schema, "this node drains, and starts anew with another copy of schema");
-    let (done, drained) = once::<W::Runtime, _>();
+    let (done, drained) = once();
     context.local.push(Local::Drain(done));
-    let _ = W::Runtime::timeout(DRAIN_MAX, drained).await;
+    let _ = Runtime::timeout(DRAIN_MAX, drained).await;
     context.local.push(Local::End(StopReason::Again));
     true
 }
 
 /// Deletes the file with the frames of an earlier storage, once they are committed. Until then a
 /// node in memory has no other copy that outlives it.
-pub(crate) async fn release_saved_uplinks<W: World>(
-    context: Arc<MemberContext<W>>,
-    peers: Peers<W>,
-) {
+pub(crate) async fn release_saved_uplinks(context: Arc<MemberContext>, peers: Peers) {
     let is_empty = || {
         let waiting = context.disk.database().local_records(node::BUFFERED);
         waiting.is_ok_and(|frames| frames.is_empty())
     };
     while !(context.read_barrier(&peers).await && is_empty()) {
-        W::Runtime::sleep(SAVED_CHECK_INTERVAL).await;
+        Runtime::sleep(SAVED_CHECK_INTERVAL).await;
     }
     if let Err(error) = peers.world().write_state_file(StateFile::Frames, None) {
         tracing::warn!(%error, "cannot delete the file of frames that no longer wait");

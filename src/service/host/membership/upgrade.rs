@@ -13,7 +13,6 @@ use store::limits::FEATURE_LEVEL;
 use store::{Command, Reply, RequestId, State};
 
 use crate::env::runtime::WatchReceiver;
-use crate::env::world::World;
 use crate::peer::Peers;
 use crate::peer::link::LinkState;
 use crate::peer::rpc::MemberContext;
@@ -43,11 +42,11 @@ impl Levels {
     /// cluster status.
     ///
     /// * `own`: raft id of this node.
-    pub(crate) fn advice<W: World>(self, own: u64, peers: &Peers<W>) -> Option<String> {
+    pub(crate) fn advice(self, own: u64, peers: &Peers) -> Option<String> {
         next_step(self.cluster, &self.versions(own, peers))
     }
 
-    fn versions<W: World>(self, own: u64, peers: &Peers<W>) -> Vec<MemberVersion> {
+    fn versions(self, own: u64, peers: &Peers) -> Vec<MemberVersion> {
         let version = |(id, name, logged): (u64, String, u32)| {
             let running = if id == own { Some(FEATURE_LEVEL) } else { announced_level(peers, id) };
             // When a member is downgraded, its handshake reveals the older version immediately, but
@@ -61,7 +60,7 @@ impl Levels {
 
 /// Returns the highest feature level that a member's binary supports, as the member reported when
 /// the link connected. Returns `None` if the member is not responding.
-fn announced_level<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<u32> {
+fn announced_level(peers: &Peers, raft_id: u64) -> Option<u32> {
     let state = peers.link(raft_id).filter(|link| link.is_responsive())?.watch();
     let LinkState::Up { hello, .. } = &*state.borrow_watched() else { return None };
     Some(hello.feature_level)
@@ -78,9 +77,9 @@ fn next_step(level: u32, members: &[MemberVersion]) -> Option<String> {
 /// Responds to an API request for the upgrade status. If `finish` is true, this function also
 /// finalises the upgrade: it raises the cluster's feature level to enable the new version's
 /// commands.
-pub(crate) async fn respond<W: World>(
-    context: &MemberContext<W>,
-    peers: &Peers<W>,
+pub(crate) async fn respond(
+    context: &MemberContext,
+    peers: &Peers,
     finish: bool,
 ) -> Result<UpgradeInfo, ApiError> {
     let levels = context.with_state(Levels::of).await;

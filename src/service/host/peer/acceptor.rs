@@ -25,10 +25,9 @@ use super::slow_link::transfer_time;
 use crate::env::mailbox::{Inbox, Mailbox, mailbox};
 use crate::env::net::{Listener, Stream, Writer};
 use crate::env::runtime::{
-    AsyncRuntime, OnceRx, OnceTx, OneshotSender, Select2, WatchReceiver, WatchRx, WatchSender,
-    WatchTx, detach, once, watched,
+    AsyncRuntime as _, OnceRx, OnceTx, OneshotSender, Runtime, Select2, WatchReceiver, WatchRx,
+    WatchSender, WatchTx, detach, once, watched,
 };
-use crate::env::world::{ReaderOf, StreamOf, World, WriterOf};
 use crate::peer::cookie_key::{CookieKey, CookieKeys};
 use crate::peer::message::{
     Frame, Hello, HelloResponse, NodeStatus, Notification, Rejection, Request, Response, decode,
@@ -91,34 +90,34 @@ pub(crate) trait RpcHandler: Send + Sync + 'static {
 }
 
 /// Accepts connections from other nodes.
-pub(crate) struct Acceptor<W: World, D> {
-    peers: Peers<W>,
+pub(crate) struct Acceptor<D> {
+    peers: Peers,
     rpc: Arc<D>,
-    handshakes: Mutex<Handshakes<W::Runtime>>,
+    handshakes: Mutex<Handshakes>,
     connections: AtomicUsize,
-    latest: LatestConnections<W::Runtime>,
+    latest: LatestConnections,
 }
 
 /// The handshakes in progress, oldest first, each with its source and a channel for aborting it.
-struct Handshakes<R: AsyncRuntime> {
+struct Handshakes {
     next: u64,
-    open: BTreeMap<u64, (IpAddr, OnceTx<R, ()>)>,
+    open: BTreeMap<u64, (IpAddr, OnceTx<()>)>,
 }
 
-impl<R: AsyncRuntime> Handshakes<R> {
+impl Handshakes {
     /// Registers a new handshake. If [`HANDSHAKES_MAX`] handshakes are already in progress, this
     /// function aborts one of them.
     ///
     /// * Returns the id of the new handshake, and a channel that signals when the handshake must be
     ///   aborted.
-    fn enter(&mut self, from: IpAddr) -> (u64, OnceRx<R, ()>) {
+    fn enter(&mut self, from: IpAddr) -> (u64, OnceRx<()>) {
         if self.open.len() >= HANDSHAKES_MAX
             && let Some(number) = self.oldest_of_busiest_source()
             && let Some((_, abort)) = self.open.remove(&number)
         {
             abort.send(()).ok();
         }
-        let (give_way, ending) = once::<R, ()>();
+        let (give_way, ending) = once::<()>();
         self.next += 1;
         self.open.insert(self.next, (source_of(from), give_way));
         (self.next, ending)
@@ -159,23 +158,23 @@ impl Drop for ConnectionGuard<'_> {
     }
 }
 
-impl<W: World, D: RpcHandler> Acceptor<W, D> {
-    pub(crate) fn new(peers: Peers<W>, rpc: Arc<D>) -> Arc<Self> {
+impl<D: RpcHandler> Acceptor<D> {
+    pub(crate) fn new(peers: Peers, rpc: Arc<D>) -> Arc<Self> {
         let handshakes = Mutex::new(Handshakes { next: 0, open: BTreeMap::new() });
         let (connections, latest) = (AtomicUsize::new(0), LatestConnections::new());
         Arc::new(Self { peers, rpc, handshakes, connections, latest })
     }
 
-    fn handshakes(&self) -> MutexGuard<'_, Handshakes<W::Runtime>> {
+    fn handshakes(&self) -> MutexGuard<'_, Handshakes> {
         self.handshakes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Accepts connections until the node stops.
-    pub(crate) async fn serve(self: Arc<Self>, mut listener: W::Listener) {
+    pub(crate) async fn serve(self: Arc<Self>, mut listener: Box<dyn Listener>) {
         let inside = Arc::new(());
         loop {
             let Ok((stream, from)) = listener.accept().await else {
-                W::Runtime::sleep(ACCEPT_PAUSE).await;
+                Runtime::sleep(ACCEPT_PAUSE).await;
                 continue;
             };
             let counted = Arc::clone(&inside);
@@ -189,18 +188,18 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
                 acceptor.receive(stream, from, ticket).await;
                 drop(counted);
             };
-            detach::<W::Runtime>(peers.while_open(inbound));
+            detach(peers.while_open(inbound));
         }
     }
 
     async fn receive(
         &self,
-        stream: StreamOf<W>,
+        stream: Box<dyn Stream>,
         from: std::net::SocketAddr,
-        (number, ending): (u64, OnceRx<W::Runtime, ()>),
+        (number, ending): (u64, OnceRx<()>),
     ) {
-        let greeting = W::Runtime::timeout(HANDSHAKE_TIMEOUT, self.handshake(stream));
-        let greeted = W::Runtime::select2(greeting, ending).await;
+        let greeting = Runtime::timeout(HANDSHAKE_TIMEOUT, self.handshake(stream));
+        let greeted = Runtime::select2(greeting, ending).await;
         self.handshakes().open.remove(&number);
         match greeted {
             Select2::First(Ok(Ok(Some(inbound)))) => {
@@ -210,7 +209,7 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
                 {
                     let caller = inbound.caller.clone();
                     self.peers.note_connection(&caller, true);
-                    W::Runtime::select2(self.serve_connection(inbound), ending).await;
+                    Runtime::select2(self.serve_connection(inbound), ending).await;
                     self.peers.note_connection(&caller, false);
                 }
             }
@@ -221,13 +220,13 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
         }
     }
 
-    async fn handshake(&self, stream: StreamOf<W>) -> Result<Option<Inbound<W>>, NoiseError> {
+    async fn handshake(&self, stream: Box<dyn Stream>) -> Result<Option<Inbound>, NoiseError> {
         let stream = self.peers.world().accept_peer(stream).await?;
         let certificate = stream.peer_certificate();
         let (reader, mut writer) = stream.split();
         let channel = {
             let credentials = self.peers.credentials();
-            noise::respond(reader, &mut writer, &credentials).await?
+            noise::respond(reader, &mut *writer, &credentials).await?
         };
         let Channel { mut sealer, mut opener, peer, cookie } = channel;
         let bytes = opener.next().await?;
@@ -253,14 +252,14 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
         Ok(welcome.then_some(Inbound { sealer, opener, writer, caller, cookie }))
     }
 
-    async fn serve_connection(&self, inbound: Inbound<W>) {
+    async fn serve_connection(&self, inbound: Inbound) {
         let Inbound { sealer, opener, writer, caller, cookie } = inbound;
         let (outbox, inbox) = mailbox();
         let open = Arc::new(AtomicUsize::new(0));
-        let (done, mut room) = watched::<W::Runtime, u64>(0);
+        let (done, mut room) = watched::<u64>(0);
         let rpc = Arc::clone(&self.rpc);
         let reading = async {
-            let mut requests = RequestReader::<W, D> {
+            let mut requests = RequestReader::<D> {
                 peers: self.peers.clone(),
                 rpc,
                 caller,
@@ -271,47 +270,43 @@ impl<W: World, D: RpcHandler> Acceptor<W, D> {
             };
             requests.read(opener, &mut room).await;
         };
-        let writing = write::<W>(sealer, writer, inbox);
-        W::Runtime::select2(reading, writing).await;
+        let writing = write(sealer, writer, inbox);
+        Runtime::select2(reading, writing).await;
     }
 }
 
-struct Inbound<W: World> {
+struct Inbound {
     sealer: Encryptor,
-    opener: Decryptor<ReaderOf<W>>,
-    writer: WriterOf<W>,
+    opener: Decryptor,
+    writer: Box<dyn Writer>,
     caller: Caller,
     cookie: CookieKey,
 }
 
 /// Reads the requests and messages from one peer, and passes them to the request handler
 /// ([`RpcHandler`]).
-struct RequestReader<W: World, D> {
-    peers: Peers<W>,
+struct RequestReader<D> {
+    peers: Peers,
     rpc: Arc<D>,
     caller: Caller,
     /// The pre-shared key that the peer used in this connection's handshake. The key is derived
     /// from a cluster cookie.
     cookie: CookieKey,
-    outbox: Mailbox<W::Runtime, Bytes>,
+    outbox: Mailbox<Bytes>,
     open: Arc<AtomicUsize>,
     /// The number of requests that have been handled so far.
-    done: Arc<Mutex<WatchTx<W::Runtime, u64>>>,
+    done: Arc<Mutex<WatchTx<u64>>>,
 }
 
-impl<W: World, D: RpcHandler> RequestReader<W, D> {
-    async fn read(
-        &mut self,
-        mut opener: Decryptor<ReaderOf<W>>,
-        room: &mut WatchRx<W::Runtime, u64>,
-    ) {
+impl<D: RpcHandler> RequestReader<D> {
+    async fn read(&mut self, mut opener: Decryptor, room: &mut WatchRx<u64>) {
         loop {
             while self.open.load(Ordering::Relaxed) >= REQUESTS_MAX {
                 if room.changed().await.is_err() {
                     return;
                 }
             }
-            let next = W::Runtime::timeout(SILENT_MAX, opener.next_record()).await;
+            let next = Runtime::timeout(SILENT_MAX, opener.next_record()).await;
             let Ok(Ok(message)) = next else { return };
             let Some(bytes) = message else { continue };
             if self.is_cookie_retired() {
@@ -361,7 +356,7 @@ impl<W: World, D: RpcHandler> RequestReader<W, D> {
         let (rpc, caller, outbox) =
             (Arc::clone(&self.rpc), self.caller.clone(), self.outbox.clone());
         let (open, done) = (Arc::clone(&self.open), Arc::clone(&self.done));
-        detach::<W::Runtime>(async move {
+        detach(async move {
             let response = rpc.handle_request(&caller, request).await;
             outbox.push(reply(number, &response));
             open.fetch_sub(1, Ordering::Relaxed);
@@ -378,18 +373,14 @@ fn reply(number: u64, response: &Response) -> Bytes {
     Frame::Response { number, body: encode(response) }.encode()
 }
 
-async fn write<W: World>(
-    mut sealer: Encryptor,
-    mut writer: WriterOf<W>,
-    mut inbox: Inbox<W::Runtime, Bytes>,
-) {
+async fn write(mut sealer: Encryptor, mut writer: Box<dyn Writer>, mut inbox: Inbox<Bytes>) {
     let mut out = BytesMut::new();
     while let Some(messages) = inbox.take().await {
         for message in messages {
             sealer.seal(&message, &mut out);
         }
         let timeout = WRITE_MAX + transfer_time(out.len());
-        let written = W::Runtime::timeout(timeout, writer.write_all(&out)).await;
+        let written = Runtime::timeout(timeout, writer.write_all(&out)).await;
         if !written.is_ok_and(|written| written.is_ok()) {
             return;
         }

@@ -12,8 +12,7 @@ use std::collections::BTreeMap;
 use clock::Duration;
 use futures_util::FutureExt as _;
 
-use crate::env::runtime::{AsyncRuntime, WatchReceiver, detach};
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime, WatchReceiver, detach};
 use crate::event_loop::message::{Fatal, StopReason};
 use crate::membership::discovery::DiscoveryHandle;
 use crate::peer::Peers;
@@ -32,12 +31,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 ///
 /// * `listed`: the peer addresses that are configured in this node's settings, or `None` if there
 ///   are none.
-pub(crate) fn spawn<W: World>(
-    peers: &Peers<W>,
-    listed: Option<DiscoveryHandle>,
-    fatal: Fatal<W::Runtime>,
-) {
-    let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
+pub(crate) fn spawn(peers: &Peers, listed: Option<DiscoveryHandle>, fatal: Fatal) {
+    let open = |work| detach(peers.clone().while_open(work));
     open(gossip(peers.clone()).boxed());
     if let Some(discovery) = listed {
         open(search(peers.clone(), discovery, fatal).boxed());
@@ -45,7 +40,7 @@ pub(crate) fn spawn<W: World>(
 }
 
 /// Sends the known addresses to each member.
-async fn gossip<W: World>(peers: Peers<W>) {
+async fn gossip(peers: Peers) {
     // For each member, remember which version of the address list was last sent, and over which
     // connection.
     let mut sent: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
@@ -66,10 +61,10 @@ async fn gossip<W: World>(peers: Peers<W>) {
 }
 
 /// Periodically connects to the configured addresses for as long as any member is unreachable.
-async fn search<W: World>(peers: Peers<W>, discovery: DiscoveryHandle, fatal: Fatal<W::Runtime>) {
+async fn search(peers: Peers, discovery: DiscoveryHandle, fatal: Fatal) {
     let mut pause = SEARCH_EVERY.0;
     loop {
-        W::Runtime::sleep(pause).await;
+        Runtime::sleep(pause).await;
         if peers.statuses().values().all(|state| state.responsive.is_some()) {
             pause = SEARCH_EVERY.0;
             continue;
@@ -86,12 +81,12 @@ async fn search<W: World>(peers: Peers<W>, discovery: DiscoveryHandle, fatal: Fa
 ///
 /// * Returns true if any of the contacted nodes reports that this node was removed from the
 ///   cluster.
-pub(crate) async fn dial_all<W: World>(peers: &Peers<W>, discovery: &DiscoveryHandle) -> bool {
+pub(crate) async fn dial_all(peers: &Peers, discovery: &DiscoveryHandle) -> bool {
     let own = peers.hello().address;
     let mut links = Vec::new();
     for seed in discovery.addresses().iter().filter(|seed| **seed != own) {
         // One host name can resolve to several nodes, so connect to each of its IP addresses.
-        let found = W::Runtime::timeout(RESPONSE_TIMEOUT, peers.world().resolve(seed)).await;
+        let found = Runtime::timeout(RESPONSE_TIMEOUT, peers.world().resolve(seed)).await;
         let entries = found.ok().and_then(Result::ok).unwrap_or_default();
         let entries = entries.into_iter().take(HOST_IPS_MAX).map(|ip| ip.to_string());
         links.extend(entries.map(|ip| Link::open(peers.clone(), ip, Expected::AnyMember)));
@@ -102,7 +97,7 @@ pub(crate) async fn dial_all<W: World>(peers: &Peers<W>, discovery: &DiscoveryHa
             let _ = state.wait_until(|state| *state != LinkState::Down(NOT_TRIED.into())).await;
         }
     };
-    let _ = W::Runtime::timeout(RESPONSE_TIMEOUT, responded).await;
+    let _ = Runtime::timeout(RESPONSE_TIMEOUT, responded).await;
     let removed = links.iter().any(Link::is_removed);
     links.iter().for_each(Link::close);
     removed

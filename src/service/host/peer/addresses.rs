@@ -10,13 +10,12 @@ use cluster::identity::NodeKey;
 use planted_bugs::Bug;
 
 use super::{PeerTable, Peers};
-use crate::env::world::World;
 use crate::peer::message::{Contact, Hello};
 
 /// A member calls for a missing one every second, so a longer silence means that it has stopped.
 const SEEKER_LASTS: clock::Duration = clock::Duration::from_secs(5);
 
-impl<W: World> PeerTable<W> {
+impl PeerTable {
     /// Updates every peer link to use the latest known addresses of its member.
     pub(super) fn redirect(&self) {
         for (raft_id, known) in &self.members {
@@ -38,7 +37,7 @@ impl<W: World> PeerTable<W> {
     }
 }
 
-impl<W: World> Peers<W> {
+impl Peers {
     /// If the sender of `hello` is a member, records the sender's address in the address book. The
     /// address is ignored if the `Hello` says that the sender's data folder might be a copy. A
     /// process that runs from a copied data folder might be at a different address than the real

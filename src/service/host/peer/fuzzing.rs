@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use clock::{Instant, Now, WallTime};
@@ -11,8 +12,8 @@ use eventual_store::{
     Effect, EventualStore, KeepAll, Key, Layout, MemoryStorage, Query, Span, Subject,
 };
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use history::tables;
-use openraft_rt::AsyncRuntime;
 use zeroize::Zeroizing;
 
 use super::noise::{self, Credentials, KeyPair};
@@ -43,7 +44,7 @@ pub enum Part {
 /// Decodes the bytes exactly as a node would, and then re-encodes the result.
 ///
 /// * Returns `None` if a node would reject the bytes.
-pub fn read<R: AsyncRuntime>(part: Part, bytes: &[u8]) -> Option<Bytes> {
+pub fn read(part: Part, bytes: &[u8]) -> Option<Bytes> {
     match part {
         Part::Frame => Frame::decode(&Bytes::copy_from_slice(bytes)).map(|frame| frame.encode()),
         Part::Hello => {
@@ -55,7 +56,7 @@ pub fn read<R: AsyncRuntime>(part: Part, bytes: &[u8]) -> Option<Bytes> {
         Part::Request => {
             let request = decode::<Request>(bytes)?;
             let written = encode(&request);
-            build::<R>(request);
+            build(request);
             Some(written)
         }
         Part::Response => decode::<Response>(bytes).map(|response| encode(&response)),
@@ -132,11 +133,11 @@ pub fn history_messages() -> Vec<Bytes> {
 }
 
 /// Converts a request into openraft's types, as a node does before it passes the request to Raft.
-fn build<R: AsyncRuntime>(request: Request) {
+fn build(request: Request) {
     match request {
-        Request::Append(form) => drop(form.build::<R>()),
-        Request::Vote(form) | Request::PreVote(form) => drop(form.build::<R>()),
-        Request::Transfer(form) => drop(form.build::<R>()),
+        Request::Append(form) => drop(form.build()),
+        Request::Vote(form) | Request::PreVote(form) => drop(form.build()),
+        Request::Transfer(form) => drop(form.build()),
         Request::SnapshotBegin(opening) => drop(opening.meta()),
         Request::Ping
         | Request::SnapshotChunk { .. }
@@ -167,7 +168,8 @@ pub fn feed_handshake(said: &[u8], chunk: usize) -> (Vec<u8>, bool) {
     let cookie = CookieKey::new([6; 32]);
     let credentials = Credentials { identity: &identity, cookie, other: None, seed: [7; 32] };
     let mut writer = RecordingWriter(Arc::clone(&written));
-    let channel = noise::respond(ScriptedReader(chunks), &mut writer, &credentials).now_or_never();
+    let channel =
+        noise::respond(Box::new(ScriptedReader(chunks)), &mut writer, &credentials).now_or_never();
     let let_in = channel.expect("nothing here waits").is_ok();
     let response = core::mem::take(&mut *written.lock().unwrap_or_else(PoisonError::into_inner));
     (response, let_in)
@@ -176,25 +178,32 @@ pub fn feed_handshake(said: &[u8], chunk: usize) -> (Vec<u8>, bool) {
 struct ScriptedReader(VecDeque<Vec<u8>>);
 
 impl Reader for ScriptedReader {
-    async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
-        let Some(mut chunk) = self.0.pop_front() else { return Ok(0) };
+    fn poll_read(
+        &mut self,
+        _: &mut Context<'_>,
+        buffer: &mut BytesMut,
+        limit: usize,
+    ) -> Poll<io::Result<usize>> {
+        let Some(mut chunk) = self.0.pop_front() else { return Poll::Ready(Ok(0)) };
         if chunk.len() > limit {
             self.0.push_front(chunk.split_off(limit));
         }
         buffer.extend_from_slice(&chunk);
-        Ok(chunk.len())
+        Poll::Ready(Ok(chunk.len()))
     }
 }
 
 struct RecordingWriter(Arc<Mutex<Vec<u8>>>);
 
 impl Writer for RecordingWriter {
-    async fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend_from_slice(bytes);
-        Ok(())
+    fn write_all<'a>(&'a mut self, bytes: &'a [u8]) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            self.0.lock().unwrap_or_else(PoisonError::into_inner).extend_from_slice(bytes);
+            Ok(())
+        })
     }
 
-    async fn shutdown(&mut self) -> io::Result<()> {
-        Ok(())
+    fn shutdown(&mut self) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move { Ok(()) })
     }
 }

@@ -5,7 +5,6 @@ use cluster::identity::NodeKey;
 use super::processes::ProcessRejection;
 use super::{Peers, SAME_NODE};
 use crate::env::net::{NO_CERTIFICATE, PeerClaim};
-use crate::env::world::World;
 use crate::peer::message::{Hello, HelloResponse};
 
 /// Ends the error message that rejects a member whose data folder was rolled back. The full error
@@ -16,7 +15,7 @@ const OLDER_FOLDER: &str = "its data folder is older than what this cluster know
 /// Maximum number of member addresses that a node remembers while it is not taking part in Raft.
 const CALLERS_MAX: usize = 64;
 
-impl<W: World> Peers<W> {
+impl Peers {
     /// Returns whether the connecting peer has been removed from this node's cluster. An old copy
     /// of a data folder might hold a former raft id of the node, which the cluster has since
     /// revoked. If the cluster has since readmitted that node under a new raft id, the node is not

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use cluster::identity::NodeKey;
 
 use super::acceptor::Caller;
-use crate::env::runtime::{AsyncRuntime, OnceRx, OnceTx, OneshotSender, once};
+use crate::env::runtime::{OnceRx, OnceTx, OneshotSender, once};
 
 /// Identifies a peer link by the peer's identity key, the start time of the peer's process, and the
 /// link's id within that process.
@@ -19,19 +19,19 @@ type LinkId = (NodeKey, i64, u64);
 
 /// For each peer link, the sequence number of its latest TCP connection and a channel for closing
 /// that connection.
-type Connections<R> = BTreeMap<LinkId, (u64, OnceTx<R, ()>)>;
+type Connections = BTreeMap<LinkId, (u64, OnceTx<()>)>;
 
 /// Tracks the newest incoming TCP connection for each peer link. A peer link is a peer's long-lived
 /// channel to this node, and outlives any single TCP connection. Whenever the TCP connection fails,
 /// the peer opens a new one.
-pub(super) struct LatestConnections<R: AsyncRuntime>(Arc<Mutex<Connections<R>>>);
+pub(super) struct LatestConnections(Arc<Mutex<Connections>>);
 
-impl<R: AsyncRuntime> LatestConnections<R> {
+impl LatestConnections {
     pub(super) fn new() -> Self {
         Self(Arc::default())
     }
 
-    fn all(&self) -> MutexGuard<'_, Connections<R>> {
+    fn all(&self) -> MutexGuard<'_, Connections> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -41,8 +41,8 @@ impl<R: AsyncRuntime> LatestConnections<R> {
     ///   the connection registered. The caller must hold the guard for as long as the connection is
     ///   open. Returns `None` if the peer has already replaced this connection with a newer
     ///   connection.
-    pub(super) fn enter(&self, caller: &Caller) -> Option<(OnceRx<R, ()>, Registration<R>)> {
-        let (end, ending) = once::<R, ()>();
+    pub(super) fn enter(&self, caller: &Caller) -> Option<(OnceRx<()>, Registration)> {
+        let (end, ending) = once::<()>();
         let Some((link, number)) = caller.hello.connection else {
             return Some((ending, Registration::Untracked { _end: end }));
         };
@@ -61,21 +61,21 @@ impl<R: AsyncRuntime> LatestConnections<R> {
 }
 
 /// A guard for an entry in the table of open connections. Dropping the guard removes the entry.
-pub(super) enum Registration<R: AsyncRuntime> {
+pub(super) enum Registration {
     /// The peer runs an older Tern version, which does not number its connections. Without sequence
     /// numbers, this node cannot tell which of a peer's connections is the newest, so it leaves
     /// them all open.
     Untracked {
-        _end: OnceTx<R, ()>,
+        _end: OnceTx<()>,
     },
     Tracked {
-        latest: LatestConnections<R>,
+        latest: LatestConnections,
         name: LinkId,
         number: u64,
     },
 }
 
-impl<R: AsyncRuntime> Drop for Registration<R> {
+impl Drop for Registration {
     fn drop(&mut self) {
         if let Self::Tracked { latest, name, number } = self {
             let mut all = latest.all();
@@ -88,7 +88,7 @@ impl<R: AsyncRuntime> Drop for Registration<R> {
 
 #[cfg(test)]
 mod tests {
-    use openraft_rt_tokio::TokioRuntime;
+    use futures_util::FutureExt as _;
 
     use super::*;
     use crate::peer::message::{Hello, VERSIONS};
@@ -123,7 +123,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_newer_connection_of_a_link_ends_the_one_before_and_no_other() {
-        let latest = LatestConnections::<TokioRuntime>::new();
+        let latest = LatestConnections::new();
         let (ended, first) = latest.enter(&caller(5, Some((0, 0)))).unwrap();
         let (mut other_link, _other) = latest.enter(&caller(5, Some((1, 0)))).unwrap();
         let (mut other_process, _process) = latest.enter(&caller(6, Some((0, 0)))).unwrap();
@@ -131,7 +131,7 @@ mod tests {
         let (mut newest, second) = latest.enter(&caller(5, Some((0, 1)))).unwrap();
         assert_eq!(ended.await, Ok(()));
         for open in [&mut other_link, &mut other_process, &mut unnumbered, &mut newest] {
-            assert!(open.try_recv().is_err(), "it goes on");
+            assert!(open.now_or_never().is_none(), "it goes on");
         }
         // When the guard of the older connection is dropped, the newer connection must stay
         // registered.

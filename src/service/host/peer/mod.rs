@@ -49,7 +49,9 @@ use noise::{Credentials, KeyPair};
 use processes::ProcessRegistry;
 pub(crate) use processes::TWO_PROCESSES;
 
-use crate::env::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
+use crate::env::runtime::{
+    AsyncRuntime as _, Runtime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched,
+};
 use crate::env::world::World;
 pub use crate::peer::cookie_key::{CookieKey, CookieKeys};
 use crate::peer::log_limit::LogLimiter;
@@ -68,16 +70,16 @@ pub(crate) const SAME_NODE: &str = "this is the same node";
 /// messages.
 const NOTES_MAX: usize = 64;
 
-struct MemberLink<W: World> {
+struct MemberLink {
     contact: Contact,
-    link: Link<W>,
+    link: Link,
     /// The time at which the member last sent a message over its connection to this node.
     received_at: Option<Instant>,
 }
 
-struct PeerTable<W: World> {
+struct PeerTable {
     hello: Hello,
-    members: BTreeMap<u64, MemberLink<W>>,
+    members: BTreeMap<u64, MemberLink>,
     /// Raft ids of members that were removed.
     revoked: std::collections::BTreeSet<u64>,
     /// Tracks the running peer processes, and the data that each member is known to have stored.
@@ -100,18 +102,18 @@ struct PeerTable<W: World> {
     log_limits: BTreeMap<String, LogLimiter>,
 }
 
-struct Inner<W: World> {
-    closing: WatchRx<W::Runtime, bool>,
-    close: Mutex<WatchTx<W::Runtime, bool>>,
+struct Inner {
+    closing: WatchRx<bool>,
+    close: Mutex<WatchTx<bool>>,
     /// Whether there is a link to any other member.
-    has_others: WatchRx<W::Runtime, bool>,
-    set_has_others: Mutex<WatchTx<W::Runtime, bool>>,
-    world: W,
+    has_others: WatchRx<bool>,
+    set_has_others: Mutex<WatchTx<bool>>,
+    world: Arc<dyn World>,
     identity: KeyPair,
     /// The pre-shared key for the handshake. This key was derived from the cluster cookie when the
     /// node booted.
     cookie: CookieKey,
-    table: Mutex<PeerTable<W>>,
+    table: Mutex<PeerTable>,
     /// Number of links that this node has opened so far.
     links: AtomicU64,
 }
@@ -138,13 +140,13 @@ pub(crate) struct LinkStatus {
 
 /// A short-lived connection to the node at a given address. Dropping this value closes the
 /// connection.
-pub(crate) struct Dialled<W: World> {
-    pub(crate) link: Link<W>,
+pub(crate) struct Dialled {
+    pub(crate) link: Link,
     pub(crate) key: NodeKey,
     pub(crate) hello: Arc<Hello>,
 }
 
-impl<W: World> Drop for Dialled<W> {
+impl Drop for Dialled {
     fn drop(&mut self) {
         self.link.close();
     }
@@ -152,17 +154,17 @@ impl<W: World> Drop for Dialled<W> {
 
 /// This node's identity, and its links to other nodes. All clones share the same identity and
 /// links.
-pub(crate) struct Peers<W: World>(Arc<Inner<W>>);
+#[derive(Clone)]
+pub(crate) struct Peers(Arc<Inner>);
 
-impl<W: World> Clone for Peers<W> {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
-    }
-}
-
-impl<W: World> Peers<W> {
+impl Peers {
     /// Creates the peer connection manager for a node that does not know any members yet.
-    pub(crate) fn new(world: W, identity: KeyPair, cookie: CookieKey, hello: Hello) -> Self {
+    pub(crate) fn new(
+        world: Arc<dyn World>,
+        identity: KeyPair,
+        cookie: CookieKey,
+        hello: Hello,
+    ) -> Self {
         let table = PeerTable {
             hello,
             members: BTreeMap::new(),
@@ -175,10 +177,10 @@ impl<W: World> Peers<W> {
             rolled_back: None,
             log_limits: BTreeMap::new(),
         };
-        let (close, closing) = watched::<W::Runtime, bool>(false);
+        let (close, closing) = watched::<bool>(false);
         let (close, table) = (Mutex::new(close), Mutex::new(table));
         let links = AtomicU64::new(0);
-        let (set_has_others, has_others) = watched::<W::Runtime, bool>(false);
+        let (set_has_others, has_others) = watched::<bool>(false);
         let set_has_others = Mutex::new(set_has_others);
         Self(Arc::new(Inner {
             closing,
@@ -193,12 +195,17 @@ impl<W: World> Peers<W> {
         }))
     }
 
-    fn table(&self) -> MutexGuard<'_, PeerTable<W>> {
+    fn table(&self) -> MutexGuard<'_, PeerTable> {
         self.0.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn world(&self) -> &W {
-        &self.0.world
+    pub(crate) fn world(&self) -> &dyn World {
+        &*self.0.world
+    }
+
+    /// Returns the world for a task that needs its own handle.
+    pub(crate) fn shared_world(&self) -> Arc<dyn World> {
+        Arc::clone(&self.0.world)
     }
 
     pub(crate) fn now(&self) -> Instant {
@@ -261,7 +268,7 @@ impl<W: World> Peers<W> {
         &self,
         contacts: &[Contact],
         revoked: impl IntoIterator<Item = u64>,
-    ) -> Vec<(u64, Link<W>)> {
+    ) -> Vec<(u64, Link)> {
         let own = self.key();
         let mut opened = Vec::new();
         let mut table = self.table();
@@ -311,7 +318,7 @@ impl<W: World> Peers<W> {
         if *has_others.borrow_and_update() {
             return world.sleep_until(next(interval)).await;
         }
-        W::Runtime::select2(has_others.changed(), world.sleep_until(next(Duration::from_secs(1))))
+        Runtime::select2(has_others.changed(), world.sleep_until(next(Duration::from_secs(1))))
             .await;
     }
 
@@ -321,7 +328,7 @@ impl<W: World> Peers<W> {
     }
 
     /// Returns the link to the member with this raft id.
-    pub(crate) fn link(&self, raft_id: u64) -> Option<Link<W>> {
+    pub(crate) fn link(&self, raft_id: u64) -> Option<Link> {
         self.table().members.get(&raft_id).map(|known| known.link.clone())
     }
 
@@ -367,7 +374,7 @@ impl<W: World> Peers<W> {
             let table = self.table();
             table.members.iter().map(|(id, one)| (*id, one.link.clone())).collect()
         };
-        let now = |link: &Link<W>| LinkStatus {
+        let now = |link: &Link| LinkStatus {
             responsive: link.is_responsive().then(|| link.connection()),
             silent: link.is_up() && !link.is_responsive(),
             removed: link.is_removed(),
@@ -400,7 +407,7 @@ impl<W: World> Peers<W> {
     /// all sockets owned by `work` have been closed.
     pub(crate) async fn while_open(self, work: impl Future<Output = ()> + Send) {
         let mut closing = self.0.closing.clone();
-        W::Runtime::select2(closing.wait_until(|closed| *closed), work).await;
+        Runtime::select2(closing.wait_until(|closed| *closed), work).await;
     }
 
     /// Connects to the node at an address.
@@ -411,7 +418,7 @@ impl<W: World> Peers<W> {
         &self,
         address: &str,
         expected: Option<NodeKey>,
-    ) -> Result<Dialled<W>, String> {
+    ) -> Result<Dialled, String> {
         self.dial_to(address, expected.map_or(Expected::Any, Expected::Node)).await
     }
 
@@ -422,11 +429,11 @@ impl<W: World> Peers<W> {
         &self,
         address: &str,
         expected: Expected,
-    ) -> Result<Dialled<W>, String> {
+    ) -> Result<Dialled, String> {
         let link = Link::open(self.clone(), address.to_owned(), expected);
         let mut state = link.watch();
         let tried = state.wait_until(|state| *state != LinkState::Down(link::NOT_TRIED.into()));
-        let tried = W::Runtime::timeout(DIAL_MAX, tried).await;
+        let tried = Runtime::timeout(DIAL_MAX, tried).await;
         let why = match tried {
             Ok(Ok(LinkState::Up { key, hello })) => return Ok(Dialled { link, key, hello }),
             Ok(Ok(LinkState::Down(why))) => why.to_string(),
@@ -438,7 +445,7 @@ impl<W: World> Peers<W> {
     }
 
     /// Returns the link to the member with this identity key.
-    pub(crate) fn link_to(&self, key: NodeKey) -> Option<Link<W>> {
+    pub(crate) fn link_to(&self, key: NodeKey) -> Option<Link> {
         let table = self.table();
         let known = table.members.values().find(|known| known.contact.key == key);
         known.map(|known| known.link.clone())

@@ -161,13 +161,13 @@ impl Credentials<'_> {
 }
 
 /// A buffered reader that returns exactly the requested number of bytes from a connection.
-pub(crate) struct ExactReader<R> {
-    reader: R,
+pub(crate) struct ExactReader {
+    reader: Box<dyn Reader>,
     buffer: BytesMut,
 }
 
-impl<R: Reader> ExactReader<R> {
-    pub(crate) fn new(reader: R) -> Self {
+impl ExactReader {
+    pub(crate) fn new(reader: Box<dyn Reader>) -> Self {
         Self { reader, buffer: BytesMut::new() }
     }
 
@@ -212,9 +212,9 @@ impl<R: Reader> ExactReader<R> {
 }
 
 /// An open channel, which encrypts outgoing messages and decrypts incoming messages.
-pub(crate) struct Channel<R> {
+pub(crate) struct Channel {
     pub(crate) sealer: Encryptor,
-    pub(crate) opener: Decryptor<R>,
+    pub(crate) opener: Decryptor,
     /// Identity key of the node at the other end.
     pub(crate) peer: NodeKey,
     /// The pre-shared key that was used in this channel's handshake. The key is derived from a
@@ -223,11 +223,11 @@ pub(crate) struct Channel<R> {
 }
 
 /// Performs the initiator's side of the handshake, on an outgoing connection to another node.
-pub(crate) async fn initiate<R: Reader, W: Writer>(
-    reader: R,
-    writer: &mut W,
+pub(crate) async fn initiate(
+    reader: Box<dyn Reader>,
+    writer: &mut dyn Writer,
     credentials: &Credentials<'_>,
-) -> Result<Channel<R>, NoiseError> {
+) -> Result<Channel, NoiseError> {
     let mut state = credentials.state(&credentials.cookie, true);
     let mut input = ExactReader::new(reader);
     write_handshake(&mut state, writer).await?;
@@ -242,11 +242,11 @@ pub(crate) async fn initiate<R: Reader, W: Writer>(
 
 /// Performs the responder's side of the handshake, on an incoming connection from another node. A
 /// client that does not know the cluster cookie receives no response at all, not even one byte.
-pub(crate) async fn respond<R: Reader, W: Writer>(
-    reader: R,
-    writer: &mut W,
+pub(crate) async fn respond(
+    reader: Box<dyn Reader>,
+    writer: &mut dyn Writer,
     credentials: &Credentials<'_>,
-) -> Result<Channel<R>, NoiseError> {
+) -> Result<Channel, NoiseError> {
     let mut input = ExactReader::new(reader);
     let first = input.handshake(0).await?;
     let fitting = [&credentials.cookie].into_iter().chain(&credentials.other).find_map(|cookie| {
@@ -275,9 +275,9 @@ fn is_hang_up(error: &io::Error) -> bool {
     kinds.contains(&error.kind())
 }
 
-async fn write_handshake<W: Writer>(
+async fn write_handshake(
     state: &mut HandshakeState,
-    writer: &mut W,
+    writer: &mut dyn Writer,
 ) -> Result<(), NoiseError> {
     let mut message = [0; 2 + 128];
     let length = state
@@ -291,11 +291,11 @@ fn read_handshake(state: &mut HandshakeState, message: &[u8]) -> Result<(), snow
     state.read_message(message, &mut [0; 128]).map(drop)
 }
 
-fn open<R>(
+fn open(
     state: HandshakeState,
-    input: ExactReader<R>,
+    input: ExactReader,
     cookie: &CookieKey,
-) -> Result<Channel<R>, NoiseError> {
+) -> Result<Channel, NoiseError> {
     let unfinished = || NoiseError::Malformed("unfinished");
     let peer = state.get_remote_static().and_then(|key| key.try_into().ok());
     let peer = NodeKey(peer.ok_or_else(unfinished)?);
@@ -343,14 +343,14 @@ impl Encryptor {
 }
 
 /// Decrypts messages from the other node.
-pub(crate) struct Decryptor<R> {
+pub(crate) struct Decryptor {
     transport: Arc<StatelessTransportState>,
     next: u64,
-    input: ExactReader<R>,
+    input: ExactReader,
     message: BytesMut,
 }
 
-impl<R: Reader> Decryptor<R> {
+impl Decryptor {
     /// Reads and decrypts the next complete message. This function is cancel-safe.
     ///
     /// * Errors: the connection was closed, or a record was modified in transit. After an error,

@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 
 use clock::{Duration, Instant};
 
-use crate::env::world::World;
 use crate::peer::Peers;
 use crate::peer::link::Link;
 use crate::peer::log_limit::LogLimiter;
@@ -68,7 +67,7 @@ impl Outage {
 }
 
 /// Watches the links to all members until the node stops.
-pub(crate) async fn watch<W: World>(peers: Peers<W>) {
+pub(crate) async fn watch(peers: Peers) {
     let mut outages: BTreeMap<u64, Outage> = BTreeMap::new();
     loop {
         peers.pause(CHECK_INTERVAL).await;
@@ -83,7 +82,7 @@ pub(crate) async fn watch<W: World>(peers: Peers<W>) {
     }
 }
 
-fn log<W: World>(peers: &Peers<W>, raft_id: u64, event: OutageEvent) {
+fn log(peers: &Peers, raft_id: u64, event: OutageEvent) {
     let contact = peers.contacts().into_iter().find(|contact| contact.raft_id == raft_id);
     let node = contact.map_or_else(|| raft_id.to_string(), |contact| contact.name);
     match event {

@@ -18,8 +18,8 @@ use store::{
 
 use crate::env::disk::Disk;
 use crate::env::mailbox::Mailbox;
-use crate::env::runtime::{AsyncRuntime, detach, once};
-use crate::env::world::{StateFile, World};
+use crate::env::runtime::{AsyncRuntime as _, Runtime, detach, once};
+use crate::env::world::StateFile;
 use crate::event_loop::load::Load;
 use crate::event_loop::message::{Local, ProposerMessage};
 use crate::event_loop::metrics::ProposalStats;
@@ -36,7 +36,7 @@ use crate::peer::message::{
     Admission, Contact, EventRecord, Hello, NodeStatus, Notification, Rejection, Request, Response,
 };
 use crate::peer::{Peers, TWO_PROCESSES};
-use crate::raft::ConsensusOf;
+use crate::raft::Consensus;
 use crate::raft::machine::respond;
 use crate::raft::quorum::read_index;
 use crate::recovery::parent_cluster::ParentCluster;
@@ -68,13 +68,13 @@ const QUEUED_MESSAGES_MAX: usize = 16_384;
 const EVENTS_MAX: usize = 2_000;
 
 /// The parts of a node that exist only after the node has become a member of a cluster.
-pub(crate) struct MemberContext<W: World> {
-    pub(crate) consensus: ConsensusOf<W>,
+pub(crate) struct MemberContext {
+    pub(crate) consensus: Consensus,
     pub(crate) identity: Identity,
     pub(crate) data_key: zeroize::Zeroizing<[u8; 32]>,
     pub(crate) address: PeerAddress,
-    pub(crate) disk: W::Disk,
-    pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) local: Mailbox<Local>,
     /// The time at which this node last approved a request to join this cluster. An approved node
     /// restarts before it joins, so it is briefly unreachable.
     pub(crate) announced: Mutex<Option<Instant>>,
@@ -83,7 +83,7 @@ pub(crate) struct MemberContext<W: World> {
     pub(crate) inviting: AtomicBool,
     /// True if this node has left its cluster and is waiting for a new command from the operator.
     pub(crate) left: AtomicBool,
-    pub(crate) proposer: Mailbox<W::Runtime, ProposerMessage<W::Runtime>>,
+    pub(crate) proposer: Mailbox<ProposerMessage>,
     /// Number of messages from other nodes that this node's main loop has not handled yet.
     pub(crate) queued_messages: Arc<AtomicUsize>,
     /// Metrics on the count and duration of this node's Raft proposals.
@@ -96,24 +96,24 @@ pub(crate) struct MemberContext<W: World> {
 }
 
 /// Handles requests and one-way messages from other nodes.
-pub(crate) struct PeerRpc<W: World> {
-    pub(crate) peers: Peers<W>,
+pub(crate) struct PeerRpc {
+    pub(crate) peers: Peers,
     pub(crate) discovery: DiscoveryHandle,
-    pub(crate) bootstrap_messages: Mailbox<W::Runtime, BootstrapMessage>,
-    pub(crate) context: OnceLock<Arc<MemberContext<W>>>,
+    pub(crate) bootstrap_messages: Mailbox<BootstrapMessage>,
+    pub(crate) context: OnceLock<Arc<MemberContext>>,
     /// A summary of the Raft log on this node's disk. This field is set only if the node suspects
     /// that its disk has lost acknowledged log entries.
     pub(crate) log_summary: OnceLock<LogSummary>,
 }
 
-impl<W: World> PeerRpc<W> {
+impl PeerRpc {
     /// Creates the handler for requests from other nodes. Until this node belongs to a cluster, the
     /// handler passes Paxos messages on to the cluster bootstrap code. During that time, messages
     /// for the node's main loop are dropped.
     pub(crate) fn new(
-        peers: Peers<W>,
+        peers: Peers,
         discovery: DiscoveryHandle,
-        bootstrap_messages: Mailbox<W::Runtime, BootstrapMessage>,
+        bootstrap_messages: Mailbox<BootstrapMessage>,
     ) -> Arc<Self> {
         Arc::new(Self {
             peers,
@@ -125,7 +125,7 @@ impl<W: World> PeerRpc<W> {
     }
 
     /// Returns the caller's raft id, if both nodes are members of one cluster.
-    fn as_member(&self, caller: &Caller) -> Option<(&MemberContext<W>, u64)> {
+    fn as_member(&self, caller: &Caller) -> Option<(&MemberContext, u64)> {
         let (context, from) = (self.context.get()?, self.peers.member(caller.key)?);
         let same = caller.hello.cluster == Some(context.identity.cluster);
         (same && caller.hello.raft_id == Some(from) && !context.is_misaddressed(caller))
@@ -159,10 +159,10 @@ impl<W: World> PeerRpc<W> {
     fn notify_non_member(&self, caller: &Caller, notification: Notification) {
         let address = caller.hello.address.clone();
         let link = Link::open(self.peers.clone(), address, Expected::Node(caller.key));
-        detach::<W::Runtime>(async move {
+        detach(async move {
             for _ in 0..NOTIFY_TRIES {
                 let sent = link.notify(&notification);
-                W::Runtime::sleep(NOTIFY_PAUSE).await;
+                Runtime::sleep(NOTIFY_PAUSE).await;
                 if sent {
                     break;
                 }
@@ -172,7 +172,7 @@ impl<W: World> PeerRpc<W> {
     }
 }
 
-impl<W: World> RpcHandler for PeerRpc<W> {
+impl RpcHandler for PeerRpc {
     async fn handle_request(&self, caller: &Caller, message: Request) -> Response {
         let Some(context) = self.context.get() else {
             let summary = self.log_summary.get().filter(|_| message == Request::LogSummary);
@@ -266,7 +266,7 @@ impl<W: World> RpcHandler for PeerRpc<W> {
     }
 }
 
-impl<W: World> MemberContext<W> {
+impl MemberContext {
     /// Passes a message from another node to this node's main loop. This function never blocks,
     /// because blocking would delay the Raft requests that share the peer connection. If
     /// [`QUEUED_MESSAGES_MAX`] messages are already queued, the function drops the new message. It
@@ -293,7 +293,7 @@ impl<W: World> MemberContext<W> {
         if status.leader != Some(status.id) {
             return Response::No(Rejection::NotLeader(status.leader));
         }
-        let (sender, response) = once::<W::Runtime, _>();
+        let (sender, response) = once();
         self.proposer.push(ProposerMessage::Forwarded(proposals, sender));
         response.await.unwrap_or(Response::No(Rejection::NotReady))
     }
@@ -326,10 +326,10 @@ impl<W: World> MemberContext<W> {
 
     /// Proposes a command to the cluster and waits for the reply.
     pub(crate) async fn commit(&self, request: RequestId, command: Command) -> Option<Reply> {
-        let (sender, response) = once::<W::Runtime, _>();
+        let (sender, response) = once();
         let proposal = Proposal::new(request, command);
         self.local.push(Local::Commit(Box::new(proposal), sender));
-        let committed = W::Runtime::timeout(COMMIT_TIMEOUT, response).await;
+        let committed = Runtime::timeout(COMMIT_TIMEOUT, response).await;
         committed.ok().and_then(Result::ok)
     }
 
@@ -338,8 +338,8 @@ impl<W: World> MemberContext<W> {
         &self,
         call: impl FnOnce(&mut node::Node, clock::Now) -> T + Send + 'static,
     ) -> Option<T> {
-        let (to, result) = once::<W::Runtime, _>();
-        let job = move |node: &mut node::Node, now| respond::<W::Runtime, _>(to, call(node, now));
+        let (to, result) = once();
+        let job = move |node: &mut node::Node, now| respond(to, call(node, now));
         self.local.push(Local::WithNode(Box::new(job)));
         result.await.ok()
     }
@@ -350,7 +350,7 @@ impl<W: World> MemberContext<W> {
         &self,
         read: impl FnOnce(&State) -> T + Send + 'static,
     ) -> Option<T> {
-        let (sender, response) = once::<W::Runtime, _>();
+        let (sender, response) = once();
         let read = move |state: &State| {
             crate::env::runtime::OneshotSender::send(sender, read(state)).ok();
         };
@@ -360,7 +360,7 @@ impl<W: World> MemberContext<W> {
 
     async fn admit(
         &self,
-        peers: &Peers<W>,
+        peers: &Peers,
         caller: &Caller,
         request: [u8; 16],
         meant: Option<store::Id>,
@@ -436,7 +436,7 @@ impl<W: World> MemberContext<W> {
     /// Starts to remove the member that [`abandoned_join`] finds. Returns whether there is one.
     async fn remove_abandoned_join(
         &self,
-        peers: &Peers<W>,
+        peers: &Peers,
         identity: &NodeIdentity,
         alive: &[u64],
     ) -> bool {
@@ -453,7 +453,7 @@ impl<W: World> MemberContext<W> {
     /// Returns whether this node runs standalone because it has left its cluster. A node that has
     /// left its cluster must stay alone until an operator decides otherwise, so it does not admit
     /// new nodes automatically.
-    async fn stays_alone(&self, peers: &Peers<W>) -> bool {
+    async fn stays_alone(&self, peers: &Peers) -> bool {
         let stored = peers.world().read_state_file(StateFile::Intent).ok().flatten();
         let intent = stored.and_then(|bytes| PendingChange::decode(&bytes));
         let is_left = matches!(intent, Some(PendingChange::Alone | PendingChange::Standalone));
@@ -463,7 +463,7 @@ impl<W: World> MemberContext<W> {
     /// Handles an invitation from another node to join the inviter's cluster.
     async fn invited(
         &self,
-        peers: &Peers<W>,
+        peers: &Peers,
         caller: &Caller,
         address: String,
         discard_local: bool,
@@ -503,7 +503,7 @@ impl<W: World> MemberContext<W> {
     ///   node.
     pub(crate) async fn may_admit(
         &self,
-        peers: &Peers<W>,
+        peers: &Peers,
         key: NodeKey,
         hello: &Hello,
     ) -> Result<(), String> {
@@ -553,7 +553,7 @@ impl<W: World> MemberContext<W> {
     }
 
     /// Asks the leader for each member's replication lag, in log entries.
-    pub(crate) async fn lags(&self, peers: &Peers<W>) -> BTreeMap<u64, u64> {
+    pub(crate) async fn lags(&self, peers: &Peers) -> BTreeMap<u64, u64> {
         let mut response = Some(self.own_lags());
         if let Some(Response::No(Rejection::NotLeader(Some(leader)))) = response {
             response = match peers.link(leader) {
@@ -568,8 +568,8 @@ impl<W: World> MemberContext<W> {
     /// Waits until this node has applied all log entries that were committed before the call.
     ///
     /// * Returns false if there is no quorum, or if this node does not catch up in time.
-    pub(crate) async fn read_barrier(&self, peers: &Peers<W>) -> bool {
-        match read_index::<W>(&self.consensus, peers).await {
+    pub(crate) async fn read_barrier(&self, peers: &Peers) -> bool {
+        match read_index(&self.consensus, peers).await {
             Some(index) => self.consensus.wait_applied(index).await,
             None => false,
         }

@@ -15,10 +15,11 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use clock::Duration;
+use futures_util::future::BoxFuture;
+use openraft::RaftMetrics;
 use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::raft::{ClientWriteResult, FlushPoint};
-use openraft::{Raft, RaftMetrics};
-use openraft_rt::{AsyncRuntime, Select2, Select3, WatchReceiver, WatchSender};
+use openraft_rt::{Select2, Select3, WatchReceiver, WatchSender};
 
 use super::health::{ConsensusError, Health, ProposeError, RaftStatus};
 use super::log::{Fault, LogReader, LogStore};
@@ -30,7 +31,9 @@ use super::state_machine::{Shared, StateMachine};
 use super::transfer::Transfer;
 use super::watermarks::Watermarks;
 use crate::env::disk::Disk;
-use crate::env::runtime::{OnceRx, WatchRx, WatchTx, once, watched};
+use crate::env::runtime::{
+    AsyncRuntime as _, OnceRx, Runtime, WatchRx, WatchTx, detach, once, watched,
+};
 use crate::raft::types::{Payload, Responder, TypeConfig};
 use crate::storage::{Batch, Op, StorageError};
 
@@ -39,81 +42,76 @@ use crate::storage::{Batch, Op, StorageError};
 /// openraft time to report the error first.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-type RaftOf<R, D, M> = Raft<TypeConfig<R>, StateMachine<R, D, M>>;
-type Metrics<R> = RaftMetrics<TypeConfig<R>>;
+type Raft = openraft::Raft<TypeConfig, StateMachine>;
+type Metrics = RaftMetrics<TypeConfig>;
 
 /// The replicated log of this node. All clones of this handle refer to the same log.
 ///
 /// When the last handle is dropped, the log's background tasks exit without waiting for unfinished
 /// work. Call [`Consensus::shutdown`] to wait for unfinished work.
-pub struct Consensus<R: AsyncRuntime, D: Disk, M: Machine> {
-    pub(super) inner: Arc<Inner<R, D, M>>,
-    end: Arc<ShutdownSignal<R>>,
+#[derive(Clone)]
+pub struct Consensus {
+    pub(super) inner: Arc<Inner>,
+    end: Arc<ShutdownSignal>,
 }
 
 /// Signals the task that supervises openraft to exit. The signal is sent on shutdown, or when the
 /// last `Consensus` handle is dropped. Several threads need access to the channel's sender, which
 /// might not be `Sync` on every runtime. The sender is therefore wrapped in a mutex.
-struct ShutdownSignal<R: AsyncRuntime>(Mutex<WatchTx<R, bool>>);
+struct ShutdownSignal(Mutex<WatchTx<bool>>);
 
-impl<R: AsyncRuntime> ShutdownSignal<R> {
+impl ShutdownSignal {
     fn send(&self) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).send(true).ok();
     }
 }
 
-impl<R: AsyncRuntime> Drop for ShutdownSignal<R> {
+impl Drop for ShutdownSignal {
     fn drop(&mut self) {
         self.send();
     }
 }
 
-pub(super) struct Inner<R: AsyncRuntime, D: Disk, M: Machine> {
-    pub(super) disk: D,
-    machine: M,
+pub(super) struct Inner {
+    pub(super) disk: Arc<dyn Disk>,
+    machine: Arc<dyn Machine>,
     pub(super) settings: Settings,
     pub(super) members: Arc<dyn Transport>,
-    pub(super) shared: Arc<Shared<R>>,
+    pub(super) shared: Arc<Shared>,
     /// The snapshot that this node is receiving from the leader.
     incoming: Mutex<Option<Incoming>>,
     /// The running openraft instance; `None` after shutdown, and while the disk is full.
-    raft: RwLock<Option<RaftOf<R, D, M>>>,
+    raft: RwLock<Option<Raft>>,
     /// The log of the latest openraft instance.
-    pub(super) log: Mutex<Option<LogReader<D>>>,
+    pub(super) log: Mutex<Option<LogReader>>,
     /// Whether this node was the only voter when openraft last stopped.
     pub(super) was_alone: AtomicBool,
     // The lock allows several threads to share the sender.
-    health: Mutex<[WatchTx<R, Health>; 2]>,
-    watch: WatchRx<R, Health>,
-    leadership: WatchRx<R, Health>,
-}
-
-impl<R: AsyncRuntime, D: Disk, M: Machine> Clone for Consensus<R, D, M> {
-    fn clone(&self) -> Self {
-        Self { inner: Arc::clone(&self.inner), end: Arc::clone(&self.end) }
-    }
+    health: Mutex<[WatchTx<Health>; 2]>,
+    watch: WatchRx<Health>,
+    leadership: WatchRx<Health>,
 }
 
 /// A future for a proposal in flight, which resolves to the state machine's reply.
 ///
 /// Dropping the future does not withdraw the proposal.
-pub struct Pending<R: AsyncRuntime> {
-    response: OnceRx<R, ClientWriteResult<TypeConfig<R>>>,
+pub struct Pending {
+    response: OnceRx<ClientWriteResult<TypeConfig>>,
 }
 
-impl<R: AsyncRuntime> Future for Pending<R> {
+impl Future for Pending {
     type Output = Result<Bytes, ProposeError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         Pin::new(&mut self.response).poll(context).map(|response| match response {
             Ok(Ok(response)) => Ok(response.data.0),
-            Ok(Err(error)) => Err(refusal::<R>(&error)),
+            Ok(Err(error)) => Err(refusal(&error)),
             Err(_) => Err(ProposeError::Unknown),
         })
     }
 }
 
-fn refusal<R: AsyncRuntime>(error: &ClientWriteError<TypeConfig<R>>) -> ProposeError {
+fn refusal(error: &ClientWriteError<TypeConfig>) -> ProposeError {
     match error {
         ClientWriteError::ForwardToLeader(ForwardToLeader { leader_id: Some(leader), .. }) => {
             ProposeError::NotLeader { leader: *leader }
@@ -125,7 +123,7 @@ fn refusal<R: AsyncRuntime>(error: &ClientWriteError<TypeConfig<R>>) -> ProposeE
     }
 }
 
-impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
+impl Consensus {
     /// Starts the replicated log on a disk and restores the state machine. On an empty disk, this
     /// function creates a cluster of one node. If this node is the only voter, the node starts an
     /// election immediately.
@@ -136,19 +134,23 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// soon as disk space becomes available.
     ///
     /// Errors: if the disk cannot be read, or if the state machine rejects the snapshot.
-    pub async fn start(disk: D, machine: M, settings: Settings) -> Result<Self, ConsensusError> {
-        Self::start_among(Arc::new(NoPeers), disk, machine, settings).await
+    pub fn start(
+        disk: Arc<dyn Disk>,
+        machine: Arc<dyn Machine>,
+        settings: Settings,
+    ) -> BoxFuture<'static, Result<Self, ConsensusError>> {
+        Box::pin(async move { Self::start_among(Arc::new(NoPeers), disk, machine, settings).await })
     }
 
     /// Starts Raft on a member of a multi-node cluster. In all other respects, this function
     /// behaves like [`Consensus::start`].
     pub(crate) async fn start_among(
         members: Arc<dyn Transport>,
-        disk: D,
-        machine: M,
+        disk: Arc<dyn Disk>,
+        machine: Arc<dyn Machine>,
         settings: Settings,
     ) -> Result<Self, ConsensusError> {
-        let shared = Arc::new(Shared::load(&disk)?);
+        let shared = Arc::new(Shared::load(&*disk)?);
         let idle = Health {
             status: RaftStatus::Running,
             id: settings.raft_id,
@@ -159,8 +161,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             snapshot: None,
             receiving: None,
         };
-        let [(health, watch), (leads, leadership)] = [idle.clone(), idle].map(watched::<R, _>);
-        let (end, ending) = watched::<R, _>(false);
+        let [(health, watch), (leads, leadership)] = [idle.clone(), idle].map(watched);
+        let (end, ending) = watched(false);
         let (health, end) =
             (Mutex::new([health, leads]), Arc::new(ShutdownSignal(Mutex::new(end))));
         let raft = RwLock::new(None);
@@ -187,7 +189,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             }
             Err(error) => return Err(error),
         };
-        drop(R::spawn(supervise(Arc::clone(&consensus.inner), run, ending)));
+        detach(supervise(Arc::clone(&consensus.inner), run, ending));
         Ok(consensus)
     }
 
@@ -198,7 +200,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     ///
     /// Errors: see [`ProposeError`]. If this function returns an error, nothing was written to the
     /// log.
-    pub async fn submit(&self, command: Bytes) -> Result<Pending<R>, ProposeError> {
+    pub async fn submit(&self, command: Bytes) -> Result<Pending, ProposeError> {
         if self.lacks_disk_space() {
             return Err(ProposeError::Full);
         }
@@ -212,13 +214,13 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     pub(crate) async fn submit_despite_full_disks(
         &self,
         command: Bytes,
-    ) -> Result<Pending<R>, ProposeError> {
+    ) -> Result<Pending, ProposeError> {
         let (bytes, limit) = (command.len(), COMMAND_MAX_BYTES);
         if bytes > limit {
             return Err(ProposeError::TooLarge { bytes, limit });
         }
         let raft = self.inner.raft().ok_or_else(|| self.refusal())?;
-        let (respond, response) = once::<R, _>();
+        let (respond, response) = once();
         raft.client_write_ff(Payload(command), Some(Responder::new(respond)))
             .await
             .map_err(|_| self.refusal())?;
@@ -231,12 +233,12 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     }
 
     /// Returns a watch channel that reports the state of the replicated log.
-    pub fn health(&self) -> WatchRx<R, Health> {
+    pub fn health(&self) -> WatchRx<Health> {
         self.inner.watch.clone()
     }
 
     /// Like [`Self::health`], but wakes only when status, leader or term change, not at each entry.
-    pub(crate) fn leadership(&self) -> WatchRx<R, Health> {
+    pub(crate) fn leadership(&self) -> WatchRx<Health> {
         self.inner.leadership.clone()
     }
 
@@ -280,27 +282,27 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     }
 }
 
-type Flushed<R> = Box<dyn Fn() -> Option<FlushPoint<TypeConfig<R>>> + Send + Sync>;
+type Flushed = Box<dyn Fn() -> Option<FlushPoint<TypeConfig>> + Send + Sync>;
 
 /// One openraft instance, from its startup until it stops or fails.
-struct Run<R: AsyncRuntime> {
+struct Run {
     fault: Fault,
-    metrics: <R::Watch as openraft_rt::Watch>::Receiver<Metrics<R>>,
+    metrics: WatchRx<Metrics>,
     /// Returns how much of the log is on the disk, according to openraft.
-    flushed: Flushed<R>,
-    marks: Watermarks<R>,
+    flushed: Flushed,
+    marks: Watermarks,
 }
 
-impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
+impl Inner {
     pub(super) fn incoming(&self) -> MutexGuard<'_, Option<Incoming>> {
         self.incoming.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn raft(&self) -> Option<RaftOf<R, D, M>> {
+    pub(super) fn raft(&self) -> Option<Raft> {
         self.raft.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn take_raft(&self) -> Option<RaftOf<R, D, M>> {
+    fn take_raft(&self) -> Option<Raft> {
         let raft = self.raft.write().unwrap_or_else(PoisonError::into_inner).take()?;
         let alone = raft.voter_ids().eq([self.settings.raft_id]);
         self.was_alone.store(alone, Ordering::Relaxed);
@@ -332,7 +334,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
     }
 
     /// Starts openraft with the data on the disk.
-    async fn launch(&self) -> Result<Run<R>, ConsensusError> {
+    async fn launch(&self) -> Result<Run, ConsensusError> {
         self.shared.close_unfinished();
         *self.incoming() = None;
         self.show_incoming(None);
@@ -340,7 +342,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         // to complete. Committing an empty batch acts as a barrier, because a commit waits for all
         // earlier batches.
         self.disk.commit(Batch::new()).await?;
-        let keep = self.shared.reload(&self.disk)?;
+        let keep = self.shared.reload(&*self.disk)?;
         // Remove the chunks of any incomplete snapshot.
         let sweep = Batch::new().with(Op::DropSnapshotsExcept { keep: keep.into_iter().collect() });
         self.disk.commit(sweep).await?;
@@ -365,7 +367,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         let config = self.settings.config().map_err(|e| refused(&e))?;
         state_machine.cover_gap(log.last()).await.map_err(|e| refused(&e))?;
         let network = PeerNetwork::new(Arc::clone(&self.members), self.shared.pins.clone());
-        let raft: RaftOf<R, D, M> =
+        let raft: Raft =
             Raft::new(id, config, network, log, state_machine).await.map_err(|e| refused(&e))?;
         if !raft.is_initialized().await.map_err(|e| refused(&e))? {
             // A node that joins an existing cluster receives the member list from the leader. Only
@@ -382,7 +384,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
             raft.trigger().elect(false).await.map_err(|e| refused(&e))?;
         }
         let (metrics, progress) = (raft.metrics(), raft.watch_log_progress());
-        let flushed: Flushed<R> = Box::new(move || progress.get());
+        let flushed: Flushed = Box::new(move || progress.get());
         *self.raft.write().unwrap_or_else(PoisonError::into_inner) = Some(raft);
         self.set_status(RaftStatus::Running);
         let marks = Watermarks::new();
@@ -401,7 +403,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
 
     /// Copies openraft's latest metrics into `Health`. Returns the error message if openraft has
     /// failed.
-    fn observe(&self, run: &mut Run<R>) -> Option<String> {
+    fn observe(&self, run: &mut Run) -> Option<String> {
         let flushed = (run.flushed)();
         let metrics = run.metrics.borrow_and_update();
         self.publish(|health| {
@@ -425,7 +427,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
 
     /// Stops openraft's 50 ticks a second while this node leads and has no other member. A tick
     /// only starts elections and heartbeats.
-    fn tick_if_needed(&self, run: &Run<R>, ticks: &mut bool) {
+    fn tick_if_needed(&self, run: &Run, ticks: &mut bool) {
         let metrics = run.metrics.borrow_watched();
         let has_others = metrics.membership_config.nodes().any(|(id, _)| *id != metrics.id);
         let is_needed = has_others || !metrics.state.is_leader();
@@ -451,9 +453,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
     /// space has been freed.
     ///
     /// * Errors: any failure other than a full disk.
-    async fn restart(&self) -> Result<Run<R>, ConsensusError> {
+    async fn restart(&self) -> Result<Run, ConsensusError> {
         loop {
-            R::sleep(self.settings.full_retry).await;
+            Runtime::sleep(self.settings.full_retry).await;
             if self.disk.free_bytes().is_some_and(|free| free < LOW_SPACE_BYTES) {
                 continue;
             }
@@ -481,15 +483,11 @@ enum RaftExit {
 
 /// Supervises openraft until shutdown. If the disk runs out of space, this task restarts openraft
 /// after space has been freed.
-async fn supervise<R: AsyncRuntime, D: Disk, M: Machine>(
-    inner: Arc<Inner<R, D, M>>,
-    mut run: Option<Run<R>>,
-    mut ending: WatchRx<R, bool>,
-) {
+async fn supervise(inner: Arc<Inner>, mut run: Option<Run>, mut ending: WatchRx<bool>) {
     loop {
         let ended = match run.take() {
-            Some(run) => monitor(&*inner, run, &mut ending).await,
-            None => match R::select2(ending.changed(), inner.restart()).await {
+            Some(run) => monitor(&inner, run, &mut ending).await,
+            None => match Runtime::select2(ending.changed(), inner.restart()).await {
                 Select2::First(_) => RaftExit::Shutdown,
                 Select2::Second(Ok(revived)) => {
                     tracing::info!("there is room again: writes are accepted");
@@ -519,12 +517,8 @@ async fn supervise<R: AsyncRuntime, D: Disk, M: Machine>(
 
 /// Monitors an openraft instance until it stops. Meanwhile, this function keeps `Health` up to date
 /// and limits the size of the Raft log.
-async fn monitor<R: AsyncRuntime, D: Disk, M: Machine>(
-    inner: &Inner<R, D, M>,
-    mut run: Run<R>,
-    ending: &mut WatchRx<R, bool>,
-) -> RaftExit {
-    let mut next_check = Box::pin(R::sleep(CHECK_INTERVAL));
+async fn monitor(inner: &Inner, mut run: Run, ending: &mut WatchRx<bool>) -> RaftExit {
+    let mut next_check = Box::pin(Runtime::sleep(CHECK_INTERVAL));
     let (mut is_maybe_stale, mut elects, mut ticks) = (false, false, true);
     loop {
         inner.allow_election(&mut elects);
@@ -541,7 +535,7 @@ async fn monitor<R: AsyncRuntime, D: Disk, M: Machine>(
             };
         }
         inner.bound_the_log().await;
-        match R::select3(ending.changed(), run.metrics.changed(), next_check.as_mut()).await {
+        match Runtime::select3(ending.changed(), run.metrics.changed(), next_check.as_mut()).await {
             Select3::First(_) => return RaftExit::Shutdown,
             Select3::Second(Ok(())) => {}
             Select3::Second(Err(_)) => {
@@ -556,7 +550,7 @@ async fn monitor<R: AsyncRuntime, D: Disk, M: Machine>(
                     return RaftExit::Failed(failure.to_string());
                 }
                 is_maybe_stale = failure.is_some();
-                next_check = Box::pin(R::sleep(CHECK_INTERVAL));
+                next_check = Box::pin(Runtime::sleep(CHECK_INTERVAL));
             }
         }
     }

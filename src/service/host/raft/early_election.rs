@@ -16,9 +16,8 @@
 
 use clock::{Duration, Instant};
 
-use crate::env::world::World;
 use crate::peer::Peers;
-use crate::raft::{ConsensusOf, LEASE};
+use crate::raft::{Consensus, LEASE};
 
 /// How often a node checks its link to the leader.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
@@ -69,7 +68,7 @@ impl LeaderLink {
 }
 
 /// Watches the link to the leader until the node stops.
-pub(crate) async fn watch<W: World>(consensus: ConsensusOf<W>, peers: Peers<W>) {
+pub(crate) async fn watch(consensus: Consensus, peers: Peers) {
     let mut leader_link = None;
     loop {
         peers.pause(CHECK_INTERVAL).await;

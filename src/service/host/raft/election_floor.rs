@@ -6,14 +6,10 @@
 //! election until its log has caught up to a required minimum position,
 //! [`Settings::floor`](super::Settings::floor).
 
-use openraft_rt::AsyncRuntime;
-
 use super::consensus::Inner;
-use super::machine::Machine;
-use crate::env::disk::Disk;
 use crate::storage::log_state::log_state_of;
 
-impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
+impl Inner {
     /// Returns whether this node's Raft log is complete enough for the node to become leader.
     pub(super) fn may_lead(&self) -> bool {
         let floor = self.settings.floor;

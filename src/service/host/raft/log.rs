@@ -13,12 +13,12 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
-use openraft_rt::{AsyncRuntime, MpscReceiver, MpscSender};
+use openraft_rt::{MpscReceiver, MpscSender};
 use planted_bugs::Bug;
 
 use super::cache::{Cache, cost};
-use crate::env::disk::Disk;
-use crate::env::runtime::{Rx, Tx, queue};
+use crate::env::disk::{Commit, Disk};
+use crate::env::runtime::{Rx, Tx, detach, queue};
 use crate::raft::codec::{
     decode_entry, decode_log_id, decode_vote, encode_entry, encode_log_id, encode_vote,
 };
@@ -60,18 +60,19 @@ impl From<OrderError> for io::Error {
 }
 
 /// The on-disk Raft log that openraft uses. A new `LogStore` is opened each time openraft starts.
-pub struct LogStore<R: AsyncRuntime, D: Disk> {
-    reader: LogReader<D>,
-    flushes: Tx<R, Flush<R, D>>,
+pub struct LogStore {
+    reader: LogReader,
+    flushes: Tx<Flush>,
 }
 
 /// Reads log entries from memory, or from the disk if they are no longer in memory.
-pub struct LogReader<D> {
-    shared: Arc<Shared<D>>,
+#[derive(Clone)]
+pub struct LogReader {
+    shared: Arc<Shared>,
 }
 
-struct Shared<D> {
-    disk: D,
+struct Shared {
+    disk: Arc<dyn Disk>,
     state: Mutex<State>,
     fault: Fault,
     /// Number of bytes appended to the log since a snapshot was last requested.
@@ -89,20 +90,14 @@ struct State {
 }
 
 /// A batch that is being written to the disk.
-struct Flush<R: AsyncRuntime, D: Disk> {
-    commit: D::Commit,
+struct Flush {
+    commit: Commit,
     /// Completing the write makes all log entries with an index below `next` durable.
     next: u64,
-    done: IOFlushed<TypeConfig<R>>,
+    done: IOFlushed<TypeConfig>,
 }
 
-impl<D> Clone for LogReader<D> {
-    fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared) }
-    }
-}
-
-impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
+impl LogStore {
     /// Opens the stored log, and reads its last entry.
     ///
     /// * `cache_bytes`: the memory limit for caching the latest log entries, in bytes.
@@ -110,7 +105,7 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
     /// * Errors: the disk cannot be read, or the data was written by a newer version of Tern
     ///   ([`StorageError::Unreadable`]).
     pub(crate) fn open(
-        disk: D,
+        disk: Arc<dyn Disk>,
         cache_bytes: usize,
         fault: Fault,
         growth: Arc<AtomicU64>,
@@ -145,9 +140,9 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
         let begin = bounds.map_or(cache.first(), |(first, _)| first);
         let state = Mutex::new(State { vote, committed, purged, last, begin, cache });
         let reader = LogReader { shared: Arc::new(Shared { disk, state, fault, growth }) };
-        let (flushes, waiting) = queue::<R, _>(FLUSHES);
+        let (flushes, waiting) = queue(FLUSHES);
         // This task exits when the `LogStore` is dropped.
-        drop(R::spawn(settle::<R, D>(reader.clone(), waiting)));
+        detach(settle(reader.clone(), waiting));
         Ok(Self { reader, flushes })
     }
 
@@ -156,7 +151,7 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
         self.reader.shared.state().last
     }
 
-    pub(crate) fn reader(&self) -> LogReader<D> {
+    pub(crate) fn reader(&self) -> LogReader {
         self.reader.clone()
     }
 
@@ -164,7 +159,7 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
         &self,
         batch: Batch,
         next: u64,
-        done: IOFlushed<TypeConfig<R>>,
+        done: IOFlushed<TypeConfig>,
     ) -> Result<(), io::Error> {
         let commit = self.reader.shared.disk.commit(batch);
         let flush = Flush { commit, next, done };
@@ -207,7 +202,7 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
 }
 
 /// Waits for each batch to be written to disk, in order, and reports each result to openraft.
-async fn settle<R: AsyncRuntime, D: Disk>(reader: LogReader<D>, mut waiting: Rx<R, Flush<R, D>>) {
+async fn settle(reader: LogReader, mut waiting: Rx<Flush>) {
     while let Some(flush) = waiting.recv().await {
         let early = planted_bugs::planted(Bug::EventBeforeCommit);
         let outcome = if early { Ok(()) } else { flush.commit.await };
@@ -229,7 +224,7 @@ async fn settle<R: AsyncRuntime, D: Disk>(reader: LogReader<D>, mut waiting: Rx<
     }
 }
 
-impl<D> Shared<D> {
+impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -251,15 +246,15 @@ impl State {
     }
 }
 
-impl<R: AsyncRuntime, D: Disk> RaftLogStorage<TypeConfig<R>> for LogStore<R, D> {
-    type LogReader = LogReader<D>;
+impl RaftLogStorage<TypeConfig> for LogStore {
+    type LogReader = LogReader;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig<R>>, io::Error> {
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
         let state = self.reader.shared.state();
         Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last })
     }
 
-    async fn get_log_reader(&mut self) -> LogReader<D> {
+    async fn get_log_reader(&mut self) -> LogReader {
         self.reader.clone()
     }
 
@@ -307,7 +302,7 @@ impl<R: AsyncRuntime, D: Disk> RaftLogStorage<TypeConfig<R>> for LogStore<R, D> 
     async fn append<I>(
         &mut self,
         entries: I,
-        callback: IOFlushed<TypeConfig<R>>,
+        callback: IOFlushed<TypeConfig>,
     ) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
@@ -354,7 +349,7 @@ impl<R: AsyncRuntime, D: Disk> RaftLogStorage<TypeConfig<R>> for LogStore<R, D> 
     }
 }
 
-impl<D: Disk> LogReader<D> {
+impl LogReader {
     /// Returns the log entries that exist within an index range. Stops reading after about
     /// `max_bytes` bytes, but returns at least one entry.
     fn read(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<RaftEntry>, io::Error> {
@@ -403,7 +398,7 @@ impl<D: Disk> LogReader<D> {
     }
 }
 
-impl<R: AsyncRuntime, D: Disk> RaftLogReader<TypeConfig<R>> for LogReader<D> {
+impl RaftLogReader<TypeConfig> for LogReader {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,

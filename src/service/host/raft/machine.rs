@@ -5,10 +5,9 @@
 //! [`Machine`] that forwards each call to the node's event loop and waits for the response. The
 //! event loop receives the calls in order, one at a time.
 
-use std::future::Future;
-
 use bytes::Bytes;
-use openraft_rt::{AsyncRuntime, MpscSender, OneshotSender};
+use futures_util::future::BoxFuture;
+use openraft_rt::{MpscSender, OneshotSender};
 
 use crate::env::runtime::{OnceTx, Rx, Tx, once, queue};
 use crate::event_loop::message::Entry;
@@ -46,72 +45,56 @@ pub trait Chunks: Send + Sync + 'static {
     fn next_chunk(&mut self) -> Option<Bytes>;
 }
 
-impl Chunks for Box<dyn Chunks> {
-    fn next_chunk(&mut self) -> Option<Bytes> {
-        (**self).next_chunk()
-    }
-}
-
 /// An iterator that reads the chunks of a stored snapshot one by one.
 pub type StoredChunks = Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>;
 
-/// A state machine that applies the entries of the log. A value of this type is a handle, and all
-/// clones share the same state.
+/// A state machine that applies the entries of the log.
 ///
 /// Raft calls the methods of a [`Machine`] one at a time and in order. Each method returns only
 /// after its effect is complete.
-pub trait Machine: Clone + Send + Sync + 'static {
-    /// An immutable view of the replicated state, from which a snapshot is encoded.
-    type Snapshot: Chunks;
-
+pub trait Machine: Send + Sync + 'static {
     /// Applies log entries in order.
     ///
     /// Errors: if this version of Tern does not understand an entry ("upgrade this node"), or if
     /// the node's event loop has exited.
-    fn apply(
-        &self,
-        entries: Vec<Entry>,
-    ) -> impl Future<Output = Result<Outcome, MachineError>> + Send;
+    fn apply(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<Outcome, MachineError>>;
 
     /// Creates an immutable view of the replicated state as of the last applied log entry. This
     /// call is cheap, because the state is not encoded until the snapshot's chunks are read.
-    fn snapshot(&self) -> impl Future<Output = Result<Self::Snapshot, MachineError>> + Send;
+    fn snapshot(&self) -> BoxFuture<'_, Result<Box<dyn Chunks>, MachineError>>;
 
     /// Replaces the replicated state with the contents of a stored snapshot.
     ///
     /// Errors: if this version of Tern cannot read a chunk of the snapshot.
-    fn restore(
-        &self,
-        chunks: StoredChunks,
-    ) -> impl Future<Output = Result<(), MachineError>> + Send;
+    fn restore(&self, chunks: StoredChunks) -> BoxFuture<'_, Result<(), MachineError>>;
 }
 
 /// A request that the Raft task sends to the node's event loop, which owns the replicated state.
 /// The event loop must process the requests one at a time, responding to each request before taking
 /// the next.
-pub enum Call<R: AsyncRuntime> {
+pub enum Call {
     /// A request to apply log entries: see [`Machine::apply`].
     Apply {
         /// The log entries to apply.
         entries: Vec<Entry>,
         /// Channel for the result.
-        response: OnceTx<R, Result<Outcome, MachineError>>,
+        response: OnceTx<Result<Outcome, MachineError>>,
     },
     /// A request for an immutable view of the replicated state: see [`Machine::snapshot`].
     Snapshot {
         /// Channel for the result.
-        response: OnceTx<R, Result<Box<dyn Chunks>, MachineError>>,
+        response: OnceTx<Result<Box<dyn Chunks>, MachineError>>,
     },
     /// A request to restore the replicated state from a snapshot: see [`Machine::restore`].
     Restore {
         /// The chunks of the snapshot, in order.
         chunks: StoredChunks,
         /// Channel for the result.
-        response: OnceTx<R, Result<(), MachineError>>,
+        response: OnceTx<Result<(), MachineError>>,
     },
 }
 
-impl<R: AsyncRuntime> core::fmt::Debug for Call<R> {
+impl core::fmt::Debug for Call {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
             Self::Apply { entries, .. } => write!(f, "Apply({} entries)", entries.len()),
@@ -123,58 +106,50 @@ impl<R: AsyncRuntime> core::fmt::Debug for Call<R> {
 
 /// Sends a response on a one-shot channel. If the receiver has stopped waiting, the response is
 /// silently discarded.
-pub fn respond<R: AsyncRuntime, T: Send>(to: OnceTx<R, T>, value: T) {
+pub fn respond<T: Send>(to: OnceTx<T>, value: T) {
     to.send(value).ok();
 }
 
 /// A [`Machine`] that forwards each call through a channel to the event loop that owns the
 /// replicated state.
-pub struct Link<R: AsyncRuntime> {
-    calls: Tx<R, Call<R>>,
-}
-
-impl<R: AsyncRuntime> Clone for Link<R> {
-    fn clone(&self) -> Self {
-        Self { calls: self.calls.clone() }
-    }
+pub struct Link {
+    calls: Tx<Call>,
 }
 
 /// Connects Raft to the event loop that owns the replicated state. Returns the two ends of a
 /// channel: a proxy [`Machine`] to give to Raft, and a receiver to give to the event loop.
 ///
 /// When the event loop drops the returned receiver, Raft stops on this node.
-pub fn link<R: AsyncRuntime>() -> (Link<R>, Rx<R, Call<R>>) {
+pub fn link() -> (Link, Rx<Call>) {
     // Each openraft instance sends one request at a time. When openraft restarts, a request from
     // before the restart might still be in this queue. The queue therefore holds two requests: one
     // from the old openraft instance and one from the new instance.
-    let (calls, requests) = queue::<R, _>(2);
+    let (calls, requests) = queue(2);
     (Link { calls }, requests)
 }
 
-impl<R: AsyncRuntime> Link<R> {
+impl Link {
     async fn call<T: Send>(
         &self,
-        request: impl FnOnce(OnceTx<R, Result<T, MachineError>>) -> Call<R> + Send,
+        request: impl FnOnce(OnceTx<Result<T, MachineError>>) -> Call + Send,
     ) -> Result<T, MachineError> {
         let ended = || MachineError { text: "its loop has ended".to_string() };
-        let (response, outcome) = once::<R, _>();
+        let (response, outcome) = once();
         self.calls.send(request(response)).await.map_err(|_| ended())?;
         outcome.await.map_err(|_| ended())?
     }
 }
 
-impl<R: AsyncRuntime> Machine for Link<R> {
-    type Snapshot = Box<dyn Chunks>;
-
-    async fn apply(&self, entries: Vec<Entry>) -> Result<Outcome, MachineError> {
-        self.call(|response| Call::Apply { entries, response }).await
+impl Machine for Link {
+    fn apply(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<Outcome, MachineError>> {
+        Box::pin(async move { self.call(|response| Call::Apply { entries, response }).await })
     }
 
-    async fn snapshot(&self) -> Result<Box<dyn Chunks>, MachineError> {
-        self.call(|response| Call::Snapshot { response }).await
+    fn snapshot(&self) -> BoxFuture<'_, Result<Box<dyn Chunks>, MachineError>> {
+        Box::pin(async move { self.call(|response| Call::Snapshot { response }).await })
     }
 
-    async fn restore(&self, chunks: StoredChunks) -> Result<(), MachineError> {
-        self.call(|response| Call::Restore { chunks, response }).await
+    fn restore(&self, chunks: StoredChunks) -> BoxFuture<'_, Result<(), MachineError>> {
+        Box::pin(async move { self.call(|response| Call::Restore { chunks, response }).await })
     }
 }

@@ -50,12 +50,7 @@ pub use state_machine::{SnapshotBuilder, StateMachine};
 pub use transfer::Transfer;
 pub use types::{Payload, TypeConfig};
 
-use crate::env::world::World;
 pub use crate::event_loop::message::{Content, Entry};
-
-/// The `Consensus` type, with its type parameters filled in for a given [`World`].
-pub(crate) type ConsensusOf<W> =
-    Consensus<<W as World>::Runtime, <W as World>::Disk, machine::Link<<W as World>::Runtime>>;
 
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,6 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -27,9 +26,7 @@ use super::append_size::AppendSize;
 use super::cache::cost;
 use super::snapshot::StoredSnapshot;
 use super::transfer::Pins;
-use crate::env::disk::Disk;
-use crate::env::runtime::{AsyncRuntime, Select2};
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Moment, Runtime, Select2};
 use crate::peer::Peers;
 use crate::peer::link::RequestError;
 use crate::peer::message::log_state::{LogState, log_position};
@@ -80,7 +77,7 @@ pub(crate) trait Transport: Send + Sync + 'static {
     }
 }
 
-impl<W: World> Transport for Peers<W> {
+impl Transport for Peers {
     fn request(&self, target: u64, request: Request, timeout: Duration) -> ResponseFuture<'_> {
         Box::pin(async move {
             let missing = || RequestError::Unreachable("not a known member".into());
@@ -114,37 +111,35 @@ impl Transport for NoPeers {
 }
 
 /// Creates a client for each member that openraft needs to reach.
-pub(crate) struct PeerNetwork<R, D> {
+pub(crate) struct PeerNetwork {
     members: Arc<dyn Transport>,
     pins: Pins,
-    types: PhantomData<fn() -> (R, D)>,
 }
 
-impl<R, D> PeerNetwork<R, D> {
+impl PeerNetwork {
     pub(crate) fn new(members: Arc<dyn Transport>, pins: Pins) -> Self {
-        Self { members, pins, types: PhantomData }
+        Self { members, pins }
     }
 }
 
 /// Sends openraft's requests to one member.
-pub(crate) struct PeerClient<R, D> {
+pub(crate) struct PeerClient {
     members: Arc<dyn Transport>,
     pins: Pins,
     target: u64,
     append_size: AppendSize,
-    types: PhantomData<fn() -> (R, D)>,
 }
 
-impl<R: AsyncRuntime, D: Disk> RaftNetworkFactory<TypeConfig<R>> for PeerNetwork<R, D> {
-    type Network = PeerClient<R, D>;
+impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, target: u64, (): &()) -> PeerClient<R, D> {
+    async fn new_client(&mut self, target: u64, (): &()) -> PeerClient {
         let (members, pins) = (Arc::clone(&self.members), self.pins.clone());
-        PeerClient { members, pins, target, append_size: AppendSize::default(), types: PhantomData }
+        PeerClient { members, pins, target, append_size: AppendSize::default() }
     }
 }
 
-impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
+impl PeerClient {
     async fn request(&self, request: Request, timeout: Duration) -> Result<Response, RequestError> {
         self.members.request(self.target, request, timeout).await
     }
@@ -154,7 +149,7 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
         error: &RequestError,
         action: RPCTypes,
         timeout: Duration,
-    ) -> RPCError<TypeConfig<R>> {
+    ) -> RPCError<TypeConfig> {
         match error {
             RequestError::Unreachable(why) => RPCError::Unreachable(Unreachable::from_string(why)),
             RequestError::Unknown => {
@@ -165,7 +160,7 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
 }
 
 /// Converts a rejection, or a response of an unexpected type, into an RPC error for openraft.
-fn unexpected<R: AsyncRuntime>(response: &Response) -> RPCError<TypeConfig<R>> {
+fn unexpected(response: &Response) -> RPCError<TypeConfig> {
     let text = format!("the peer answers {response:?}");
     match response {
         // Report the member as unreachable, so that openraft backs off before it retries.
@@ -197,21 +192,21 @@ fn unexpected<R: AsyncRuntime>(response: &Response) -> RPCError<TypeConfig<R>> {
     }
 }
 
-impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D> {
-    type SnapshotData = StoredSnapshot<D>;
+impl RaftNetworkV2<TypeConfig> for PeerClient {
+    type SnapshotData = StoredSnapshot;
 
     async fn append_entries(
         &mut self,
-        mut request: AppendEntriesRequest<TypeConfig<R>>,
+        mut request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let is_truncated = self.append_size.truncate(&mut request.entries);
         let last = request.entries.last().map(|entry| entry.log_id);
         let timeout = match last {
             None => option.hard_ttl(),
             Some(_) => APPEND_MAX + transfer_time(request.entries.iter().map(cost).sum()),
         };
-        let begun = R::Instant::now();
+        let begun = Moment::now();
         let response = self.request(Request::Append(WireAppend::of(&request)), timeout).await;
         if last.is_some() && !matches!(response, Err(RequestError::Unreachable(_))) {
             self.append_size.note(begun.elapsed(), is_truncated);
@@ -227,26 +222,26 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
                 })
             }
             Ok(Response::Append(response)) => Ok(response.build()),
-            Ok(other) => Err(unexpected::<R>(&other)),
+            Ok(other) => Err(unexpected(&other)),
             Err(error) => Err(self.failure(&error, RPCTypes::AppendEntries, timeout)),
         }
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<TypeConfig<R>>,
+        request: VoteRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.request(Request::Vote(WireVoteRequest::of(&request)), VOTE_MAX).await {
             Ok(Response::Vote(response)) => {
-                let response = response.build::<R>();
+                let response = response.build();
                 if response.vote_granted {
                     let term = request.vote.leader_id.term;
                     self.members.confirmed(self.target, LogState { term, last: None });
                 }
                 Ok(response)
             }
-            Ok(other) => Err(unexpected::<R>(&other)),
+            Ok(other) => Err(unexpected(&other)),
             Err(error) => Err(self.failure(&error, RPCTypes::Vote, VOTE_MAX)),
         }
     }
@@ -255,12 +250,12 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
     // granted.
     async fn pre_vote(
         &mut self,
-        request: VoteRequest<TypeConfig<R>>,
+        request: VoteRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.request(Request::PreVote(WireVoteRequest::of(&request)), VOTE_MAX).await {
             Ok(Response::Vote(response)) => Ok(response.build()),
-            Ok(other) => Err(unexpected::<R>(&other)),
+            Ok(other) => Err(unexpected(&other)),
             Err(error) => Err(self.failure(&error, RPCTypes::Vote, VOTE_MAX)),
         }
     }
@@ -268,12 +263,12 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
     async fn full_snapshot(
         &mut self,
         vote: RaftVote,
-        snapshot: SnapshotOf<TypeConfig<R>, StoredSnapshot<D>>,
+        snapshot: SnapshotOf<TypeConfig, StoredSnapshot>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
-    ) -> Result<SnapshotResponse<TypeConfig<R>>, StreamingError<TypeConfig<R>>> {
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let sending = self.send_snapshot(vote, snapshot);
-        match R::select2(Box::pin(cancel), Box::pin(sending)).await {
+        match Runtime::select2(Box::pin(cancel), Box::pin(sending)).await {
             Select2::First(closed) => Err(closed.into()),
             Select2::Second(sent) => sent,
         }
@@ -281,26 +276,26 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
 
     async fn transfer_leader(
         &mut self,
-        request: TransferLeaderRequest<TypeConfig<R>>,
+        request: TransferLeaderRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<TransferLeaderResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.request(Request::Transfer(WireTransfer::of(&request)), VOTE_MAX).await {
             Ok(Response::Yes) => Ok(Ok(())),
-            Ok(other) => Err(unexpected::<R>(&other)),
+            Ok(other) => Err(unexpected(&other)),
             Err(error) => Err(self.failure(&error, RPCTypes::TransferLeader, VOTE_MAX)),
         }
     }
 }
 
-impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
+impl PeerClient {
     /// Sends a snapshot to the member, one chunk at a time. Each snapshot chunk is sent only after
     /// the member has acknowledged the previous chunk. A snapshot chunk that gets no response is
     /// resent, so that the transfer does not have to start over.
     async fn send_snapshot(
         &self,
         vote: RaftVote,
-        snapshot: SnapshotOf<TypeConfig<R>, StoredSnapshot<D>>,
-    ) -> Result<SnapshotResponse<TypeConfig<R>>, StreamingError<TypeConfig<R>>> {
+        snapshot: SnapshotOf<TypeConfig, StoredSnapshot>,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let (term, last) =
             (vote.leader_id.term, snapshot.meta.last_log_id.as_ref().map(log_position));
         let stored = snapshot.snapshot;
@@ -311,9 +306,9 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
             return Ok(SnapshotResponse::new(ballot.build()));
         }
         let Response::Transfer(transfer) = begun else {
-            return Err(unexpected::<R>(&begun).into());
+            return Err(unexpected(&begun).into());
         };
-        let mut progress = self.pins.send::<R>(self.target, stored.chunks);
+        let mut progress = self.pins.send(self.target, stored.chunks);
         for (chunk, bytes) in (0..).zip(stored.read()) {
             let bytes = bytes.map_err(|error| {
                 let why = format!("the snapshot cannot be read here: {error}");
@@ -323,12 +318,12 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
             let request = Request::SnapshotChunk { transfer, chunk, bytes: bytes.into() };
             let taken = self.send_chunk(request, timeout).await?;
             if taken != Response::Yes {
-                return Err(unexpected::<R>(&taken).into());
+                return Err(unexpected(&taken).into());
             }
             progress.arrived(chunk + 1);
         }
         let ended = self.step(Request::SnapshotEnd { transfer }, INSTALL_MAX).await?;
-        let Response::Installed(ballot) = ended else { return Err(unexpected::<R>(&ended).into()) };
+        let Response::Installed(ballot) = ended else { return Err(unexpected(&ended).into()) };
         if ballot == WireVote::of(&vote) {
             self.members.confirmed(self.target, LogState { term, last });
         }
@@ -339,12 +334,12 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
         &self,
         request: Request,
         timeout: Duration,
-    ) -> Result<Response, StreamingError<TypeConfig<R>>> {
+    ) -> Result<Response, StreamingError<TypeConfig>> {
         for _ in 0..CHUNK_TRIES {
             if let Ok(response) = self.request(request.clone(), timeout).await {
                 return Ok(response);
             }
-            R::sleep(CHUNK_PAUSE).await;
+            Runtime::sleep(CHUNK_PAUSE).await;
         }
         self.step(request, timeout).await
     }
@@ -353,7 +348,7 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
         &self,
         request: Request,
         timeout: Duration,
-    ) -> Result<Response, StreamingError<TypeConfig<R>>> {
+    ) -> Result<Response, StreamingError<TypeConfig>> {
         let response = self.request(request, timeout).await;
         response.map_err(|error| self.failure(&error, RPCTypes::InstallSnapshot, timeout).into())
     }

@@ -17,7 +17,7 @@ use store::{Command, Entry, Feature, Proposal, ProposalError, RequestId, State};
 
 use crate::env::mailbox::{Inbox, Mailbox};
 use crate::env::runtime::{
-    AsyncRuntime, OnceTx, OneshotSender, Select3, WatchReceiver, detach, once,
+    AsyncRuntime as _, OnceTx, OneshotSender, Runtime, Select3, WatchReceiver, detach, once,
 };
 use crate::env::world::World;
 use crate::event_loop::message::{ForwardError, Local, ProposerMessage};
@@ -26,7 +26,7 @@ use crate::peer::Peers;
 use crate::peer::link::RequestError;
 use crate::peer::message::{Rejection, Request, Response};
 use crate::raft::clock_watch::ClockWatch;
-use crate::raft::{ConsensusOf, Pending, ProposeError, RaftStatus};
+use crate::raft::{Consensus, Pending, ProposeError, RaftStatus};
 
 /// Maximum number of commands in one log entry. Any further commands go into the next log entry.
 /// A follower forwards one entry at a time, so this also limits its frames per commit.
@@ -81,13 +81,13 @@ impl Item {
     }
 }
 
-pub(crate) struct Proposer<W: World> {
-    pub(crate) world: W,
-    pub(crate) peers: Peers<W>,
-    pub(crate) consensus: ConsensusOf<W>,
-    pub(crate) inbox: Inbox<W::Runtime, ProposerMessage<W::Runtime>>,
-    pub(crate) own: Mailbox<W::Runtime, ProposerMessage<W::Runtime>>,
-    pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
+pub(crate) struct Proposer {
+    pub(crate) world: Arc<dyn World>,
+    pub(crate) peers: Peers,
+    pub(crate) consensus: Consensus,
+    pub(crate) inbox: Inbox<ProposerMessage>,
+    pub(crate) own: Mailbox<ProposerMessage>,
+    pub(crate) local: Mailbox<Local>,
     pub(crate) measured: Arc<ProposalStats>,
 }
 
@@ -211,10 +211,10 @@ struct ProposalBatch {
     proposals: Vec<Proposal>,
 }
 
-impl<W: World> Proposer<W> {
+impl Proposer {
     /// Starts the task that sends proposals to the leader.
     pub(crate) fn spawn(self) {
-        detach::<W::Runtime>(self.peers.clone().while_open(self.run()));
+        detach(self.peers.clone().while_open(self.run()));
     }
 
     async fn run(mut self) {
@@ -227,7 +227,7 @@ impl<W: World> Proposer<W> {
             let can_send = self.can_send(&outstanding);
             let deadline =
                 outstanding.next_deadline(can_send).map_or(next_check, |at| at.min(next_check));
-            let next = W::Runtime::select3(
+            let next = Runtime::select3(
                 self.inbox.take(),
                 health.changed(),
                 self.world.sleep_until(deadline),
@@ -254,7 +254,7 @@ impl<W: World> Proposer<W> {
 
     async fn take(
         &self,
-        items: Vec<ProposerMessage<W::Runtime>>,
+        items: Vec<ProposerMessage>,
         outstanding: &mut Outstanding,
         clock: &mut ElapsedClock,
     ) {
@@ -273,7 +273,7 @@ impl<W: World> Proposer<W> {
                 }
                 ProposerMessage::Forwarded(proposals, response) => {
                     match self.append(proposals, clock).await {
-                        Ok(pending) => respond_when_committed::<W>(pending, response),
+                        Ok(pending) => respond_when_committed(pending, response),
                         Err(error) => drop(response.send(Response::No(rejection(&error)))),
                     }
                 }
@@ -410,7 +410,7 @@ impl<W: World> Proposer<W> {
     }
 
     async fn supports(&self, feature: Feature) -> bool {
-        let (sender, response) = once::<W::Runtime, bool>();
+        let (sender, response) = once::<bool>();
         self.local.push(Local::WithState(Box::new(move |state: &State| {
             sender.send(state.supports(feature)).ok();
         })));
@@ -423,7 +423,7 @@ impl<W: World> Proposer<W> {
         &self,
         proposals: Vec<Proposal>,
         clock: &mut ElapsedClock,
-    ) -> Result<Pending<W::Runtime>, ProposeError> {
+    ) -> Result<Pending, ProposeError> {
         let now = self.read_clocks(clock).await;
         self.append_at(now.wall, proposals, clock).await
     }
@@ -433,7 +433,7 @@ impl<W: World> Proposer<W> {
         wall: WallTime,
         proposals: Vec<Proposal>,
         clock: &mut ElapsedClock,
-    ) -> Result<Pending<W::Runtime>, ProposeError> {
+    ) -> Result<Pending, ProposeError> {
         let pass = proposals.iter().all(|proposal| proposal.command.passes_full_disks());
         let elapsed_micros = clock.passed_micros();
         let entry = Entry { wall, elapsed_micros, proposals };
@@ -456,9 +456,9 @@ impl<W: World> Proposer<W> {
     /// submit more entries. The spawned task notifies the proposer if the commit fails, but does
     /// nothing if the commit succeeds. The node learns of a successful commit when it applies the
     /// log entry.
-    fn follow(&self, pending: Pending<W::Runtime>, first: u64, last: u64) {
+    fn follow(&self, pending: Pending, first: u64, last: u64) {
         let own = self.own.clone();
-        detach::<W::Runtime>(async move {
+        detach(async move {
             if let Err(error) = pending.await {
                 own.push(ProposerMessage::ForwardResult {
                     first,
@@ -473,7 +473,7 @@ impl<W: World> Proposer<W> {
         let ProposalBatch { first, last, proposals } = batch;
         let link = self.peers.link(leader);
         let own = self.own.clone();
-        detach::<W::Runtime>(async move {
+        detach(async move {
             let asked = match link {
                 Some(link) => link.request(&Request::Forward(proposals), FORWARD_MAX).await,
                 None => Err(RequestError::Unreachable("not a known member".into())),
@@ -498,11 +498,8 @@ impl<W: World> Proposer<W> {
 /// Waits until a batch of forwarded proposals has been committed or rejected, and then responds to
 /// the node that forwarded the batch. The forwarding node waits for this response before it sends
 /// its next batch, so that its proposals stay in order.
-fn respond_when_committed<W: World>(
-    pending: Pending<W::Runtime>,
-    response: OnceTx<W::Runtime, Response>,
-) {
-    detach::<W::Runtime>(async move {
+fn respond_when_committed(pending: Pending, response: OnceTx<Response>) {
+    detach(async move {
         let said = match pending.await {
             Ok(_) => Response::Yes,
             Err(error) => Response::No(rejection(&error)),

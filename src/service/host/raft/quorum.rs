@@ -13,13 +13,12 @@ use clock::Duration;
 use node::Input;
 
 use crate::env::mailbox::Mailbox;
-use crate::env::runtime::{AsyncRuntime, Select2, WatchReceiver, detach};
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime, Select2, WatchReceiver, detach};
 use crate::event_loop::message::{Fatal, Local, StopReason};
 use crate::health::disk_space::DiskStatus;
 use crate::peer::Peers;
 use crate::peer::message::{Rejection, Request, Response};
-use crate::raft::{ConsensusOf, RaftStatus};
+use crate::raft::{Consensus, RaftStatus};
 
 /// Time limit for the leader and a quorum to answer a ReadIndex request.
 const QUORUM_MAX: Duration = Duration::from_secs(2);
@@ -32,10 +31,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Returns the log index for a consistent read (Raft's ReadIndex). Every entry that was committed
 /// before this call has an index at or below the returned index. The read index comes from the
 /// leader, which can be this node or another node. Returns `None` if there is no quorum.
-pub(crate) async fn read_index<W: World>(
-    consensus: &ConsensusOf<W>,
-    peers: &Peers<W>,
-) -> Option<u64> {
+pub(crate) async fn read_index(consensus: &Consensus, peers: &Peers) -> Option<u64> {
     let asked = async {
         match consensus.read_index().await {
             Err(Rejection::NotLeader(Some(leader))) => {
@@ -48,24 +44,19 @@ pub(crate) async fn read_index<W: World>(
             other => other.ok(),
         }
     };
-    W::Runtime::timeout(QUORUM_MAX, asked).await.ok().flatten()
+    Runtime::timeout(QUORUM_MAX, asked).await.ok().flatten()
 }
 
 /// Waits briefly for this node to apply the log up to `index`, and returns whether it has.
-async fn has_applied<W: World>(consensus: &ConsensusOf<W>, index: u64) -> bool {
+async fn has_applied(consensus: &Consensus, index: u64) -> bool {
     consensus.status().applied.unwrap_or(0) >= index
-        || W::Runtime::timeout(RETRY_DELAY, consensus.wait_applied(index)).await.unwrap_or(false)
+        || Runtime::timeout(RETRY_DELAY, consensus.wait_applied(index)).await.unwrap_or(false)
 }
 
 /// Notifies the node of changes in quorum availability and in the leader. The node is also notified
 /// when the cluster starts or stops rejecting writes for lack of disk space. Shuts the node down
 /// with an error if its Raft log has stopped permanently.
-pub(crate) async fn watch<W: World>(
-    consensus: ConsensusOf<W>,
-    peers: Peers<W>,
-    local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    fatal: Fatal<W::Runtime>,
-) {
+pub(crate) async fn watch(consensus: Consensus, peers: Peers, local: Mailbox<Local>, fatal: Fatal) {
     let mut health = consensus.leadership();
     let (mut reported, mut disks) = (None, DiskStatus::default());
     // The first read index since the quorum has returned. Unlike the latest, it is always reached.
@@ -76,17 +67,17 @@ pub(crate) async fn watch<W: World>(
             fatal.raise(StopReason::Failed(text.clone()));
             return;
         }
-        let before = core::mem::replace(&mut disks, DiskStatus::collect::<W>(&consensus, &peers));
+        let before = core::mem::replace(&mut disks, DiskStatus::collect(&consensus, &peers));
         disks.note_change(&before, &peers);
         let disk_full = consensus.is_full() || disks.block_commits;
         let index = match now.leader {
             None => None,
             Some(_) if consensus.is_alone() => Some(0),
-            Some(_) => read_index::<W>(&consensus, &peers).await,
+            Some(_) => read_index(&consensus, &peers).await,
         };
         returned_at = index.map(|index| returned_at.unwrap_or(index));
         let quorum = match returned_at {
-            Some(index) => has_applied::<W>(&consensus, index).await,
+            Some(index) => has_applied(&consensus, index).await,
             None => false,
         };
         let status = (quorum && !disk_full, disk_full, index.and(now.leader));
@@ -100,7 +91,7 @@ pub(crate) async fn watch<W: World>(
         let pause = if quorum || now.leader.is_none() { CHECK_INTERVAL } else { RETRY_DELAY };
         let (leader, status) = (now.leader, now.status);
         let changed = health.wait_until(move |now| now.leader != leader || now.status != status);
-        let waited = W::Runtime::select2(changed, W::Runtime::sleep(pause)).await;
+        let waited = Runtime::select2(changed, Runtime::sleep(pause)).await;
         if let Select2::First(Err(_)) = waited {
             return;
         }
@@ -108,12 +99,7 @@ pub(crate) async fn watch<W: World>(
 }
 
 /// Starts [`watch`] as a task.
-pub(crate) fn spawn<W: World>(
-    consensus: ConsensusOf<W>,
-    peers: Peers<W>,
-    local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    fatal: Fatal<W::Runtime>,
-) {
-    let watching = watch::<W>(consensus, peers.clone(), local, fatal);
-    detach::<W::Runtime>(peers.while_open(watching));
+pub(crate) fn spawn(consensus: Consensus, peers: Peers, local: Mailbox<Local>, fatal: Fatal) {
+    let watching = watch(consensus, peers.clone(), local, fatal);
+    detach(peers.while_open(watching));
 }

@@ -11,13 +11,12 @@ use clock::Duration;
 use openraft::ChangeMembers;
 use openraft::raft::ReadPolicy;
 use openraft::storage::Snapshot;
-use openraft_rt::{AsyncRuntime, WatchReceiver};
+use openraft_rt::WatchReceiver;
 
 use super::consensus::Consensus;
-use super::machine::Machine;
 use super::snapshot::StoredSnapshot;
 use super::transfer::{Pin, Transfer};
-use crate::env::disk::Disk;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::peer::message::{Rejection, Request, Response};
 use crate::raft::wire::{SnapshotHeader, WireAppendResponse, WireVote, WireVoteResponse};
 use crate::storage::{Batch, Op, StorageError};
@@ -59,7 +58,7 @@ pub(crate) struct MembershipView {
     pub(crate) sending: BTreeMap<u64, Transfer>,
 }
 
-impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
+impl Consensus {
     /// Handles a Raft request from another member. Returns `None` if the request is not a Raft
     /// request.
     pub(crate) async fn handle_request(&self, request: Request) -> Option<Response> {
@@ -73,7 +72,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             Request::PreVote(form) if !form.reaches(floor) && !form.is_about_log() => {
                 failed(&SHORTER_LOG)
             }
-            Request::Append(form) => match form.build::<R>() {
+            Request::Append(form) => match form.build() {
                 Ok(request) => match raft.append_entries(request).await {
                     Ok(response) => Response::Append(WireAppendResponse::of(&response)),
                     Err(error) => failed(&error),
@@ -239,7 +238,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     pub(crate) async fn wait_applied(&self, index: u64) -> bool {
         let mut health = self.health();
         let reached = health.wait_until(|now| now.applied.is_some_and(|at| at >= index));
-        R::timeout(CATCH_UP_MAX, reached).await.is_ok_and(|waited| waited.is_ok())
+        Runtime::timeout(CATCH_UP_MAX, reached).await.is_ok_and(|waited| waited.is_ok())
     }
 
     /// Returns this node's view of the Raft group's membership.

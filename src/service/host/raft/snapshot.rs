@@ -15,10 +15,10 @@ use super::transfer::Pin;
 
 /// A snapshot that is stored on a disk. The snapshot is usually on this node's own disk. To install
 /// a snapshot from another node's disk, this node first copies the snapshot to its own disk.
-#[derive(Debug, Clone)]
-pub struct StoredSnapshot<D> {
+#[derive(Clone)]
+pub struct StoredSnapshot {
     /// The disk on which the snapshot is stored.
-    pub disk: D,
+    pub disk: Arc<dyn Disk>,
     /// Generation number of the snapshot.
     pub generation: u64,
     /// Number of chunks in the snapshot.
@@ -29,7 +29,7 @@ pub struct StoredSnapshot<D> {
     pub(crate) pin: Option<Arc<Pin>>,
 }
 
-impl<D: Disk> StoredSnapshot<D> {
+impl StoredSnapshot {
     /// Reads the snapshot's chunks one by one, in order.
     pub fn read(&self) -> StoredChunks {
         let Self { disk, generation, chunks, pin, .. } = self.clone();
@@ -45,7 +45,7 @@ impl<D: Disk> StoredSnapshot<D> {
     }
 
     /// Whether the snapshot is stored on `disk`.
-    pub(crate) fn is_on(&self, disk: &D) -> bool {
+    pub(crate) fn is_on(&self, disk: &dyn Disk) -> bool {
         core::ptr::eq(self.disk.database(), disk.database())
     }
 }

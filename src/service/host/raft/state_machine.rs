@@ -15,7 +15,7 @@ use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use openraft_rt::{AsyncRuntime, Instant as _, Mutex as _};
+use openraft_rt::{Instant as _, Mutex as _};
 
 use super::log::{Fault, OrderError};
 use super::machine::{Chunks, Machine, MachineError};
@@ -24,6 +24,7 @@ use super::snapshot::StoredSnapshot;
 use super::snapshot_pace::Pace;
 use super::transfer::{Pin, Pins};
 use crate::env::disk::Disk;
+use crate::env::runtime::{AsyncMutex, AsyncRuntime as _, Moment, Runtime};
 use crate::event_loop::message::{Content, Entry};
 use crate::raft::codec::{SnapshotRecord, decode_snapshot, encode_snapshot};
 use crate::raft::types::{LogId, Members, Payload, RaftEntry, SnapshotMeta, TypeConfig};
@@ -40,8 +41,8 @@ const SNAPSHOT_PER_LOG_MAX: u64 = 4;
 pub(super) const LARGE_BYTES: u64 = 4 << 20;
 
 /// State machine data that outlives an in-process restart of openraft.
-pub(crate) struct Shared<R: AsyncRuntime> {
-    applied: R::Mutex<Applied>,
+pub(crate) struct Shared {
+    applied: AsyncMutex<Applied>,
     current: Mutex<Option<SnapshotRecord>>,
     generation: AtomicU64,
     /// Snapshots with an id (`generation`) up to this value were begun before openraft last
@@ -53,7 +54,7 @@ pub(crate) struct Shared<R: AsyncRuntime> {
     pub(crate) pins: Pins,
     /// The time at which this node began to postpone its next snapshot. A node postpones new
     /// snapshots while it is sending a snapshot to a follower.
-    deferred: Mutex<Option<R::Instant>>,
+    deferred: Mutex<Option<Moment>>,
     /// Number of bytes that were appended to the log since the last snapshot, plus
     /// [`super::machine::Outcome::extra_bytes`].
     pub(crate) growth: Arc<AtomicU64>,
@@ -75,15 +76,15 @@ struct Applied {
     run: u64,
 }
 
-impl<R: AsyncRuntime> Shared<R> {
+impl Shared {
     /// Initialises the state machine's bookkeeping, and loads the current snapshot's metadata from
     /// the disk.
-    pub(crate) fn load(disk: &impl Disk) -> Result<Self, StorageError> {
+    pub(crate) fn load(disk: &dyn Disk) -> Result<Self, StorageError> {
         let current = current_on(disk)?;
         let generation = current.as_ref().map_or(0, |snapshot| snapshot.generation);
         let applied = Applied { last: None, members: Members::default(), run: 0 };
         Ok(Self {
-            applied: R::Mutex::new(applied),
+            applied: AsyncMutex::new(applied),
             current: Mutex::new(current),
             generation: AtomicU64::new(generation),
             closed: AtomicU64::new(0),
@@ -124,7 +125,7 @@ impl<R: AsyncRuntime> Shared<R> {
     /// Reloads the current snapshot's metadata from the disk, and returns the snapshot's id
     /// (generation number). Reloading is necessary because, after a failed write, the disk and the
     /// memory can disagree about which snapshot is current.
-    pub(crate) fn reload(&self, disk: &impl Disk) -> Result<Option<u64>, StorageError> {
+    pub(crate) fn reload(&self, disk: &dyn Disk) -> Result<Option<u64>, StorageError> {
         let found = current_on(disk)?;
         let generation = found.as_ref().map(|snapshot| snapshot.generation);
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = found;
@@ -174,12 +175,12 @@ impl<R: AsyncRuntime> Shared<R> {
             *deferred = None;
             return false;
         }
-        deferred.get_or_insert_with(R::Instant::now).elapsed() < DEFER_MAX
+        deferred.get_or_insert_with(Moment::now).elapsed() < DEFER_MAX
     }
 }
 
 /// Reads the current snapshot's metadata from the disk.
-fn current_on(disk: &impl Disk) -> Result<Option<SnapshotRecord>, StorageError> {
+fn current_on(disk: &dyn Disk) -> Result<Option<SnapshotRecord>, StorageError> {
     let found = disk.database().meta(Meta::Snapshot)?;
     found
         .map(|bytes| decode_snapshot(&bytes).map_err(|error| error.at("meta", "snapshot")))
@@ -188,19 +189,16 @@ fn current_on(disk: &impl Disk) -> Result<Option<SnapshotRecord>, StorageError> 
 
 /// The state machine that openraft drives. A new `StateMachine` is created each time openraft
 /// starts.
-pub struct StateMachine<R: AsyncRuntime, D, M> {
-    pub(crate) shared: Arc<Shared<R>>,
-    pub(crate) machine: M,
-    pub(crate) disk: D,
+pub struct StateMachine {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) machine: Arc<dyn Machine>,
+    pub(crate) disk: Arc<dyn Disk>,
     pub(crate) fault: Fault,
     pub(crate) run: u64,
 }
 
-impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
-    async fn apply_group(
-        &self,
-        group: Vec<EntryResponder<TypeConfig<R>>>,
-    ) -> Result<(), io::Error> {
+impl StateMachine {
+    async fn apply_group(&self, group: Vec<EntryResponder<TypeConfig>>) -> Result<(), io::Error> {
         let mut applied = self.shared.applied.lock().await;
         if applied.run != self.run {
             return Err(io::Error::other("superseded by a later run"));
@@ -327,10 +325,10 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
         &self,
         pace: Pace,
         mut next: impl FnMut() -> Option<Result<bytes::Bytes, StorageError>> + Send,
-    ) -> Result<StoredSnapshot<D>, io::Error> {
+    ) -> Result<StoredSnapshot, io::Error> {
         let (generation, pin) = self.shared.begin();
         let (mut chunks, mut size) = (0, 0);
-        let mut begun = R::Instant::now();
+        let mut begun = Moment::now();
         while let Some(chunk) = next() {
             let bytes = self.settle_read(chunk)?;
             size += bytes.len() as u64;
@@ -343,9 +341,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
             if self.shared.awaits_growth.load(Ordering::Relaxed)
                 && let Some(pause) = pace.pause(size, begun.elapsed())
             {
-                R::sleep(pause).await;
+                Runtime::sleep(pause).await;
             }
-            begun = R::Instant::now();
+            begun = Moment::now();
         }
         let (disk, pin) = (self.disk.clone(), Some(Arc::new(pin)));
         Ok(StoredSnapshot { disk, generation, chunks, bytes: size, pin })
@@ -381,11 +379,9 @@ fn plain(entry: RaftEntry) -> Entry {
     Entry { index: entry.log_id.index(), term: entry.log_id.committed_leader_id().term, content }
 }
 
-impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
-    for StateMachine<R, D, M>
-{
-    type SnapshotData = StoredSnapshot<D>;
-    type SnapshotBuilder = SnapshotBuilder<R, D, M>;
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = StoredSnapshot;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Members), io::Error> {
         let applied = self.shared.applied.lock().await;
@@ -394,7 +390,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
 
     async fn apply<S>(&mut self, entries: S) -> Result<(), io::Error>
     where
-        S: Stream<Item = Result<EntryResponder<TypeConfig<R>>, io::Error>> + Unpin + OptionalSend,
+        S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         let mut groups = entries.ready_chunks(APPLY_ENTRIES);
         while let Some(group) = groups.next().await {
@@ -403,10 +399,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
         Ok(())
     }
 
-    async fn try_create_snapshot_builder(
-        &mut self,
-        force: bool,
-    ) -> Option<SnapshotBuilder<R, D, M>> {
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         // Do not build a snapshot until there is enough free space for it, because a full disk
         // would stop the Raft log.
         let needed = LOW_SPACE_BYTES + self.shared.current().map_or(0, |current| current.bytes);
@@ -425,7 +418,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
         Some(SnapshotBuilder { pace, ..self.get_snapshot_builder().await })
     }
 
-    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<R, D, M> {
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         let applied = self.shared.applied.lock().await;
         // Capture the state while holding the lock, so that the snapshot's contents match the last
         // applied log entry.
@@ -442,7 +435,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        snapshot: StoredSnapshot<D>,
+        snapshot: StoredSnapshot,
     ) -> Result<(), io::Error> {
         let back = self.shared.applied.lock().await.last.filter(|at| Some(*at) > meta.last_log_id);
         if let Some(last) = back {
@@ -450,10 +443,10 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
             return Err(OrderError::Install { from: last.to_string(), to }.into());
         }
         let current = self.shared.current();
-        let own = snapshot.is_on(&self.disk)
+        let own = snapshot.is_on(&*self.disk)
             && current.as_ref().is_some_and(|own| own.generation == snapshot.generation);
         let mut stored = snapshot;
-        if !stored.is_on(&self.disk) {
+        if !stored.is_on(&*self.disk) {
             let mut chunks = stored.read();
             stored = self.store(Pace::AtOnce, || chunks.next()).await?;
         }
@@ -473,7 +466,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
 
     async fn get_current_snapshot(
         &mut self,
-    ) -> Result<Option<SnapshotOf<TypeConfig<R>, StoredSnapshot<D>>>, io::Error> {
+    ) -> Result<Option<SnapshotOf<TypeConfig, StoredSnapshot>>, io::Error> {
         Ok(self.shared.current().map(|record| Snapshot {
             meta: record.meta,
             snapshot: StoredSnapshot {
@@ -488,21 +481,19 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
 }
 
 /// Writes a snapshot of the state to the disk, while the node continues to work.
-pub struct SnapshotBuilder<R: AsyncRuntime, D, M: Machine> {
-    state_machine: StateMachine<R, D, M>,
-    view: Option<Result<M::Snapshot, MachineError>>,
+pub struct SnapshotBuilder {
+    state_machine: StateMachine,
+    view: Option<Result<Box<dyn Chunks>, MachineError>>,
     meta: SnapshotMeta,
     pace: Pace,
 }
 
-impl<R: AsyncRuntime, D: Disk, M: Machine> RaftSnapshotBuilder<TypeConfig<R>>
-    for SnapshotBuilder<R, D, M>
-{
-    type SnapshotData = StoredSnapshot<D>;
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
+    type SnapshotData = StoredSnapshot;
 
     async fn build_snapshot(
         &mut self,
-    ) -> Result<SnapshotOf<TypeConfig<R>, StoredSnapshot<D>>, io::Error> {
+    ) -> Result<SnapshotOf<TypeConfig, StoredSnapshot>, io::Error> {
         let Some(view) = self.view.take() else {
             return Err(io::Error::other("a view is written once"));
         };
@@ -511,7 +502,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftSnapshotBuilder<TypeConfig<R>>
         let StoredSnapshot { generation, chunks, bytes, .. } = snapshot;
         if bytes > LARGE_BYTES {
             // Only the view still holds the devices that have changed since. Freeing them is slow.
-            R::spawn_blocking(move || drop(view)).await.ok();
+            Runtime::spawn_blocking(move || drop(view)).await.ok();
         }
         let meta = self.meta.clone();
         let record = SnapshotRecord { generation, chunks, bytes, meta: meta.clone() };

@@ -1,17 +1,17 @@
 //! Tests the Raft log with a single voter, on an in-memory disk with fault injection. The tests
 //! include openraft's own test suite for storage implementations.
 
-use std::future::{Ready, ready};
+use std::future::ready;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use openraft::storage::RaftLogStorage;
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::vote::RaftVote as _;
-use openraft_rt::{AsyncRuntime, WatchReceiver};
-use openraft_rt_tokio::TokioRuntime;
+use openraft_rt::WatchReceiver;
 
 use tokio::time::Instant;
 
@@ -19,14 +19,11 @@ use super::log::{Fault, LogStore};
 use super::machine::StoredChunks;
 use super::state_machine::Shared;
 use super::*;
-use crate::env::disk::Disk;
+use crate::env::disk::{Commit, Disk};
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::raft::types::{CommittedLeaderId, LogId, RaftEntry, RaftVote};
 use crate::storage::faulty_disk::{Fault as DiskFault, Rng, TornDisk};
 use crate::storage::{Batch, Database, Op, StorageError};
-
-type C = TypeConfig<TokioRuntime>;
-type Log = LogStore<TokioRuntime, InlineDisk>;
-type Tapes = Consensus<TokioRuntime, InlineDisk, Tape>;
 
 /// A test disk that commits each batch immediately, in the caller's task.
 #[derive(Clone)]
@@ -43,10 +40,8 @@ impl InlineDisk {
 }
 
 impl Disk for InlineDisk {
-    type Commit = Ready<Result<(), StorageError>>;
-
-    fn commit(&self, batch: Batch) -> Self::Commit {
-        ready(self.database.commit_one(batch))
+    fn commit(&self, batch: Batch) -> Commit {
+        Box::pin(ready(self.database.commit_one(batch)))
     }
 
     fn database(&self) -> &Database {
@@ -79,40 +74,42 @@ impl Chunks for TapeView {
 }
 
 impl Machine for Tape {
-    type Snapshot = TapeView;
-
-    async fn apply(&self, entries: Vec<Entry>) -> Result<Outcome, MachineError> {
-        let mut tape = self.0.lock().unwrap();
-        let mut outcome = Outcome::default();
-        for entry in entries {
-            let reply = match entry.content {
-                Content::Command(command) if command == "poison" => {
-                    return Err(MachineError { text: "upgrade this node".to_string() });
-                }
-                Content::Command(command) => {
-                    if command == "much work" {
-                        outcome.extra_bytes += 100_000;
+    fn apply(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<Outcome, MachineError>> {
+        Box::pin(async move {
+            let mut tape = self.0.lock().unwrap();
+            let mut outcome = Outcome::default();
+            for entry in entries {
+                let reply = match entry.content {
+                    Content::Command(command) if command == "poison" => {
+                        return Err(MachineError { text: "upgrade this node".to_string() });
                     }
-                    tape.push(command.clone());
-                    let sequence = tape.len() as u64;
-                    outcome.batch.push(Op::PutEvent { sequence, record: command });
-                    Bytes::copy_from_slice(&sequence.to_le_bytes())
-                }
-                Content::Blank | Content::Members { .. } => Bytes::new(),
-            };
-            outcome.replies.push(reply);
-        }
-        Ok(outcome)
+                    Content::Command(command) => {
+                        if command == "much work" {
+                            outcome.extra_bytes += 100_000;
+                        }
+                        tape.push(command.clone());
+                        let sequence = tape.len() as u64;
+                        outcome.batch.push(Op::PutEvent { sequence, record: command });
+                        Bytes::copy_from_slice(&sequence.to_le_bytes())
+                    }
+                    Content::Blank | Content::Members { .. } => Bytes::new(),
+                };
+                outcome.replies.push(reply);
+            }
+            Ok(outcome)
+        })
     }
 
-    async fn snapshot(&self) -> Result<TapeView, MachineError> {
-        Ok(TapeView(self.commands().into_iter()))
+    fn snapshot(&self) -> BoxFuture<'_, Result<Box<dyn Chunks>, MachineError>> {
+        Box::pin(async move { Ok(Box::new(TapeView(self.commands().into_iter())) as _) })
     }
 
-    async fn restore(&self, chunks: StoredChunks) -> Result<(), MachineError> {
-        let read: Result<Vec<Bytes>, StorageError> = chunks.collect();
-        *self.0.lock().unwrap() = read.map_err(|e| MachineError { text: e.to_string() })?;
-        Ok(())
+    fn restore(&self, chunks: StoredChunks) -> BoxFuture<'_, Result<(), MachineError>> {
+        Box::pin(async move {
+            let read: Result<Vec<Bytes>, StorageError> = chunks.collect();
+            *self.0.lock().unwrap() = read.map_err(|e| MachineError { text: e.to_string() })?;
+            Ok(())
+        })
     }
 }
 
@@ -124,14 +121,15 @@ fn settings() -> Settings {
     Settings { full_retry: Duration::from_millis(20), ..Settings::default() }
 }
 
-async fn start(torn: &TornDisk, settings: Settings) -> (Tapes, Tape, InlineDisk) {
+async fn start(torn: &TornDisk, settings: Settings) -> (Consensus, Tape, InlineDisk) {
     let (disk, tape) = (InlineDisk::open(torn), Tape::default());
-    let consensus = Tapes::start(disk.clone(), tape.clone(), settings).await.unwrap();
+    let consensus =
+        Consensus::start(Arc::new(disk.clone()), Arc::new(tape.clone()), settings).await.unwrap();
     until(&consensus, |health| health.leader == Some(1)).await;
     (consensus, tape, disk)
 }
 
-async fn until(consensus: &Tapes, reached: impl Fn(&Health) -> bool) -> Health {
+async fn until(consensus: &Consensus, reached: impl Fn(&Health) -> bool) -> Health {
     let mut watch = consensus.health();
     let wait = async {
         loop {
@@ -145,7 +143,7 @@ async fn until(consensus: &Tapes, reached: impl Fn(&Health) -> bool) -> Health {
     tokio::time::timeout(Duration::from_secs(10), wait).await.expect("health within 10 s")
 }
 
-async fn propose(consensus: &Tapes, numbers: std::ops::Range<u64>) {
+async fn propose(consensus: &Consensus, numbers: std::ops::Range<u64>) {
     let mut pending = Vec::new();
     for number in numbers.clone() {
         pending.push((number, consensus.submit(command(number)).await.unwrap()));
@@ -157,27 +155,26 @@ async fn propose(consensus: &Tapes, numbers: std::ops::Range<u64>) {
 }
 
 fn run<T>(test: impl Future<Output = T>) -> T {
-    TokioRuntime::run(test)
+    Runtime::run(test)
 }
 
-fn open_log(disk: &InlineDisk) -> Log {
-    Log::open(disk.clone(), 1 << 20, Fault::default(), Arc::default()).unwrap()
+fn open_log(disk: &InlineDisk) -> LogStore {
+    LogStore::open(Arc::new(disk.clone()), 1 << 20, Fault::default(), Arc::default()).unwrap()
 }
 
 struct Builder;
 
-impl StoreBuilder<C, Log, StateMachine<TokioRuntime, InlineDisk, Tape>> for Builder {
+impl StoreBuilder<TypeConfig, LogStore, StateMachine> for Builder {
     async fn build(
         &self,
-    ) -> Result<((), Log, StateMachine<TokioRuntime, InlineDisk, Tape>), openraft::StorageError<C>>
-    {
+    ) -> Result<((), LogStore, StateMachine), openraft::StorageError<TypeConfig>> {
         let disk = InlineDisk::open(&TornDisk::default());
         let shared = Arc::new(Shared::load(&disk).unwrap());
         shared.holes.store(true, Ordering::Relaxed);
         let run = shared.take_over().await;
         let log = open_log(&disk);
-        let (machine, fault) = (Tape::default(), Fault::default());
-        Ok(((), log, StateMachine { shared, machine, disk, fault, run }))
+        let (machine, fault) = (Arc::new(Tape::default()), Fault::default());
+        Ok(((), log, StateMachine { shared, machine, disk: Arc::new(disk), fault, run }))
     }
 }
 
@@ -266,7 +263,9 @@ fn a_sole_voter_leads_without_waiting_for_an_election() {
         for _ in 0..5 {
             let disk = InlineDisk::open(&torn);
             let begin = Instant::now();
-            let consensus = Tapes::start(disk, Tape::default(), settings()).await.unwrap();
+            let consensus = Consensus::start(Arc::new(disk), Arc::new(Tape::default()), settings())
+                .await
+                .unwrap();
             until(&consensus, |health| health.leader == Some(1)).await;
             consensus.propose(command(0)).await.unwrap();
             best = best.min(begin.elapsed());
@@ -349,7 +348,7 @@ fn a_short_log_that_is_slow_to_apply_gets_a_snapshot() {
 fn a_large_snapshot_is_replaced_only_after_a_quarter_of_its_size_and_leaves_nothing() {
     run(async {
         let torn = TornDisk::default();
-        let grow = async |consensus: &Tapes, count| {
+        let grow = async |consensus: &Consensus, count| {
             for _ in 0..count {
                 consensus.propose(Bytes::from(vec![7; 500_000])).await.unwrap();
             }
@@ -418,7 +417,8 @@ fn it_starts_on_a_full_disk_and_waits_for_room() {
         consensus.shutdown().await;
         torn.arm(DiskFault::Full(0));
         let tape = Tape::default();
-        let consensus = Tapes::start(disk, tape.clone(), settings()).await.unwrap();
+        let consensus =
+            Consensus::start(Arc::new(disk), Arc::new(tape.clone()), settings()).await.unwrap();
         assert_eq!(consensus.propose(command(3)).await, Err(ProposeError::Full));
         torn.free_space();
         until(&consensus, |health| health.leader == Some(1)).await;
@@ -493,7 +493,7 @@ fn too_large_a_command_and_a_proposal_after_shutdown_are_refused() {
 #[test]
 fn the_loop_behind_a_channel_applies_in_order() {
     run(async {
-        let (link, mut calls) = machine::link::<TokioRuntime>();
+        let (link, mut calls) = machine::link();
         let tape = Tape::default();
         let owner = tape.clone();
         let node = tokio::spawn(async move {
@@ -503,22 +503,21 @@ fn the_loop_behind_a_channel_applies_in_order() {
                 served += 1;
                 match call {
                     machine::Call::Apply { entries, response } => {
-                        machine::respond::<TokioRuntime, _>(response, owner.apply(entries).await);
+                        machine::respond(response, owner.apply(entries).await);
                     }
                     machine::Call::Snapshot { response } => {
-                        let view = owner.snapshot().await.map(|v| Box::new(v) as Box<dyn Chunks>);
-                        machine::respond::<TokioRuntime, _>(response, view);
+                        let view = owner.snapshot().await;
+                        machine::respond(response, view);
                     }
                     machine::Call::Restore { chunks, response } => {
-                        machine::respond::<TokioRuntime, _>(response, owner.restore(chunks).await);
+                        machine::respond(response, owner.restore(chunks).await);
                     }
                 }
             }
             served
         });
         let disk = InlineDisk::open(&TornDisk::default());
-        let consensus =
-            Consensus::<TokioRuntime, _, _>::start(disk, link, settings()).await.unwrap();
+        let consensus = Consensus::start(Arc::new(disk), Arc::new(link), settings()).await.unwrap();
         let mut health = consensus.health();
         while health.borrow_and_update().leader.is_none() {
             health.changed().await.unwrap();
@@ -554,7 +553,7 @@ fn a_hint_of_what_is_committed_counts_only_as_far_as_the_log_reaches() {
         for (decided, read) in [(id(2, 1), Some(id(2, 1))), (id(2, 2), None), (id(3, 1), None)] {
             let disk = InlineDisk::open(&TornDisk::default());
             let mut log = open_log(&disk);
-            let noop = openraft::storage::IOFlushed::<C>::noop();
+            let noop = openraft::storage::IOFlushed::<TypeConfig>::noop();
             log.append([blank(1, 0), blank(2, 1)], noop).await.unwrap();
             log.save_committed(Some(decided)).await.unwrap();
             assert_eq!(open_log(&disk).read_committed().await.unwrap(), read, "{decided}");
@@ -567,7 +566,7 @@ fn writes_out_of_order_are_refused_in_release_too() {
     run(async {
         let disk = InlineDisk::open(&TornDisk::default());
         let mut log = open_log(&disk);
-        let noop = openraft::storage::IOFlushed::<C>::noop;
+        let noop = openraft::storage::IOFlushed::<TypeConfig>::noop;
         let vote = |term, node| {
             RaftVote::from_leader_id(openraft::vote::RaftLeaderId::new(term, node), false)
         };

@@ -8,9 +8,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use openraft_rt::{AsyncRuntime, Instant as _};
+use openraft_rt::Instant as _;
 
 use clock::Duration;
+
+use crate::env::runtime::Moment;
 
 /// How often the progress of a snapshot transfer is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -72,7 +74,7 @@ impl Pins {
     }
 
     /// Begins to track a snapshot that is being sent to a member.
-    pub(crate) fn send<R: AsyncRuntime>(&self, to: u64, chunks: u32) -> OutgoingTransfer<R> {
+    pub(crate) fn send(&self, to: u64, chunks: u32) -> OutgoingTransfer {
         self.table().sends.insert(to, Transfer { done: 0, chunks });
         OutgoingTransfer { pins: self.clone(), to, progress: ProgressTimer::new() }
     }
@@ -102,13 +104,13 @@ impl Drop for Pin {
 }
 
 /// Tracks one snapshot that is being sent to a member.
-pub(crate) struct OutgoingTransfer<R: AsyncRuntime> {
+pub(crate) struct OutgoingTransfer {
     pins: Pins,
     to: u64,
-    progress: ProgressTimer<R>,
+    progress: ProgressTimer,
 }
 
-impl<R: AsyncRuntime> OutgoingTransfer<R> {
+impl OutgoingTransfer {
     /// Records how many snapshot chunks have reached the receiver.
     pub(crate) fn arrived(&mut self, done: u32) {
         let mut table = self.pins.table();
@@ -122,24 +124,24 @@ impl<R: AsyncRuntime> OutgoingTransfer<R> {
     }
 }
 
-impl<R: AsyncRuntime> Drop for OutgoingTransfer<R> {
+impl Drop for OutgoingTransfer {
     fn drop(&mut self) {
         self.pins.table().sends.remove(&self.to);
     }
 }
 
 /// Limits log messages about the progress of a transfer to one every few seconds.
-pub(crate) struct ProgressTimer<R: AsyncRuntime>(R::Instant);
+pub(crate) struct ProgressTimer(Moment);
 
-impl<R: AsyncRuntime> ProgressTimer<R> {
+impl ProgressTimer {
     pub(crate) fn new() -> Self {
-        Self(R::Instant::now())
+        Self(Moment::now())
     }
 
     pub(crate) fn is_due(&mut self) -> bool {
         let due = self.0.elapsed() >= LOG_INTERVAL;
         if due {
-            self.0 = R::Instant::now();
+            self.0 = Moment::now();
         }
         due
     }

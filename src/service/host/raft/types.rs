@@ -5,18 +5,16 @@
 //! state instead. In openraft, a wrong address update can make one node count as two members, which
 //! could produce two separate quorums.
 
-use core::cmp::Ordering;
 use core::fmt;
-use core::marker::PhantomData;
 
 use bytes::Bytes;
 use openraft::impls::{BoxedErrorSource, InlineBatch, Vote, leader_id_std};
 use openraft::vote::RaftLeaderId;
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
-use openraft_rt::{AsyncRuntime, OneshotSender};
+use openraft_rt::OneshotSender;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::env::runtime::OnceTx;
+use crate::env::runtime::{OnceTx, Runtime};
 
 /// A command in the Raft log, as opaque bytes that only the state machine decodes.
 #[derive(Clone, PartialEq, Eq)]
@@ -52,11 +50,11 @@ impl<'de> Deserialize<'de> for Payload {
     }
 }
 
-/// Tern's type configuration for openraft. The parameter `R` is the async runtime. This is a marker
-/// type, so no code needs to create a value of it.
-pub struct TypeConfig<R>(PhantomData<fn() -> R>);
+/// Tern's type configuration for openraft.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TypeConfig;
 
-impl<R: AsyncRuntime> RaftTypeConfig for TypeConfig<R> {
+impl RaftTypeConfig for TypeConfig {
     type D = Payload;
     type R = Payload;
     type NodeId = u64;
@@ -66,9 +64,9 @@ impl<R: AsyncRuntime> RaftTypeConfig for TypeConfig<R> {
     type Vote = Vote<Self::LeaderId>;
     type Payload = EntryPayload<Payload, u64, ()>;
     type Entry = RaftEntry;
-    type AsyncRuntime = R;
+    type AsyncRuntime = Runtime;
     type Responder<T>
-        = Responder<R, T>
+        = Responder<T>
     where
         T: OptionalSend + 'static;
     type Batch<T>
@@ -95,62 +93,19 @@ pub(crate) type RaftEntry = openraft::Entry<CommittedLeaderId, EntryPayload<Payl
 
 /// Passes the result of a proposal from openraft to the task that submitted the proposal. If the
 /// submitting task is no longer waiting, the result is silently dropped.
-pub struct Responder<R: AsyncRuntime, T: Send>(OnceTx<R, T>);
+pub struct Responder<T: Send>(OnceTx<T>);
 
-impl<R: AsyncRuntime, T: Send> Responder<R, T> {
-    pub(crate) fn new(response: OnceTx<R, T>) -> Self {
+impl<T: Send> Responder<T> {
+    pub(crate) fn new(response: OnceTx<T>) -> Self {
         Self(response)
     }
 }
 
-impl<R, T> openraft::raft::responder::Responder<TypeConfig<R>, T> for Responder<R, T>
+impl<T> openraft::raft::responder::Responder<TypeConfig, T> for Responder<T>
 where
-    R: AsyncRuntime,
     T: OptionalSend + 'static,
 {
     fn on_complete(self, result: T) {
         self.0.send(result).ok();
-    }
-}
-
-// The following traits are implemented by hand, because deriving them would require `R` to
-// implement them too.
-impl<R> fmt::Debug for TypeConfig<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("TypeConfig")
-    }
-}
-
-impl<R> Clone for TypeConfig<R> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<R> Copy for TypeConfig<R> {}
-
-impl<R> Default for TypeConfig<R> {
-    fn default() -> Self {
-        Self(PhantomData)
-    }
-}
-
-impl<R> PartialEq for TypeConfig<R> {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
-}
-
-impl<R> Eq for TypeConfig<R> {}
-
-impl<R> PartialOrd for TypeConfig<R> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl<R> Ord for TypeConfig<R> {
-    fn cmp(&self, _: &Self) -> Ordering {
-        Ordering::Equal
     }
 }

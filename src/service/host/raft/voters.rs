@@ -4,18 +4,15 @@
 
 use cluster::clock_skew;
 use cluster::leader_ranking::{self, Voter};
-use openraft_rt::AsyncRuntime;
 use planted_bugs::Bug;
 
 use super::consensus::Consensus;
 use super::health::RaftStatus;
-use super::machine::Machine;
 use super::rpc::MembershipView;
 use super::settings::LOW_SPACE_BYTES;
-use crate::env::disk::Disk;
 use crate::peer::message::NodeStatus;
 
-impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
+impl Consensus {
     /// Returns whether this node's disk has enough free space for new commands. Reserved disk space
     /// is not counted as free.
     pub fn has_space(&self) -> bool {

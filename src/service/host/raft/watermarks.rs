@@ -3,20 +3,19 @@
 
 use openraft::RaftMetrics;
 use openraft::raft::FlushPoint;
-use openraft_rt::AsyncRuntime;
 
 use crate::raft::types::{LogId, TypeConfig};
 
 /// Tracks four openraft metrics that must never decrease. The four metrics are the term, the last
 /// entry flushed to disk, the last entry applied, and the last entry included in a snapshot.
-pub(super) struct Watermarks<R: AsyncRuntime> {
-    flushed: Watermark<FlushPoint<TypeConfig<R>>>,
+pub(super) struct Watermarks {
+    flushed: Watermark<FlushPoint<TypeConfig>>,
     applied: Watermark<LogId>,
     snapshot: Watermark<LogId>,
     term: Watermark<u64>,
 }
 
-impl<R: AsyncRuntime> Watermarks<R> {
+impl Watermarks {
     pub(super) const fn new() -> Self {
         Self {
             flushed: Watermark::new("what the log has on the disk"),
@@ -33,8 +32,8 @@ impl<R: AsyncRuntime> Watermarks<R> {
     ///   message for operators.
     pub(super) fn rise(
         &mut self,
-        metrics: &RaftMetrics<TypeConfig<R>>,
-        flushed: Option<FlushPoint<TypeConfig<R>>>,
+        metrics: &RaftMetrics<TypeConfig>,
+        flushed: Option<FlushPoint<TypeConfig>>,
     ) -> Result<(), String> {
         self.flushed.rise(flushed)?;
         self.applied.rise(metrics.last_applied)?;

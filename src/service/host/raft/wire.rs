@@ -10,7 +10,6 @@ use minicbor::{Decode, Encode};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
-use openraft_rt::AsyncRuntime;
 
 pub(crate) use crate::raft::codec::WireVote;
 use crate::raft::codec::{CodecError, WireLogId, WireMembership, decode_entry, encode_entry};
@@ -40,7 +39,7 @@ struct Record(
 );
 
 impl WireAppend {
-    pub(crate) fn of<R: AsyncRuntime>(request: &AppendEntriesRequest<TypeConfig<R>>) -> Self {
+    pub(crate) fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
         Self {
             ballot: WireVote::of(&request.vote),
             previous: request.prev_log_id.as_ref().map(WireLogId::of),
@@ -50,9 +49,7 @@ impl WireAppend {
     }
 
     /// * Errors: a log entry has an encoding that this version of Tern does not recognise.
-    pub(crate) fn build<R: AsyncRuntime>(
-        self,
-    ) -> Result<AppendEntriesRequest<TypeConfig<R>>, CodecError> {
+    pub(crate) fn build(self) -> Result<AppendEntriesRequest<TypeConfig>, CodecError> {
         let first = self.previous.map_or(0, |previous| previous.index.saturating_add(1));
         let records = (first..).zip(self.records);
         let entries = records.map(|(index, record)| decode_entry(index, &Bytes::from(record.0)));
@@ -79,7 +76,7 @@ pub(crate) enum WireAppendResponse {
 }
 
 impl WireAppendResponse {
-    pub(crate) fn of<R: AsyncRuntime>(response: &AppendEntriesResponse<TypeConfig<R>>) -> Self {
+    pub(crate) fn of(response: &AppendEntriesResponse<TypeConfig>) -> Self {
         match response {
             AppendEntriesResponse::Success => Self::Success,
             AppendEntriesResponse::PartialSuccess(upto) => {
@@ -90,7 +87,7 @@ impl WireAppendResponse {
         }
     }
 
-    pub(crate) fn build<R: AsyncRuntime>(self) -> AppendEntriesResponse<TypeConfig<R>> {
+    pub(crate) fn build(self) -> AppendEntriesResponse<TypeConfig> {
         match self {
             Self::Success => AppendEntriesResponse::Success,
             Self::Partial(upto) => {
@@ -127,7 +124,7 @@ impl WireVoteRequest {
         self.last.is_none()
     }
 
-    pub(crate) fn of<R: AsyncRuntime>(request: &VoteRequest<TypeConfig<R>>) -> Self {
+    pub(crate) fn of(request: &VoteRequest<TypeConfig>) -> Self {
         Self {
             ballot: WireVote::of(&request.vote),
             last: request.last_log_id.as_ref().map(WireLogId::of),
@@ -135,7 +132,7 @@ impl WireVoteRequest {
         }
     }
 
-    pub(crate) fn build<R: AsyncRuntime>(self) -> VoteRequest<TypeConfig<R>> {
+    pub(crate) fn build(self) -> VoteRequest<TypeConfig> {
         VoteRequest {
             vote: self.ballot.build(),
             last_log_id: self.last.map(WireLogId::build),
@@ -168,7 +165,7 @@ impl WireVoteResponse {
         self.last.map(|last| (last.term, last.index))
     }
 
-    pub(crate) fn of<R: AsyncRuntime>(response: &VoteResponse<TypeConfig<R>>) -> Self {
+    pub(crate) fn of(response: &VoteResponse<TypeConfig>) -> Self {
         Self {
             ballot: WireVote::of(&response.vote),
             last: response.last_log_id.as_ref().map(WireLogId::of),
@@ -176,7 +173,7 @@ impl WireVoteResponse {
         }
     }
 
-    pub(crate) fn build<R: AsyncRuntime>(self) -> VoteResponse<TypeConfig<R>> {
+    pub(crate) fn build(self) -> VoteResponse<TypeConfig> {
         VoteResponse {
             vote: self.ballot.build(),
             vote_granted: self.granted,
@@ -197,7 +194,7 @@ pub(crate) struct WireTransfer {
 }
 
 impl WireTransfer {
-    pub(crate) fn of<R: AsyncRuntime>(request: &TransferLeaderRequest<TypeConfig<R>>) -> Self {
+    pub(crate) fn of(request: &TransferLeaderRequest<TypeConfig>) -> Self {
         Self {
             from: WireVote::of(request.from_leader()),
             to: *request.to_node_id(),
@@ -205,7 +202,7 @@ impl WireTransfer {
         }
     }
 
-    pub(crate) fn build<R: AsyncRuntime>(self) -> TransferLeaderRequest<TypeConfig<R>> {
+    pub(crate) fn build(self) -> TransferLeaderRequest<TypeConfig> {
         let last = self.last.map(WireLogId::build);
         TransferLeaderRequest::new(self.from.build(), self.to, last)
     }

@@ -11,9 +11,7 @@ use minicbor::bytes::ByteVec;
 use node::BUFFERED;
 use store::NodeIdentity;
 
-use crate::env::disk::Disk;
-use crate::env::runtime::AsyncRuntime;
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::peer::Peers;
 use crate::peer::link::Expected;
 use crate::peer::message::merge::MergeRequest;
@@ -32,7 +30,7 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(45);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Sends the buffered records to the first member that takes them, and logs the outcome.
-pub(crate) async fn hand_over<W: World>(peers: &Peers<W>, context: &MemberContext<W>) {
+pub(crate) async fn hand_over(peers: &Peers, context: &MemberContext) {
     let prefix = [BUFFERED, &context.identity.cluster.0].concat();
     let mut records = match context.disk.database().local_records(&prefix) {
         Ok(records) => records,
@@ -52,10 +50,10 @@ pub(crate) async fn hand_over<W: World>(peers: &Peers<W>, context: &MemberContex
         for member in other_members(peers, context).await.iter().cycle() {
             let Err(why) = send(peers, context, member, &mut left).await else { break };
             tracing::debug!(member = member.name, why, "it takes no buffered frames");
-            W::Runtime::sleep(RETRY_AFTER).await;
+            Runtime::sleep(RETRY_AFTER).await;
         }
     };
-    let _ = W::Runtime::timeout(HAND_OVER_MAX, try_all).await;
+    let _ = Runtime::timeout(HAND_OVER_MAX, try_all).await;
     let (taken, left) = (records.len() - left.len(), left.len());
     if left == 0 {
         tracing::info!(taken, "the cluster has taken this node's buffered joins and uplinks");
@@ -70,10 +68,7 @@ pub(crate) async fn hand_over<W: World>(peers: &Peers<W>, context: &MemberContex
 }
 
 /// Those come first that have just told this node of its removal.
-async fn other_members<W: World>(
-    peers: &Peers<W>,
-    context: &MemberContext<W>,
-) -> Vec<NodeIdentity> {
+async fn other_members(peers: &Peers, context: &MemberContext) -> Vec<NodeIdentity> {
     let (statuses, own) = (peers.statuses(), peers.key());
     let listed = context.with_state(move |state| {
         let live = state.members().filter(|(_, member)| member.is_live());
@@ -86,9 +81,9 @@ async fn other_members<W: World>(
 }
 
 /// Shortens `left` by what the member takes.
-async fn send<W: World>(
-    peers: &Peers<W>,
-    context: &MemberContext<W>,
+async fn send(
+    peers: &Peers,
+    context: &MemberContext,
     member: &NodeIdentity,
     left: &mut &[(Bytes, Bytes)],
 ) -> Result<(), String> {
@@ -110,8 +105,8 @@ async fn send<W: World>(
 
 /// Keeps the records that a removed node sends, and agrees once its uplinks are on disk. That needs
 /// no quorum.
-pub(crate) async fn receive<W: World>(
-    context: &MemberContext<W>,
+pub(crate) async fn receive(
+    context: &MemberContext,
     records: Vec<(ByteVec, ByteVec)>,
 ) -> Result<Response, Rejection> {
     if records.len() > RECORDS_PER_REQUEST {
@@ -128,7 +123,7 @@ pub(crate) async fn receive<W: World>(
         if context.with_node(move |node, now| node.keep_copies(now, records)).await == Some(true) {
             return Ok(Response::Yes);
         }
-        W::Runtime::sleep(DISK_POLL).await;
+        Runtime::sleep(DISK_POLL).await;
     }
     Err(Rejection::Because("it does not serve, its buffer is full or its disk is slow".to_owned()))
 }

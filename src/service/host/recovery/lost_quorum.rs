@@ -52,7 +52,7 @@ const RECOVERING: &str = "This node goes on alone, as a new cluster with the dat
 /// Rebuilds the replicated state from the stored snapshot and all later log entries. This function
 /// applies every stored entry, even if this node never learned whether the entry was committed. The
 /// members that were lost might have committed an entry without this node finding out.
-pub(crate) async fn replay<D: Disk>(disk: &D) -> Result<State, StorageError> {
+pub(crate) async fn replay(disk: &dyn Disk) -> Result<State, StorageError> {
     let database = disk.database();
     let StoredState { through, mut state } = inspect::snapshot_of(database)?;
     let mut next = through.map_or(0, |through| through + 1);
@@ -110,7 +110,7 @@ fn usage_of(database: &Database, state: &State) -> Result<Usage, StorageError> {
 /// operator has run `tern cluster recover`.
 ///
 /// * Errors: the storage cannot be read or written.
-pub(crate) async fn run_pending<W: World>(world: &W, disk: &W::Disk) -> Result<(), BootstrapError> {
+pub(crate) async fn run_pending(world: &dyn World, disk: &dyn Disk) -> Result<(), BootstrapError> {
     let Some(PendingChange::Recover { from, end_sessions }) = intent_of(world)? else {
         return Ok(());
     };
@@ -158,11 +158,7 @@ enum MemberProbe {
 
 /// Asks another member for the position of its last log entry. Returns `None` if the node cannot be
 /// reached.
-async fn probe<W: World>(
-    peers: &Peers<W>,
-    contact: &Contact,
-    request: &Request,
-) -> Option<MemberProbe> {
+async fn probe(peers: &Peers, contact: &Contact, request: &Request) -> Option<MemberProbe> {
     let dialled = peers.dial(&contact.address, Some(contact.key)).await.ok()?;
     let cluster = dialled.hello.cluster?;
     if peers.hello().cluster != Some(cluster) {
@@ -179,7 +175,7 @@ fn is_majority(voters: &BTreeSet<u64>, alive: &BTreeSet<u64>) -> bool {
     voters.intersection(alive).count() > voters.len() / 2
 }
 
-impl<W: World> MembershipApi<W> {
+impl MembershipApi {
     /// Starts the recovery of this node after its cluster has lost its majority.
     ///
     /// * Errors: recovery is unnecessary, because the cluster still has a majority. Recovery is
@@ -187,9 +183,9 @@ impl<W: World> MembershipApi<W> {
     ///   error text says what the operator can do instead.
     pub(crate) async fn recover(
         &self,
-        context: &Arc<MemberContext<W>>,
+        context: &Arc<MemberContext>,
         end_sessions: bool,
-    ) -> Result<Handled<W>, ApiError> {
+    ) -> Result<Handled, ApiError> {
         self.may_recover(context, end_sessions).await.map_err(ApiError::Conflict)?;
         let intent = PendingChange::Recover { from: context.identity.cluster, end_sessions };
         let stored = self.world.write_state_file(StateFile::Intent, Some(&intent.encode()));
@@ -202,7 +198,7 @@ impl<W: World> MembershipApi<W> {
 
     async fn may_recover(
         &self,
-        context: &Arc<MemberContext<W>>,
+        context: &Arc<MemberContext>,
         end_sessions: bool,
     ) -> Result<(), String> {
         let peers = &self.rpc.peers;

@@ -17,10 +17,8 @@ use node::Input;
 use reports::MembershipResponse;
 use store::{Id, NodeIdentity, Parent};
 
-use crate::env::disk::Disk;
 use crate::env::net::{ANOTHER_NODE, NO_CERTIFICATE};
-use crate::env::runtime::AsyncRuntime;
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::event_loop::message::Local;
 use crate::peer::Peers;
 use crate::peer::link::Expected;
@@ -49,11 +47,7 @@ enum Affiliation {
     Unknown,
 }
 
-async fn probe<W: World>(
-    peers: &Peers<W>,
-    parent: Id,
-    identity: &NodeIdentity,
-) -> Option<Affiliation> {
+async fn probe(peers: &Peers, parent: Id, identity: &NodeIdentity) -> Option<Affiliation> {
     // Accept any identity key. A node of the old cluster might have been wiped before it joined the
     // new cluster, and would then have a new key.
     let dialled = match peers.dial_to(&identity.address, Expected::Guessed).await {
@@ -71,7 +65,7 @@ async fn probe<W: World>(
 
 /// Tells a node of the old cluster from another server at its address. A node proves its identity
 /// key before the link is refused for lack of a certificate.
-async fn probe_key<W: World>(peers: &Peers<W>, identity: &NodeIdentity) -> Option<Affiliation> {
+async fn probe_key(peers: &Peers, identity: &NodeIdentity) -> Option<Affiliation> {
     let key = NodeKey(identity.key);
     if peers.member(key).is_some() {
         return None;
@@ -83,10 +77,10 @@ async fn probe_key<W: World>(peers: &Peers<W>, identity: &NodeIdentity) -> Optio
 /// Periodically checks whether the old cluster is still running. The check applies only if this
 /// cluster was created from an old cluster's data. This task runs until the node stops or the
 /// operator runs `tern cluster standalone`.
-pub(crate) async fn watch<W: World>(peers: Peers<W>, context: Arc<MemberContext<W>>) {
+pub(crate) async fn watch(peers: Peers, context: Arc<MemberContext>) {
     let (mut pause, mut is_proven) = (FIRST_CHECK, true);
     loop {
-        W::Runtime::sleep(pause).await;
+        Runtime::sleep(pause).await;
         // A node that has just joined might not have received the cluster's replicated state yet.
         match context.with_state(|state| state.cluster().is_some()).await {
             None => return,
@@ -129,7 +123,7 @@ pub(crate) async fn watch<W: World>(peers: Peers<W>, context: Arc<MemberContext<
 /// Returns the old cluster whose data was used to create this cluster. Returns `None` if this
 /// cluster was created from scratch. Also returns `None` if the operator has run
 /// `tern cluster standalone`, because this node then ignores the old cluster.
-async fn parent_of<W: World>(context: &MemberContext<W>) -> Option<Parent> {
+async fn parent_of(context: &MemberContext) -> Option<Parent> {
     let parent = context.with_state(|state| state.cluster()?.parent.clone()).await??;
     // If the storage cannot be read, assume that the operator has not run
     // `tern cluster standalone`.
@@ -141,9 +135,9 @@ async fn parent_of<W: World>(context: &MemberContext<W>) -> Option<Parent> {
 /// normally stops serving gateways while the old cluster is running. The `standalone` command lifts
 /// that restriction for this node. On a node that has left its cluster, `standalone` puts the node
 /// back into service as a single-node cluster.
-pub(crate) async fn stand_alone<W: World>(
-    context: &MemberContext<W>,
-    peers: &Peers<W>,
+pub(crate) async fn stand_alone(
+    context: &MemberContext,
+    peers: &Peers,
 ) -> Result<MembershipResponse, ApiError> {
     let is_accepted = accept(context).await?;
     if is_accepted && !context.has_left() {
@@ -158,7 +152,7 @@ pub(crate) async fn stand_alone<W: World>(
 /// * Returns `false` if there is nothing to save: there is no original cluster, or the decision is
 ///   already saved.
 /// * Errors: the write to disk fails.
-async fn accept<W: World>(context: &MemberContext<W>) -> Result<bool, ApiError> {
+async fn accept(context: &MemberContext) -> Result<bool, ApiError> {
     let Some(parent) = parent_of(context).await else { return Ok(false) };
     let value = Bytes::copy_from_slice(&parent.id.0);
     let put = Op::PutMeta { key: Meta::Parent, value };

@@ -12,12 +12,13 @@ use bytes::BytesMut;
 use clock::Duration;
 use cluster::clock_skew::ClockReading;
 use cluster::identity::NodeKey;
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use store::Id;
 use zeroize::Zeroizing;
 
-use crate::env::net::{NO_CERTIFICATE, Stream, Writer};
-use crate::env::world::{StreamOf, World};
+use crate::env::net::{NO_CERTIFICATE, Stream};
+use crate::env::world::World;
 use crate::peer::message::{
     Frame, Hello, HelloResponse, NodeStatus, Request, Response, VERSIONS, decode, encode,
 };
@@ -41,36 +42,38 @@ pub struct FoundNode {
 /// * Returns the first matching node. The search also finds nodes of a new cluster that was
 ///   restored or recovered from `cluster`. The search takes a few seconds if one of the machines
 ///   does not respond.
-pub async fn find_member<W: World>(
-    world: &W,
+pub fn find_member<'a>(
+    world: &'a Arc<dyn World>,
     cookie: CookieKey,
     cluster: Id,
-    addresses: &[String],
-) -> Option<FoundNode> {
-    let peers = client_peers(world, cookie, "restore@localhost");
-    let looked = join_all(addresses.iter().map(|address| async {
-        let dialled = match peers.dial(address, None).await {
-            Ok(dialled) => dialled,
-            // Such a node does not name its cluster, but it has the cookie and a member's address.
-            Err(why) if why.contains(NO_CERTIFICATE) => {
-                return Some(FoundNode { name: "a node".to_owned(), address: address.clone() });
-            }
-            Err(_) => return None,
-        };
-        let hello = Arc::clone(&dialled.hello);
-        let address = address.clone();
-        let is_relative = hello.cluster == Some(cluster) || hello.parent == Some(cluster);
-        is_relative.then(|| FoundNode { name: hello.name.clone(), address })
-    }));
-    let found = looked.await.into_iter().flatten().next();
-    peers.close();
-    found
+    addresses: &'a [String],
+) -> BoxFuture<'a, Option<FoundNode>> {
+    Box::pin(async move {
+        let peers = client_peers(world, cookie, "restore@localhost");
+        let looked = join_all(addresses.iter().map(|address| async {
+            let dialled = match peers.dial(address, None).await {
+                Ok(dialled) => dialled,
+                // Such a node does not name its cluster, but it has the cookie and a member's address.
+                Err(why) if why.contains(NO_CERTIFICATE) => {
+                    return Some(FoundNode { name: "a node".to_owned(), address: address.clone() });
+                }
+                Err(_) => return None,
+            };
+            let hello = Arc::clone(&dialled.hello);
+            let address = address.clone();
+            let is_relative = hello.cluster == Some(cluster) || hello.parent == Some(cluster);
+            is_relative.then(|| FoundNode { name: hello.name.clone(), address })
+        }));
+        let found = looked.await.into_iter().flatten().next();
+        peers.close();
+        found
+    })
 }
 
 /// Creates a peer connection manager for a command-line tool that connects to nodes but is not a
 /// node itself. The tool sends no cluster id and no address in its handshake, so the nodes keep no
 /// record of the tool.
-fn client_peers<W: World>(world: &W, cookie: CookieKey, name: &str) -> Peers<W> {
+fn client_peers(world: &Arc<dyn World>, cookie: CookieKey, name: &str) -> Peers {
     let hello = Hello {
         versions: VERSIONS,
         cluster: None,
@@ -146,41 +149,43 @@ impl From<NoiseError> for HandshakeError {
 /// cause was a wrong cluster cookie. This function has no timeout, so the caller must apply one.
 ///
 /// * Errors: [`HandshakeError`].
-pub async fn handshake<W: World>(
-    world: &W,
-    cookie: &CookieKey,
-    stream: StreamOf<W>,
-) -> Result<HandshakeInfo, HandshakeError> {
-    let peers =
-        client_peers(world, cookie.clone(), world.certified_as().unwrap_or("doctor@localhost"));
-    let (reader, mut writer) = stream.split();
-    let Channel { mut sealer, mut opener, .. } =
-        noise::initiate(reader, &mut writer, &peers.credentials()).await?;
-    let mut exchange = async |message: &[u8]| {
-        let mut out = BytesMut::new();
-        sealer.seal(message, &mut out);
-        writer.write_all(&out).await?;
-        opener.next().await
-    };
-    let hello = match decode(&exchange(&encode(&peers.hello())).await?) {
-        Some(HelloResponse::Welcome(hello)) if hello.is_valid() => hello,
-        Some(HelloResponse::Refused(why)) => return Err(HandshakeError::Other(why)),
-        Some(_) | None => {
-            return Err(HandshakeError::Other("it does not greet as a node does".into()));
+pub fn handshake<'a>(
+    world: &'a Arc<dyn World>,
+    cookie: &'a CookieKey,
+    stream: Box<dyn Stream>,
+) -> BoxFuture<'a, Result<HandshakeInfo, HandshakeError>> {
+    Box::pin(async move {
+        let peers =
+            client_peers(world, cookie.clone(), world.certified_as().unwrap_or("doctor@localhost"));
+        let (reader, mut writer) = stream.split();
+        let Channel { mut sealer, mut opener, .. } =
+            noise::initiate(reader, &mut *writer, &peers.credentials()).await?;
+        let mut exchange = async |message: &[u8]| {
+            let mut out = BytesMut::new();
+            sealer.seal(message, &mut out);
+            writer.write_all(&out).await?;
+            opener.next().await
+        };
+        let hello = match decode(&exchange(&encode(&peers.hello())).await?) {
+            Some(HelloResponse::Welcome(hello)) if hello.is_valid() => hello,
+            Some(HelloResponse::Refused(why)) => return Err(HandshakeError::Other(why)),
+            Some(_) | None => {
+                return Err(HandshakeError::Other("it does not greet as a node does".into()));
+            }
+        };
+        let asked = world.now().instant;
+        let response =
+            exchange(&Frame::Request { number: 1, body: encode(&Request::Ping) }.encode()).await?;
+        let now = world.now();
+        let mut clock = None;
+        if let Some(Frame::Response { body, .. }) = Frame::decode(&response)
+            && let Some(Response::Pong(NodeStatus { wall: Some(wall), .. })) = decode(&body)
+        {
+            let ahead_us = ClockReading::new(wall, asked, now.instant).ahead(now);
+            clock = Some(ClockOffset { ahead_us, error: now.instant.since(asked) / 2 });
         }
-    };
-    let asked = world.now().instant;
-    let response =
-        exchange(&Frame::Request { number: 1, body: encode(&Request::Ping) }.encode()).await?;
-    let now = world.now();
-    let mut clock = None;
-    if let Some(Frame::Response { body, .. }) = Frame::decode(&response)
-        && let Some(Response::Pong(NodeStatus { wall: Some(wall), .. })) = decode(&body)
-    {
-        let ahead_us = ClockReading::new(wall, asked, now.instant).ahead(now);
-        clock = Some(ClockOffset { ahead_us, error: now.instant.since(asked) / 2 });
-    }
-    Ok(HandshakeInfo { name: hello.name, cluster: hello.cluster, clock })
+        Ok(HandshakeInfo { name: hello.name, cluster: hello.cluster, clock })
+    })
 }
 
 /// Tracks whether any node of the old cluster is still running after a restore or recovery. A

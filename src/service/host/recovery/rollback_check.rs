@@ -33,7 +33,7 @@ use openraft::impls::leader_id_std::LeaderId;
 use store::{NodeId, SAVED_AGE_MAX};
 
 use crate::env::disk::Disk;
-use crate::env::runtime::{AsyncRuntime, WatchReceiver};
+use crate::env::runtime::{AsyncRuntime as _, Runtime, WatchReceiver};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::handle::StartError;
 use crate::event_loop::message::{Fatal, StopReason};
@@ -127,14 +127,14 @@ fn decide(
 
 /// A member that has booted from a copied or rolled-back data folder. The member must not take part
 /// in Raft yet.
-pub(crate) struct RollbackCheck<'a, W: World> {
-    pub(crate) world: &'a W,
-    pub(crate) disk: &'a W::Disk,
-    pub(crate) rpc: &'a PeerRpc<W>,
+pub(crate) struct RollbackCheck<'a> {
+    pub(crate) world: &'a dyn World,
+    pub(crate) disk: &'a dyn Disk,
+    pub(crate) rpc: &'a PeerRpc,
     pub(crate) identity: &'a Identity,
 }
 
-impl<W: World> RollbackCheck<'_, W> {
+impl RollbackCheck<'_> {
     /// Waits until this node can safely take part in Raft again under its existing raft id.
     ///
     /// * `boot`: the node's boot count, as stored on its own disk.
@@ -152,14 +152,14 @@ impl<W: World> RollbackCheck<'_, W> {
         settled
     }
 
-    fn peers(&self) -> &Peers<W> {
+    fn peers(&self) -> &Peers {
         &self.rpc.peers
     }
 
     async fn wait(
         &self,
         boot: u64,
-        links: &mut BTreeMap<NodeKey, Link<W>>,
+        links: &mut BTreeMap<NodeKey, Link>,
     ) -> Result<u64, StartError> {
         let me = self.identity.raft_id;
         let (own, members, removed, state_time) = self.load_summary()?;
@@ -227,7 +227,7 @@ impl<W: World> RollbackCheck<'_, W> {
                     }
                 }
             }
-            W::Runtime::sleep(RETRY_DELAY).await;
+            Runtime::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -250,13 +250,13 @@ impl<W: World> RollbackCheck<'_, W> {
     /// Asks all reachable members about their logs.
     async fn request_summaries(
         &self,
-        links: &BTreeMap<NodeKey, Link<W>>,
+        links: &BTreeMap<NodeKey, Link>,
     ) -> BTreeMap<u64, LogSummary> {
         let responses = join_all(links.values().map(|link| self.request_summary(link))).await;
         responses.into_iter().flatten().collect()
     }
 
-    async fn request_summary(&self, link: &Link<W>) -> Option<(u64, LogSummary)> {
+    async fn request_summary(&self, link: &Link) -> Option<(u64, LogSummary)> {
         let response = link.request(&Request::LogSummary, SUMMARY_TIMEOUT).await;
         let Ok(Response::LogSummary(summary)) = response else { return None };
         let state = link.watch();
@@ -284,7 +284,7 @@ impl<W: World> RollbackCheck<'_, W> {
 
     /// Asks a member to admit this node as a new member. Returns `None` if the member rejects the
     /// request or does not respond.
-    async fn admitted(&self, link: &Link<W>) -> Result<Option<Admission>, BootstrapError> {
+    async fn admitted(&self, link: &Link) -> Result<Option<Admission>, BootstrapError> {
         let stored = self.disk.database().meta(Meta::Admission)?;
         let request = match stored.and_then(|bytes| bytes[..].try_into().ok()) {
             Some(request) => request,
@@ -376,18 +376,14 @@ impl<W: World> RollbackCheck<'_, W> {
     }
 }
 
-fn responds_as<W: World>(link: &Link<W>, id: u64) -> bool {
+fn responds_as(link: &Link, id: u64) -> bool {
     matches!(link.state(), LinkState::Up { hello, .. } if hello.raft_id == Some(id))
 }
 
 /// Stops this node if a peer reports that this node's storage lacks previously acknowledged data.
 /// At its next boot, the node treats its storage as possibly outdated, and checks with the other
 /// members before it takes part in Raft.
-pub(crate) async fn stop_if_rolled_back<W: World>(
-    peers: Peers<W>,
-    context: Arc<MemberContext<W>>,
-    fatal: Fatal<W::Runtime>,
-) {
+pub(crate) async fn stop_if_rolled_back(peers: Peers, context: Arc<MemberContext>, fatal: Fatal) {
     loop {
         if let Some(why) = peers.rolled_back() {
             tracing::error!(reason = %why, "this node has forgotten something: it starts again");

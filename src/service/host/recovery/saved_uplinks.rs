@@ -15,7 +15,7 @@ use crate::storage::{Batch, Op, StorageError};
 /// before moving the storage to another folder.
 ///
 /// * Errors: if the storage cannot be read, or the file cannot be written.
-pub fn export_uplinks<W: World>(world: &W, disk: &W::Disk) -> Result<(), BootstrapError> {
+pub fn export_uplinks(world: &dyn World, disk: &dyn Disk) -> Result<(), BootstrapError> {
     let mut frames = disk.database().local_records(node::BUFFERED)?;
     frames.extend(disk.database().local_records(node::WAITING)?);
     if frames.is_empty() {
@@ -34,9 +34,9 @@ pub fn export_uplinks<W: World>(world: &W, disk: &W::Disk) -> Result<(), Bootstr
 
 /// Imports the uplinks that `export_uplinks` saved from the node's previous database. Runs at
 /// startup.
-pub(crate) async fn import_uplinks<W: World>(
-    world: &W,
-    disk: &W::Disk,
+pub(crate) async fn import_uplinks(
+    world: &dyn World,
+    disk: &dyn Disk,
 ) -> Result<(), BootstrapError> {
     let Some(saved) =
         world.read_state_file(StateFile::Frames).map_err(BootstrapError::StateFile)?

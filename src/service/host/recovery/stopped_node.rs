@@ -42,7 +42,7 @@ impl StoppedNode {
 /// Returns whether the node joins a known cluster at its next start, as one without a disk does.
 ///
 /// * Errors: the node's pending membership change cannot be read.
-pub fn joins_at_start<W: World>(world: &W) -> Result<bool, BootstrapError> {
+pub fn joins_at_start(world: &dyn World) -> Result<bool, BootstrapError> {
     use PendingChange::{Join, Merge, Schema};
     Ok(matches!(intent_of(world)?, Some(Join { .. } | Merge { .. } | Schema { .. })))
 }

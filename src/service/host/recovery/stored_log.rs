@@ -10,8 +10,6 @@ use std::collections::BTreeSet;
 use openraft::EntryPayload;
 use store::{NodeId, State};
 
-use crate::env::disk::Disk;
-use crate::env::world::World;
 use crate::event_loop::message::{Local, StopReason};
 use crate::peer::Peers;
 use crate::peer::acceptor::Caller;
@@ -73,10 +71,10 @@ pub(crate) fn read_stored_log(database: &Database) -> Result<StoredLog, StorageE
     Ok(StoredLog { log_state, voters, state })
 }
 
-impl<W: World> MemberContext<W> {
+impl MemberContext {
     /// Handles a request for this node's last log position. A member sends this request when it
     /// suspects that it has lost log entries.
-    pub(crate) async fn log_summary(&self, peers: &Peers<W>, caller: &Caller) -> Response {
+    pub(crate) async fn log_summary(&self, peers: &Peers, caller: &Caller) -> Response {
         let not_ready = Response::No(Rejection::NotReady);
         let Ok(log_state) = log_state_of(self.disk.database()) else { return not_ready };
         // The reported term and log position must be durable, so force an fsync by committing an
@@ -92,7 +90,7 @@ impl<W: World> MemberContext<W> {
         let id = NodeId(caller.hello.raft_id.unwrap_or_default());
         let starts =
             self.with_state(move |state| state.member(id).map_or(0, |member| member.boot)).await;
-        let decides = read_index::<W>(&self.consensus, peers).await.is_some();
+        let decides = read_index(&self.consensus, peers).await.is_some();
         // The voters may go on with less than this node has applied. It has promised them nothing,
         // so it forgets its log instead of making them wait for entries that none of them has.
         if !decides && self.disk.database().is_in_memory() {

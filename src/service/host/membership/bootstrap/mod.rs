@@ -8,6 +8,7 @@
 mod paxos;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
@@ -22,7 +23,7 @@ use zeroize::Zeroizing;
 
 use crate::env::disk::Disk;
 use crate::env::mailbox::Inbox;
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::{StateFile, World};
 use crate::membership::discovery::candidates::{CandidateLinks, attempts, is_open_cluster};
 use crate::membership::discovery::{DiscoveryHandle, Problem};
@@ -47,7 +48,7 @@ const NO_MAJORITY: &str = "the cluster that was found has no majority, and admit
 /// cluster. Returns `None` if no change is in progress.
 ///
 /// * Errors: the stored membership change cannot be read.
-pub(crate) fn intent_of<W: World>(world: &W) -> Result<Option<PendingChange>, BootstrapError> {
+pub(crate) fn intent_of(world: &dyn World) -> Result<Option<PendingChange>, BootstrapError> {
     Ok(world.read_state_file(StateFile::Intent)?.and_then(|bytes| PendingChange::decode(&bytes)))
 }
 
@@ -117,10 +118,10 @@ pub enum BootstrapError {
     WitnessInMemory,
 }
 
-pub(crate) struct Bootstrapper<W: World> {
-    pub(crate) world: W,
-    pub(crate) disk: W::Disk,
-    pub(crate) peers: Peers<W>,
+pub(crate) struct Bootstrapper {
+    pub(crate) world: Arc<dyn World>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) peers: Peers,
     /// This node's name, in the form `tern@host`.
     pub(crate) name: String,
     /// Address at which other nodes reach this node.
@@ -135,10 +136,10 @@ pub(crate) struct Bootstrapper<W: World> {
     pub(crate) returns: bool,
     /// The cluster's response to this node's join request, if the node has already been admitted.
     pub(crate) admission: Option<Box<Admission>>,
-    pub(crate) inbox: Inbox<W::Runtime, BootstrapMessage>,
+    pub(crate) inbox: Inbox<BootstrapMessage>,
 }
 
-impl<W: World> Bootstrapper<W> {
+impl Bootstrapper {
     /// Makes the node a cluster member, unless the node already belongs to a cluster.
     pub(crate) async fn run(
         &mut self,
@@ -207,7 +208,7 @@ impl<W: World> Bootstrapper<W> {
         if !self.is_in_memory() {
             self.world.write_state_file(StateFile::DataKey, Some(&data_key[..]))?;
         }
-        identity.write(&self.disk).await?;
+        identity.write(&*self.disk).await?;
         Ok(Bootstrapped { identity, data_key })
     }
 
@@ -232,7 +233,7 @@ impl<W: World> Bootstrapper<W> {
 
     /// Records the state of each outgoing connection, so that the operator can see how discovery is
     /// going.
-    fn report(&self, calls: &CandidateLinks<W>) {
+    fn report(&self, calls: &CandidateLinks) {
         let attempts = attempts(&self.peers.hello(), &self.discovery.addresses(), &calls.states());
         self.discovery.report(attempts);
     }
@@ -313,7 +314,7 @@ impl<W: World> Bootstrapper<W> {
             }
             match found {
                 Some(admission) => break admission,
-                None => W::Runtime::sleep(RETRY_DELAY).await,
+                None => Runtime::sleep(RETRY_DELAY).await,
             }
             if discovers {
                 // A peer might have joined a cluster since this node connected to it. Peers send
@@ -359,7 +360,7 @@ impl<W: World> Bootstrapper<W> {
     }
 
     async fn new_request_id(&self) -> Result<[u8; 16], BootstrapError> {
-        new_request_id(&self.world, &self.disk).await
+        new_request_id(&*self.world, &*self.disk).await
     }
 
     async fn as_initial_voter(
@@ -425,9 +426,9 @@ impl<W: World> Bootstrapper<W> {
 /// the node sent before the restart might still be committed later. A retry under a new id would
 /// look like a separate request. The cluster would then assign this node a raft id for each of the
 /// two requests, and the second raft id would replace the first.
-pub(crate) async fn new_request_id<W: World>(
-    world: &W,
-    disk: &W::Disk,
+pub(crate) async fn new_request_id(
+    world: &dyn World,
+    disk: &dyn Disk,
 ) -> Result<[u8; 16], BootstrapError> {
     let mut request = [0; 16];
     request.copy_from_slice(&world.seed()[..16]);

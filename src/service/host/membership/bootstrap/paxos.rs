@@ -11,9 +11,7 @@ use cluster::identity::NodeKey;
 use zeroize::Zeroizing;
 
 use super::{BootstrapError, BootstrapMessage, Bootstrapped, Bootstrapper, RETRY_DELAY, random_id};
-use crate::env::disk::Disk as _;
-use crate::env::runtime::{AsyncRuntime, Select3, detach};
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime, Select3, detach};
 use crate::membership::discovery::candidates::{CandidateLinks, is_open_cluster, is_tried};
 use crate::membership::discovery::{DiscoveryHandle, Problem};
 use crate::peer::link::{Expected, LinkState};
@@ -47,7 +45,7 @@ struct Search {
     warning: Option<String>,
 }
 
-impl<W: World> Bootstrapper<W> {
+impl Bootstrapper {
     /// Creates a cluster together with other nodes, or joins their cluster if they already have
     /// one.
     pub(super) async fn with_others(
@@ -79,10 +77,10 @@ impl<W: World> Bootstrapper<W> {
         let bootstrap = Bootstrap::new(self.now(), config, self.world.seed(), durable.as_deref());
         let bootstrap = bootstrap.map_err(|error| BootstrapError::PaxosState(error.to_string()))?;
         let outcome = self.agree(bootstrap, &mut calls).await?;
-        detach::<W::Runtime>(async move {
+        detach(async move {
             // Keep the peer connections open a little longer, so that the last Paxos messages are
             // sent.
-            W::Runtime::sleep(RETRY_DELAY).await;
+            Runtime::sleep(RETRY_DELAY).await;
             drop(calls);
         });
         match outcome {
@@ -105,7 +103,7 @@ impl<W: World> Bootstrapper<W> {
     async fn agree(
         &mut self,
         mut bootstrap: Bootstrap,
-        calls: &mut CandidateLinks<W>,
+        calls: &mut CandidateLinks,
     ) -> Result<Outcome, BootstrapError> {
         let mut greeted = BTreeMap::new();
         let (present, tried, warning) = Default::default();
@@ -124,7 +122,7 @@ impl<W: World> Bootstrapper<W> {
             let next_check = self.now() + CHECK_INTERVAL;
             let wake = bootstrap.poll_timeout().map_or(next_check, |(at, _)| at.min(next_check));
             let ended = core::future::pending::<()>();
-            let next = W::Runtime::select3(self.inbox.take(), self.world.sleep_until(wake), ended);
+            let next = Runtime::select3(self.inbox.take(), self.world.sleep_until(wake), ended);
             match next.await {
                 Select3::First(Some(all)) => {
                     for BootstrapMessage { from, message } in all {
@@ -146,7 +144,7 @@ impl<W: World> Bootstrapper<W> {
     fn search(
         &self,
         bootstrap: &mut Bootstrap,
-        calls: &mut CandidateLinks<W>,
+        calls: &mut CandidateLinks,
         states: &[(String, LinkState)],
         search: &mut Search,
     ) {
@@ -223,7 +221,7 @@ impl<W: World> Bootstrapper<W> {
     async fn do_effects(
         &self,
         bootstrap: &mut Bootstrap,
-        calls: &CandidateLinks<W>,
+        calls: &CandidateLinks,
         search: &mut Option<Search>,
     ) -> Result<Option<Outcome>, BootstrapError> {
         while let Some(effect) = bootstrap.poll_effect() {

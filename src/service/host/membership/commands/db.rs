@@ -9,7 +9,6 @@ use store::levels::FINISH_FIRST;
 use store::{MemberStatus, NodeId, SchemaCopy, State};
 
 use super::{MembershipApi, starting};
-use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
 
 /// Mnesia's name for the table of members and tables. Here it stands for the log.
@@ -28,8 +27,8 @@ pub(super) const fn copy_type(kind: CopyKind) -> CopyType {
     }
 }
 
-impl<W: World> MembershipApi<W> {
-    pub(crate) async fn db_info(&self, context: &MemberContext<W>) -> Result<DbInfo, ApiError> {
+impl MembershipApi {
+    pub(crate) async fn db_info(&self, context: &MemberContext) -> Result<DbInfo, ApiError> {
         let cluster = self.members(context).await?;
         let members = cluster.members;
         let info = context.with_state(move |state| describe(state, members));

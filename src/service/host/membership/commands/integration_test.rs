@@ -7,16 +7,15 @@ use store::NodeId;
 
 use super::MembershipApi;
 use super::members::{ANSWER_MAX, AskError, accepted, read};
-use crate::env::world::World;
 use crate::integrations::{self, TEST_TIMEOUT_MAX};
 use crate::peer::message::Request;
 use crate::peer::message::member::MemberCall;
 use crate::peer::rpc::MemberContext;
 
-impl<W: World> MembershipApi<W> {
+impl MembershipApi {
     pub(crate) async fn test_integration(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         test: &IntegrationTest,
     ) -> IntegrationTestResult {
         let own = NodeId(context.identity.raft_id);
@@ -29,7 +28,7 @@ impl<W: World> MembershipApi<W> {
         {
             return of(owner, result);
         }
-        of(own, integrations::test(&self.world, test).await)
+        of(own, integrations::test(&*self.world, test).await)
     }
 
     async fn ask_owner(

@@ -23,9 +23,7 @@ use store::Feature;
 use store::levels::FINISH_FIRST;
 
 use super::{Handled, MembershipApi, Target, failed_to, starting};
-use crate::env::disk::Disk as _;
-use crate::env::runtime::AsyncRuntime;
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::event_loop::message::Local;
 use crate::peer::link::RequestError;
 use crate::peer::message::merge::MergeRequest;
@@ -41,9 +39,9 @@ const SETTLE_MAX: Duration = Duration::from_secs(12);
 const SETTLE_POLL: Duration = Duration::from_millis(200);
 
 /// The result of one attempt to execute the `cluster join` command.
-enum JoinAttempt<W: World> {
+enum JoinAttempt {
     /// The attempt has ended, with this response for the API caller.
-    Done(Box<Handled<W>>),
+    Done(Box<Handled>),
     /// The named node already belongs to this node's cluster.
     Member(NodeName),
     /// The named node did not respond to an invitation, but it might have accepted. A node that
@@ -56,16 +54,16 @@ enum JoinAttempt<W: World> {
     Down(ApiError),
 }
 
-impl<W: World> MembershipApi<W> {
+impl MembershipApi {
     /// Forms one cluster with the node that the operator has named in `text`. Retries for up to
     /// [`SETTLE_MAX`] while either node is busy with another join.
     pub(crate) async fn join(
         &self,
-        context: &Arc<MemberContext<W>>,
+        context: &Arc<MemberContext>,
         text: &str,
         discard_local: bool,
         attach: bool,
-    ) -> Result<Handled<W>, ApiError> {
+    ) -> Result<Handled, ApiError> {
         let own = self.own_name()?;
         let mut target = self.locate(text)?;
         // If the operator gave no port, try the default port first and then this node's own port.
@@ -118,14 +116,14 @@ impl<W: World> MembershipApi<W> {
                 return Err(error);
             }
             was_busy = true;
-            W::Runtime::sleep(SETTLE_POLL).await;
+            Runtime::sleep(SETTLE_POLL).await;
         }
     }
 
     /// Returns whether this node is restarting to join another cluster, or another node is
     /// restarting to join this cluster. A restarting node can drop a connection during the
     /// handshake, which looks the same as a wrong cluster cookie.
-    fn is_amid_join(&self, context: &MemberContext<W>) -> bool {
+    fn is_amid_join(&self, context: &MemberContext) -> bool {
         let announced = *context.announced.lock().unwrap_or_else(PoisonError::into_inner);
         let is_recent = |at| self.peers().now().since(at) < SETTLE_MAX;
         self.peers().hello().joining || announced.is_some_and(is_recent)
@@ -133,11 +131,11 @@ impl<W: World> MembershipApi<W> {
 
     async fn try_join(
         &self,
-        context: &Arc<MemberContext<W>>,
+        context: &Arc<MemberContext>,
         target: &Target,
         discard_local: bool,
         attach: bool,
-    ) -> Result<JoinAttempt<W>, ApiError> {
+    ) -> Result<JoinAttempt, ApiError> {
         let own = self.own_name()?;
         let asked = target.name.clone();
         let (dialled, them) = match self.dial(&target.address).await {
@@ -200,7 +198,7 @@ impl<W: World> MembershipApi<W> {
     /// Describes this node and its cluster, as input for the decision in [`cluster::join`].
     async fn side(
         &self,
-        context: &Arc<MemberContext<W>>,
+        context: &Arc<MemberContext>,
         name: NodeName,
         discard_local: bool,
     ) -> Result<JoinStatus, ApiError> {
@@ -229,7 +227,7 @@ impl<W: World> MembershipApi<W> {
     }
 
     /// Connects to the node at `address`, and reads that node's description of itself.
-    async fn dial(&self, address: &PeerAddress) -> Result<(Dialled<W>, RemoteNode), String> {
+    async fn dial(&self, address: &PeerAddress) -> Result<(Dialled, RemoteNode), String> {
         let dialled = self.peers().dial(&address.to_string(), None).await?;
         let (key, hello) = (dialled.key, Arc::clone(&dialled.hello));
         let name: NodeName = hello
@@ -257,11 +255,11 @@ impl<W: World> MembershipApi<W> {
     /// Invites the other node to join this cluster. With `discard`, it gives up what it holds.
     async fn invite(
         &self,
-        context: &Arc<MemberContext<W>>,
-        other: &Dialled<W>,
+        context: &Arc<MemberContext>,
+        other: &Dialled,
         name: &NodeName,
         discard: bool,
-    ) -> Result<JoinAttempt<W>, ApiError> {
+    ) -> Result<JoinAttempt, ApiError> {
         if let Err(why) = context.may_admit(self.peers(), other.key, &other.hello).await {
             return not_admitted(&self.own_name()?, &why);
         }
@@ -286,11 +284,11 @@ impl<W: World> MembershipApi<W> {
     /// Makes this node archive its current data and restart as a member of the other cluster.
     async fn move_to(
         &self,
-        context: &Arc<MemberContext<W>>,
-        other: &Dialled<W>,
+        context: &Arc<MemberContext>,
+        other: &Dialled,
         (us, them): (&JoinStatus, &NodeName),
         location: String,
-    ) -> Result<JoinAttempt<W>, ApiError> {
+    ) -> Result<JoinAttempt, ApiError> {
         // A peer that accepts an invitation from this node will soon send a request to join this
         // node's cluster. This node must not switch clusters while it is inviting a peer to join.
         let begin = || !context.inviting.load(Ordering::SeqCst) && self.peers().begin_joining();
@@ -312,7 +310,7 @@ impl<W: World> MembershipApi<W> {
                 self.peers().update_hello(|hello| hello.joining = false);
                 // If both were refused, the node with the higher cluster id tries again first.
                 if other.hello.cluster.is_some_and(|theirs| us.cluster_id < theirs.0) {
-                    W::Runtime::sleep(SETTLE_POLL).await;
+                    Runtime::sleep(SETTLE_POLL).await;
                 }
             }
             return refusal;
@@ -357,9 +355,9 @@ fn attached(verdict: JoinDecision, them: &JoinStatus) -> Result<JoinDecision, Ap
 }
 
 /// Checks that the cluster that stays can take the counters of the related one that is given up.
-async fn check_merge<W: World>(
-    context: &MemberContext<W>,
-    other: &Dialled<W>,
+async fn check_merge(
+    context: &MemberContext,
+    other: &Dialled,
     verdict: &JoinDecision,
 ) -> Result<(), ApiError> {
     let is_able = match verdict {
@@ -387,7 +385,7 @@ async fn check_merge<W: World>(
 
 /// Decides whether to retry after the node `host` has declined to admit the other node. If each
 /// node is told to join the other, one command can restart a node while the second is checking it.
-fn not_admitted<W: World>(host: &NodeName, why: &str) -> Result<JoinAttempt<W>, ApiError> {
+fn not_admitted(host: &NodeName, why: &str) -> Result<JoinAttempt, ApiError> {
     if why == JOINING {
         Ok(JoinAttempt::Later(JoinRefusal::Busy(host.clone())))
     } else if why.contains(NOT_REACHED) {
@@ -413,15 +411,15 @@ fn failed(why: &str) -> ApiError {
     failed_to("join the cluster", why)
 }
 
-fn ignored<W: World>(own: &NodeName) -> Handled<W> {
+fn ignored(own: &NodeName) -> Handled {
     MembershipResponse::new("ignored", IGNORED, own.as_str()).into()
 }
 
-fn is_only_voter<W: World>(context: &MemberContext<W>) -> bool {
+fn is_only_voter(context: &MemberContext) -> bool {
     context.consensus.membership().voters.len() == 1
 }
 
-fn underway<W: World>(joiner: &NodeName, is_second_voter: bool) -> Handled<W> {
+fn underway(joiner: &NodeName, is_second_voter: bool) -> Handled {
     let mut response = MembershipResponse::new("underway", JOINED, joiner.as_str());
     if is_second_voter {
         TWO_VOTERS.clone_into(&mut response.warning);

@@ -15,8 +15,7 @@ use reports::{
 use serde::de::DeserializeOwned;
 
 use super::{MembershipApi, starting};
-use crate::env::runtime::AsyncRuntime;
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::health::{alerts, preview};
 use crate::peer::acceptor::UNKNOWN_REQUEST;
 use crate::peer::link::{Link, LinkState, RequestError};
@@ -103,10 +102,10 @@ fn details(info: MemberInfo, report: Result<MemberReport, AskError>) -> MemberDe
     MemberDetails { info, contact, error, alerts: Vec::new(), report: report.ok() }
 }
 
-impl<W: World> MembershipApi<W> {
+impl MembershipApi {
     pub(crate) async fn member_log(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         member: &str,
         after: u64,
     ) -> Result<MemberLog, ApiError> {
@@ -117,7 +116,7 @@ impl<W: World> MembershipApi<W> {
 
     pub(crate) async fn preview(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         member: &str,
     ) -> Result<MemberPreview, ApiError> {
         let Named { raft_id, name, .. } = self.member(context, member).await?;
@@ -128,7 +127,7 @@ impl<W: World> MembershipApi<W> {
 
     pub(crate) async fn drain(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         member: &str,
         undo: bool,
     ) -> Result<(), ApiError> {
@@ -144,7 +143,7 @@ impl<W: World> MembershipApi<W> {
     /// Collects the reports of all members at the same time.
     pub(crate) async fn members(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
     ) -> Result<ClusterMembers, ApiError> {
         let cluster = self.describe(context).await?;
         let asked = cluster.members.into_iter().map(|info| async move {
@@ -177,7 +176,7 @@ impl<W: World> MembershipApi<W> {
     /// Finds the member that an operator has named. An empty text names this node.
     pub(super) async fn find_member(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         text: &str,
     ) -> Result<Option<Named>, ApiError> {
         let members = context.with_state(|state| {
@@ -195,7 +194,7 @@ impl<W: World> MembershipApi<W> {
 
     pub(crate) async fn member(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         text: &str,
     ) -> Result<Named, ApiError> {
         self.find_member(context, text).await?.ok_or_else(|| no_member(text))
@@ -203,7 +202,7 @@ impl<W: World> MembershipApi<W> {
 
     /// Returns the link to a member that has sent something recently. A request to a silent member
     /// would wait in the connection, and a drain could take effect long after its caller gave up.
-    pub(crate) fn responsive_link(&self, raft_id: u64) -> Result<Link<W>, AskError> {
+    pub(crate) fn responsive_link(&self, raft_id: u64) -> Result<Link, AskError> {
         let unreachable = |why: &str| AskError::Unreachable(why.to_owned());
         let link =
             self.peers().link(raft_id).ok_or_else(|| unreachable("there is no link to it"))?;
@@ -218,12 +217,12 @@ impl<W: World> MembershipApi<W> {
     /// Sends a call to a member, which can be this node.
     async fn ask(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         raft_id: u64,
         call: MemberCall,
     ) -> Result<Response, AskError> {
         if raft_id == context.identity.raft_id {
-            let response = W::Runtime::timeout(ANSWER_MAX, context.answer(self.peers(), call));
+            let response = Runtime::timeout(ANSWER_MAX, context.answer(self.peers(), call));
             return accepted(response.await.map_err(|_| AskError::NoAnswer)?);
         }
         let link = self.responsive_link(raft_id)?;

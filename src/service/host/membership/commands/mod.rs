@@ -21,7 +21,7 @@ use cluster::join::{
 use reports::{ClusterInfo, MemberInfo, MembershipResponse};
 use store::{Command, Member, MemberStatus, NodeId, Reply, RequestId, State};
 
-use crate::env::runtime::AsyncRuntime;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::{StateFile, World};
 use crate::event_loop::message::Local;
 use crate::health::advice;
@@ -43,20 +43,20 @@ const REMOVAL_POLL: Duration = Duration::from_millis(50);
 const LEAVE_AGAIN: Duration = Duration::from_secs(1);
 
 /// Handles the API calls that concern cluster membership.
-pub(crate) struct MembershipApi<W: World> {
-    pub(crate) world: W,
-    pub(crate) rpc: Arc<PeerRpc<W>>,
+pub(crate) struct MembershipApi {
+    pub(crate) world: Arc<dyn World>,
+    pub(crate) rpc: Arc<PeerRpc>,
 }
 
 /// The result of an API call that concerns cluster membership.
-pub(crate) struct Handled<W: World> {
+pub(crate) struct Handled {
     /// The response for the API caller.
     pub(crate) response: MembershipResponse,
     /// The message that makes the main loop restart this node, if the command needs a restart.
-    pub(crate) restart: Option<Local<W::Runtime>>,
+    pub(crate) restart: Option<Local>,
 }
 
-impl<W: World> From<MembershipResponse> for Handled<W> {
+impl From<MembershipResponse> for Handled {
     fn from(response: MembershipResponse) -> Self {
         Self { response, restart: None }
     }
@@ -96,11 +96,11 @@ impl Target {
     }
 }
 
-impl<W: World> MembershipApi<W> {
+impl MembershipApi {
     pub(crate) async fn enable_discovery(
         &self,
-        context: &Arc<MemberContext<W>>,
-    ) -> Result<Handled<W>, ApiError> {
+        context: &Arc<MemberContext>,
+    ) -> Result<Handled, ApiError> {
         match discovery_probe::enable(&self.rpc, context).await? {
             EnableOutcome::Done(state, text) => {
                 Ok(MembershipResponse::new(state, text, &self.peers().hello().name).into())
@@ -109,7 +109,7 @@ impl<W: World> MembershipApi<W> {
         }
     }
 
-    pub(crate) fn peers(&self) -> &Peers<W> {
+    pub(crate) fn peers(&self) -> &Peers {
         &self.rpc.peers
     }
 
@@ -130,10 +130,7 @@ impl<W: World> MembershipApi<W> {
         name.parse().map_err(|_| ApiError::Conflict(format!("this node's name is invalid: {name}")))
     }
 
-    pub(crate) async fn describe(
-        &self,
-        context: &MemberContext<W>,
-    ) -> Result<ClusterInfo, ApiError> {
+    pub(crate) async fn describe(&self, context: &MemberContext) -> Result<ClusterInfo, ApiError> {
         let own = context.identity.raft_id;
         let status = context.consensus.status();
         let composition = context.consensus.membership();
@@ -145,7 +142,7 @@ impl<W: World> MembershipApi<W> {
         // Raft goes on naming the last leader, also one that has lost its majority.
         let leader = status.leader.filter(|_| quorum);
         let last_leader = status.leader;
-        let disks = DiskStatus::collect::<W>(&context.consensus, self.peers());
+        let disks = DiskStatus::collect(&context.consensus, self.peers());
         let full_disks = disks.advice();
         let own_witness = context.consensus.node_status().witness.then_some(own);
         let states = self.peers().statuses().into_iter();
@@ -185,7 +182,7 @@ impl<W: World> MembershipApi<W> {
         advice.extend(regions::advice(self.peers()));
         advice.extend(clock_skew::advice(self.peers(), own, &mut members));
         advice.extend(levels.advice(own, self.peers()));
-        advice.extend(cookie_rotation::advice(&self.world).await);
+        advice.extend(cookie_rotation::advice(&*self.world).await);
         let name = self.peers().hello().name;
         let info = ClusterInfo {
             cluster_id,
@@ -206,7 +203,7 @@ impl<W: World> MembershipApi<W> {
 
     pub(crate) async fn leave(
         &self,
-        context: &Arc<MemberContext<W>>,
+        context: &Arc<MemberContext>,
     ) -> Result<MembershipResponse, ApiError> {
         let own = NodeId(context.identity.raft_id);
         let members = context.with_state(|state| state.live_members().count()).await;
@@ -231,7 +228,7 @@ impl<W: World> MembershipApi<W> {
     /// Proposes a command that marks a member as leaving the cluster.
     async fn propose_leaving(
         &self,
-        context: &Arc<MemberContext<W>>,
+        context: &Arc<MemberContext>,
         node: NodeId,
     ) -> Result<(), ApiError> {
         let mut request = [0; 16];
@@ -255,7 +252,7 @@ impl<W: World> MembershipApi<W> {
 
     pub(crate) async fn remove(
         &self,
-        context: &Arc<MemberContext<W>>,
+        context: &Arc<MemberContext>,
         text: &str,
     ) -> Result<MembershipResponse, ApiError> {
         let own = self.own_name()?;
@@ -310,17 +307,17 @@ impl<W: World> MembershipApi<W> {
             for id in others.into_iter().chain([node]) {
                 let is_live = move |state: &State| state.member(id).is_some_and(Member::is_live);
                 while context.with_state(is_live).await == Some(true) {
-                    W::Runtime::sleep(REMOVAL_POLL).await;
+                    Runtime::sleep(REMOVAL_POLL).await;
                 }
             }
         };
-        let is_gone = W::Runtime::timeout(REMOVAL_MAX, gone).await.is_ok();
+        let is_gone = Runtime::timeout(REMOVAL_MAX, gone).await.is_ok();
         Ok(MembershipResponse::new(if is_gone { "done" } else { "underway" }, REMOVED, &name))
     }
 }
 
-async fn others_named<W: World>(
-    context: &MemberContext<W>,
+async fn others_named(
+    context: &MemberContext,
     name: String,
     except: NodeId,
 ) -> Option<Vec<NodeId>> {
@@ -341,9 +338,9 @@ fn failed_to(what: &str, why: &str) -> ApiError {
 
 /// Asks the cluster to remove this node, and retries until the proposal is committed. The node
 /// calls this function at boot if a restart interrupted `cluster leave`.
-pub(crate) async fn keep_leaving<W: World>(registrar: MembershipApi<W>) {
+pub(crate) async fn keep_leaving(registrar: MembershipApi) {
     loop {
-        W::Runtime::sleep(LEAVE_AGAIN).await;
+        Runtime::sleep(LEAVE_AGAIN).await;
         let Some(context) = registrar.rpc.context.get() else { continue };
         let own = NodeId(context.identity.raft_id);
         if registrar.propose_leaving(context, own).await.is_ok() {

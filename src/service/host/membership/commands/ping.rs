@@ -7,7 +7,6 @@ use reports::PingResult;
 
 use super::members::{ANSWER_MAX, AskError, Named};
 use super::{MembershipApi, Target};
-use crate::env::world::World;
 use crate::peer::SAME_NODE;
 use crate::peer::link::Link;
 use crate::peer::message::Request;
@@ -20,13 +19,13 @@ fn completed(result: PingResult, round_trip_ms: Result<f64, AskError>) -> PingRe
     }
 }
 
-impl<W: World> MembershipApi<W> {
+impl MembershipApi {
     /// Pings the member or the address that `text` names.
     ///
     /// * Errors: `text` names neither. A node that does not answer is no error.
     pub(crate) async fn ping(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         text: &str,
     ) -> Result<PingResult, ApiError> {
         if let Some(member) = self.find_member(context, text).await? {
@@ -46,7 +45,7 @@ impl<W: World> MembershipApi<W> {
         Ok(if second.answered { second } else { first })
     }
 
-    async fn ping_member(&self, context: &MemberContext<W>, member: Named) -> PingResult {
+    async fn ping_member(&self, context: &MemberContext, member: Named) -> PingResult {
         let Named { raft_id, name, address } = member;
         let result = PingResult { name, address, is_member: true, ..PingResult::default() };
         if raft_id == context.identity.raft_id {
@@ -60,7 +59,7 @@ impl<W: World> MembershipApi<W> {
 
     async fn ping_address(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         target: &Target,
         address: &PeerAddress,
     ) -> PingResult {
@@ -90,7 +89,7 @@ impl<W: World> MembershipApi<W> {
         completed(result, time)
     }
 
-    async fn round_trip_ms(&self, link: &Link<W>) -> Result<f64, AskError> {
+    async fn round_trip_ms(&self, link: &Link) -> Result<f64, AskError> {
         let sent = self.peers().now();
         link.request(&Request::Ping, ANSWER_MAX).await?;
         let micros = u32::try_from(self.peers().now().since(sent).as_micros()).unwrap_or(u32::MAX);

@@ -11,7 +11,6 @@ use store::{Command, NodeId, Reply, RequestId};
 use super::db::{SCHEMA, copy_type, history_tables};
 use super::members::Named;
 use super::{MembershipApi, starting};
-use crate::env::world::World;
 use crate::membership::schema::set_schema_copy;
 use crate::peer::rpc::MemberContext;
 
@@ -24,10 +23,10 @@ struct Plan {
     response: CopyChange,
 }
 
-impl<W: World> MembershipApi<W> {
+impl MembershipApi {
     pub(crate) async fn set_copy(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         request: &SetCopy,
     ) -> Result<CopyChange, ApiError> {
         let member = self.member(context, &request.member).await?;
@@ -54,7 +53,7 @@ impl<W: World> MembershipApi<W> {
 
     async fn set_schema(
         &self,
-        context: &MemberContext<W>,
+        context: &MemberContext,
         Named { raft_id, name, .. }: Named,
         kind: Option<CopyType>,
     ) -> Result<CopyChange, ApiError> {

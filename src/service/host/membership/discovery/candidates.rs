@@ -6,8 +6,7 @@ use cluster::discovery::DiscoveryState;
 use cluster::identity::NodeKey;
 use reports::DiscoveryAttempt;
 
-use crate::env::runtime::{AsyncRuntime, WatchReceiver};
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime, WatchReceiver};
 use crate::peer::link::{Expected, Link, LinkState, NOT_TRIED};
 use crate::peer::message::Hello;
 use crate::peer::{Peers, SAME_NODE};
@@ -17,20 +16,20 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A list of peer links with their addresses, in the order in which the links were opened. Dropping
 /// this value closes all of its links.
-pub(crate) struct CandidateLinks<W: World> {
-    peers: Peers<W>,
-    links: Vec<(String, Link<W>)>,
+pub(crate) struct CandidateLinks {
+    peers: Peers,
+    links: Vec<(String, Link)>,
 }
 
-impl<W: World> Drop for CandidateLinks<W> {
+impl Drop for CandidateLinks {
     fn drop(&mut self) {
         self.links.iter().for_each(|(_, link)| link.close());
     }
 }
 
-impl<W: World> CandidateLinks<W> {
+impl CandidateLinks {
     /// Opens a link to each address.
-    pub(crate) fn open(peers: &Peers<W>, addresses: &[String], expected: Expected) -> Self {
+    pub(crate) fn open(peers: &Peers, addresses: &[String], expected: Expected) -> Self {
         let open = |one: &String| (one.clone(), Link::open(peers.clone(), one.clone(), expected));
         Self { peers: peers.clone(), links: addresses.iter().map(open).collect() }
     }
@@ -61,7 +60,7 @@ impl<W: World> CandidateLinks<W> {
         });
     }
 
-    pub(crate) fn links(&self) -> impl Iterator<Item = &Link<W>> {
+    pub(crate) fn links(&self) -> impl Iterator<Item = &Link> {
         self.links.iter().map(|(_, link)| link)
     }
 
@@ -71,7 +70,7 @@ impl<W: World> CandidateLinks<W> {
     }
 
     /// Returns an open outgoing connection to the peer `node`, if there is one.
-    pub(crate) fn to(&self, node: NodeKey) -> Option<&Link<W>> {
+    pub(crate) fn to(&self, node: NodeKey) -> Option<&Link> {
         let leads_there =
             |state: &LinkState| matches!(state, LinkState::Up { key, .. } if *key == node);
         self.links().find(|link| leads_there(&link.state()))
@@ -85,7 +84,7 @@ impl<W: World> CandidateLinks<W> {
                 let _ = link.watch().wait_until(is_tried).await;
             }
         };
-        let _ = W::Runtime::timeout(RESPONSE_TIMEOUT, tried).await;
+        let _ = Runtime::timeout(RESPONSE_TIMEOUT, tried).await;
     }
 }
 

@@ -13,6 +13,7 @@ use cluster::bootstrap::BootstrapMode;
 use cluster::discovery::{DiscoveryState, Lookup};
 use cluster::identity::PeerAddress;
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use node::Node;
 use store::{NodeId, NodeIdentity};
 use zeroize::Zeroizing;
@@ -72,7 +73,7 @@ const EVENTS_MAX: usize = 4_096;
 /// is switching to another cluster.
 ///
 /// * Errors: reading the storage fails, or reading the node's pending membership change fails.
-pub fn must_be_set_aside<W: World>(world: &W, disk: &W::Disk) -> Result<bool, BootstrapError> {
+pub fn must_be_set_aside(world: &dyn World, disk: &dyn Disk) -> Result<bool, BootstrapError> {
     let identity = Identity::read(disk.database())?;
     let intent = intent_of(world)?;
     Ok(intent.is_some_and(|intent| intent.sets_aside(identity.as_ref())))
@@ -81,7 +82,7 @@ pub fn must_be_set_aside<W: World>(world: &W, disk: &W::Disk) -> Result<bool, Bo
 /// Whether the storage belongs to a member of a cluster.
 ///
 /// * Errors: if the storage cannot be read.
-pub fn has_cluster(disk: &impl Disk) -> Result<bool, StorageError> {
+pub fn has_cluster(disk: &dyn Disk) -> Result<bool, StorageError> {
     Ok(Identity::read(disk.database())?.is_some())
 }
 
@@ -92,7 +93,7 @@ pub fn has_cluster(disk: &impl Disk) -> Result<bool, StorageError> {
 ///   function changes nothing.
 /// * Errors: if the file that records the node's pending membership change cannot be read or
 ///   written.
-pub fn note_removal<W: World>(world: &W) -> Result<bool, BootstrapError> {
+pub fn note_removal(world: &dyn World) -> Result<bool, BootstrapError> {
     if matches!(intent_of(world)?, Some(PendingChange::Leave { .. })) {
         return Ok(true);
     }
@@ -103,8 +104,8 @@ pub fn note_removal<W: World>(world: &W) -> Result<bool, BootstrapError> {
 /// Decides how a node with empty storage becomes a member of a cluster. The argument `configured`
 /// comes from the settings, and says whether to create a new cluster or join an existing one. If a
 /// pending membership change is recorded on disk, that change overrides the settings.
-fn bootstrap_mode_of<W: World>(
-    world: &W,
+fn bootstrap_mode_of(
+    world: &dyn World,
     configured: BootstrapMode,
 ) -> Result<BootstrapMode, BootstrapError> {
     Ok(match intent_of(world)? {
@@ -130,7 +131,7 @@ fn bootstrap_mode_of<W: World>(
 }
 
 /// Refuses settings with which a node whose storage is in memory could do nothing.
-fn check_in_memory<W: World>(world: &W, settings: &Settings) -> Result<(), BootstrapError> {
+fn check_in_memory(world: &dyn World, settings: &Settings) -> Result<(), BootstrapError> {
     if settings.raft.witness {
         return Err(BootstrapError::WitnessInMemory);
     }
@@ -146,14 +147,23 @@ fn check_in_memory<W: World>(world: &W, settings: &Settings) -> Result<(), Boots
 /// * Errors: the boot has failed. Possible causes include a port that is in use, an unreadable
 ///   disk, and a Raft log that cannot be opened. After an error, none of the node's tasks are left
 ///   running, and its sockets are closed.
-pub async fn start<W: World>(
-    world: W,
-    disk: W::Disk,
+pub fn start(
+    world: Arc<dyn World>,
+    disk: Arc<dyn Disk>,
     settings: Settings,
-) -> Result<Handle<W>, StartError> {
+) -> BoxFuture<'static, Result<Handle, StartError>> {
+    // The body of an `async fn` is compiled in the crate that polls it. The box keeps it here.
+    boot(world, disk, settings).boxed()
+}
+
+async fn boot(
+    world: Arc<dyn World>,
+    disk: Arc<dyn Disk>,
+    settings: Settings,
+) -> Result<Handle, StartError> {
     let is_in_memory = disk.database().is_in_memory();
     if is_in_memory {
-        check_in_memory(&world, &settings)?;
+        check_in_memory(&*world, &settings)?;
     }
     let Settings {
         gateways,
@@ -166,9 +176,10 @@ pub async fn start<W: World>(
         history,
     } = settings;
     let bound =
-        BoundSockets::bind(&world, &gateways, [&mqtt, &stations.addresses], &config.listen).await?;
-    lost_quorum::run_pending(&world, &disk).await?;
-    let found = examine(&disk).await?;
+        BoundSockets::bind(&*world, &gateways, [&mqtt, &stations.addresses], &config.listen)
+            .await?;
+    lost_quorum::run_pending(&*world, &*disk).await?;
+    let found = examine(&*disk).await?;
     let address = advertised(&config.address, bound.addresses.peers)?;
     world.register_name(&config.name, &address);
     let peers = create_peers(&world, &config, &address, &found)?;
@@ -184,16 +195,14 @@ pub async fn start<W: World>(
             config.discovery.record_lookup(Ok(Lookup { addresses: all.clone(), blocker: None }));
         }
         BootstrapMode::Discover { .. } => {
-            detach::<W::Runtime>(
-                peers.clone().while_open(discovery_probe::watch(Arc::clone(&rpc))),
-            );
+            detach(peers.clone().while_open(discovery_probe::watch(Arc::clone(&rpc))));
         }
     }
     let stations_max = stations.connections_max;
     let BoundSockets { sockets, mqtt, stations, peer_listener, addresses } = bound;
     if let Some(listener) = peer_listener {
         let acceptor = Acceptor::new(peers.clone(), Arc::clone(&rpc));
-        detach::<W::Runtime>(peers.clone().while_open(acceptor.serve(listener)));
+        detach(peers.clone().while_open(acceptor.serve(listener)));
     }
     let listeners = Listeners { sockets, mqtt, stations, addresses, connections_max, stations_max };
     let booting = BootingNode { world, disk, peers: peers.clone(), config, address, inbox };
@@ -208,31 +217,31 @@ pub async fn start<W: World>(
 
 /// A node that is still booting. At this stage, the node accepts peer connections but might not be
 /// a cluster member yet.
-struct BootingNode<W: World> {
-    world: W,
-    disk: W::Disk,
-    peers: Peers<W>,
+struct BootingNode {
+    world: Arc<dyn World>,
+    disk: Arc<dyn Disk>,
+    peers: Peers,
     config: PeerSettings,
     address: PeerAddress,
-    inbox: Inbox<W::Runtime, BootstrapMessage>,
+    inbox: Inbox<BootstrapMessage>,
 }
 
-impl<W: World> BootingNode<W> {
+impl BootingNode {
     /// Makes the node a member of a cluster, if it does not belong to a cluster yet. If the node
     /// has an unfinished membership change, such as leaving the cluster, that change is returned as
     /// well.
     async fn enter(
         self,
         make: Box<dyn FnOnce(&Membership) -> node::Config + Send>,
-        rpc: &PeerRpc<W>,
+        rpc: &PeerRpc,
         found: &FolderState,
-    ) -> Result<(Member<W>, Option<PendingChange>), StartError> {
+    ) -> Result<(Member, Option<PendingChange>), StartError> {
         let Self { world, disk, peers, config, address, inbox } = self;
         let PeerSettings { name, bootstrap_mode, discovery, .. } = config;
         let is_listed = matches!(bootstrap_mode, BootstrapMode::Seeds(_) | BootstrapMode::Join(_));
         let listed = is_listed.then(|| discovery.clone());
-        let bootstrap_mode = bootstrap_mode_of(&world, bootstrap_mode)?;
-        let (wanted, returns, admission) = match intent_of(&world)? {
+        let bootstrap_mode = bootstrap_mode_of(&*world, bootstrap_mode)?;
+        let (wanted, returns, admission) = match intent_of(&*world)? {
             Some(PendingChange::Join { to, admission, .. }) => (to, false, admission),
             Some(PendingChange::Schema { cluster, .. }) => (Some(cluster), true, None),
             Some(_) | None => (None, false, None),
@@ -250,17 +259,17 @@ impl<W: World> BootingNode<W> {
             inbox,
         };
         let bootstrapped = bootstrapper.run(&bootstrap_mode).await?;
-        check_keys(&disk, peers.key(), &bootstrapped).await?;
-        merge::run_pending(&disk, rpc, &bootstrapped).await?;
+        check_keys(&*disk, peers.key(), &bootstrapped).await?;
+        merge::run_pending(&*disk, rpc, &bootstrapped).await?;
         let boot = if found.is_maybe_stale {
             let identity = &bootstrapped.identity;
-            let maybe_stale = RollbackCheck { world: &world, disk: &disk, rpc, identity };
+            let maybe_stale = RollbackCheck { world: &*world, disk: &*disk, rpc, identity };
             maybe_stale.run(found.boot).await?
         } else {
             found.boot
         };
         let log_state = log_state_of(disk.database())?;
-        let next = store_next_intent(&world, &disk, &bootstrapped.identity)?;
+        let next = store_next_intent(&*world, &*disk, &bootstrapped.identity)?;
         peers.update_hello(|hello| {
             hello.cluster = Some(bootstrapped.identity.cluster);
             (hello.joining, hello.seeds) = (false, None);
@@ -271,7 +280,7 @@ impl<W: World> BootingNode<W> {
         let plates = membership_of(&bootstrapped, &peers, &address, &name);
         let mut node = Node::new(make(&plates), boot, world.seed());
         node.set_copied_at(copied_at(disk.database())?);
-        saved_uplinks::import_uplinks(&world, &disk).await?;
+        saved_uplinks::import_uplinks(&*world, &*disk).await?;
         let keys = Node::local_record_prefixes(bootstrapped.identity.cluster);
         let records: Vec<_> =
             keys.iter().map(|key| disk.database().local_records(key)).collect::<Result<_, _>>()?;
@@ -292,9 +301,9 @@ impl<W: World> BootingNode<W> {
 }
 
 /// Stores and returns what is left of the pending change, now that the node is a member.
-fn store_next_intent<W: World>(
-    world: &W,
-    disk: &W::Disk,
+fn store_next_intent(
+    world: &dyn World,
+    disk: &dyn Disk,
     identity: &Identity,
 ) -> Result<Option<PendingChange>, BootstrapError> {
     let next = match disk.database().is_in_memory() {
@@ -307,17 +316,17 @@ fn store_next_intent<W: World>(
 }
 
 /// All sockets on which a node listens.
-struct BoundSockets<W: World> {
-    sockets: Vec<Arc<W::Datagrams>>,
-    mqtt: Vec<W::Listener>,
-    stations: Vec<W::Listener>,
-    peer_listener: Option<W::Listener>,
+struct BoundSockets {
+    sockets: Vec<Arc<dyn Datagrams>>,
+    mqtt: Vec<Box<dyn Listener>>,
+    stations: Vec<Box<dyn Listener>>,
+    peer_listener: Option<Box<dyn Listener>>,
     addresses: Addresses,
 }
 
-impl<W: World> BoundSockets<W> {
+impl BoundSockets {
     async fn bind(
-        world: &W,
+        world: &dyn World,
         gateways: &[SocketAddr],
         [mqtt, stations]: [&[SocketAddr]; 2],
         peers: &[SocketAddr],
@@ -337,20 +346,20 @@ impl<W: World> BoundSockets<W> {
 }
 
 /// The sockets for gateways and MQTT clients.
-struct Listeners<W: World> {
-    sockets: Vec<Arc<W::Datagrams>>,
-    mqtt: Vec<W::Listener>,
-    stations: Vec<W::Listener>,
+struct Listeners {
+    sockets: Vec<Arc<dyn Datagrams>>,
+    mqtt: Vec<Box<dyn Listener>>,
+    stations: Vec<Box<dyn Listener>>,
     addresses: Addresses,
     connections_max: usize,
     stations_max: usize,
 }
 
 /// A node that is a member of a cluster but is not running yet.
-struct Member<W: World> {
-    world: W,
-    disk: W::Disk,
-    peers: Peers<W>,
+struct Member {
+    world: Arc<dyn World>,
+    disk: Arc<dyn Disk>,
+    peers: Peers,
     address: PeerAddress,
     /// The addresses of other nodes, if this node's settings list some.
     listed: Option<DiscoveryHandle>,
@@ -359,22 +368,22 @@ struct Member<W: World> {
     node: Node,
 }
 
-impl<W: World> Member<W> {
+impl Member {
     /// Starts the node's event loop, the Raft log and their background tasks, and then accepts
     /// gateways and MQTT clients.
     async fn run(
         self,
         (raft, history): (crate::raft::Settings, Option<crate::history::Settings>),
-        listeners: Listeners<W>,
-        rpc: Arc<PeerRpc<W>>,
+        listeners: Listeners,
+        rpc: Arc<PeerRpc>,
         next: Option<PendingChange>,
-    ) -> Result<Handle<W>, StartError> {
+    ) -> Result<Handle, StartError> {
         let Self { world, disk, peers, address, listed, identity, data_key, node } = self;
-        let (machine, raft_calls) = link::<W::Runtime>();
+        let (machine, raft_calls) = link();
         let (callers, api) = api_queue::open();
-        let (events_in, events) = queue::<W::Runtime, _>(EVENTS_MAX);
+        let (events_in, events) = queue(EVENTS_MAX);
         let ((local, locals), (proposer_tx, proposer_rx)) = (mailbox(), mailbox());
-        let (first_failure, fatal) = Fatal::<W::Runtime>::open();
+        let (first_failure, fatal) = Fatal::open();
         peers.set_members(&identity.contacts, []);
         let (load, queued_messages) = (Arc::new(Load::default()), Arc::new(AtomicUsize::new(0)));
         let (backfill, missing_events) = Backfill::load(disk.clone())?;
@@ -412,9 +421,10 @@ impl<W: World> Member<W> {
             history: Feed::new(history.clone(), identity.raft_id, peers.hello().boot),
             load: Arc::clone(&load),
         };
-        detach::<W::Runtime>(event_loop.run());
-        let raft = of_member(raft, &identity, &disk)?;
-        let consensus = Consensus::start_among(members, disk.clone(), machine, raft).await?;
+        detach(event_loop.run());
+        let raft = of_member(raft, &identity, &*disk)?;
+        let consensus =
+            Consensus::start_among(members, disk.clone(), Arc::new(machine), raft).await?;
         let context = Arc::new(MemberContext {
             consensus: consensus.clone(),
             identity,
@@ -443,11 +453,11 @@ impl<W: World> Member<W> {
 }
 
 /// Goes on with a `cluster leave` that a restart has interrupted.
-fn resume_leaving<W: World>(world: &W, rpc: Arc<PeerRpc<W>>, next: Option<&PendingChange>) {
+fn resume_leaving(world: &Arc<dyn World>, rpc: Arc<PeerRpc>, next: Option<&PendingChange>) {
     if matches!(next, Some(PendingChange::Leave { .. })) {
         let peers = rpc.peers.clone();
         let leaving = keep_leaving(MembershipApi { world: world.clone(), rpc });
-        detach::<W::Runtime>(peers.while_open(leaving.boxed()));
+        detach(peers.while_open(leaving.boxed()));
     }
 }
 
@@ -456,7 +466,7 @@ fn resume_leaving<W: World>(world: &W, rpc: Arc<PeerRpc<W>>, next: Option<&Pendi
 fn of_member(
     raft: crate::raft::Settings,
     identity: &Identity,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<crate::raft::Settings, StorageError> {
     Ok(crate::raft::Settings {
         raft_id: identity.raft_id,
@@ -466,19 +476,19 @@ fn of_member(
     })
 }
 
-impl<W: World> Listeners<W> {
-    fn open(self, events: Tx<W::Runtime, Event<W::Runtime>>, peers: &Peers<W>) -> Arc<Bound<W>> {
+impl Listeners {
+    fn open(self, events: Tx<Event>, peers: &Peers) -> Arc<Bound> {
         let udp = self.sockets.iter().map(Arc::downgrade).collect();
-        let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
+        let open = |work| detach(peers.clone().while_open(work));
         for (number, socket) in self.sockets.into_iter().enumerate() {
             let listener = u8::try_from(number).unwrap_or(u8::MAX);
-            open(receive(peers.world().clone(), listener, socket, events.clone()).boxed());
+            open(receive(peers.shared_world(), listener, socket, events.clone()).boxed());
         }
         for (sockets, first, limit) in [
             (self.mqtt, StreamId(1), self.connections_max),
             (self.stations, StreamId::FIRST_OF_STATIONS, self.stations_max),
         ] {
-            let connections = Connections::<W>::new(events.clone(), first, limit);
+            let connections = Connections::new(events.clone(), first, limit);
             for (listener, socket) in (0..).zip(sockets) {
                 open(Arc::clone(&connections).serve(listener, socket).boxed());
             }
@@ -489,12 +499,12 @@ impl<W: World> Listeners<W> {
 
 /// Sets up this node's peer links, with its identity key and its handshake message (`Hello`). At
 /// this point, the node does not know of any other members.
-fn create_peers<W: World>(
-    world: &W,
+fn create_peers(
+    world: &Arc<dyn World>,
     settings: &PeerSettings,
     address: &PeerAddress,
     found: &FolderState,
-) -> Result<Peers<W>, BootstrapError> {
+) -> Result<Peers, BootstrapError> {
     let secret = match world.read_state_file(StateFile::NodeKey)? {
         Some(stored) => {
             stored.as_slice().try_into().map_err(|_| BootstrapError::NodeKey(stored.len()))?
@@ -508,7 +518,7 @@ fn create_peers<W: World>(
     // Fill in all fields of the `Hello` message before this node accepts its first connection. A
     // peer reads the `Hello` message only once per connection, so it would not see fields that are
     // set later.
-    let bootstrap_mode = bootstrap_mode_of(world, settings.bootstrap_mode.clone())?;
+    let bootstrap_mode = bootstrap_mode_of(world.as_ref(), settings.bootstrap_mode.clone())?;
     let hello = Hello {
         versions: VERSIONS,
         cluster: found.identity.as_ref().map(|identity| identity.cluster),
@@ -533,7 +543,7 @@ fn create_peers<W: World>(
         seeks: None,
         discovery_state: matches!(settings.bootstrap_mode, BootstrapMode::Discover { .. }).then(
             || {
-                if discovery_probe::is_apart(world) {
+                if discovery_probe::is_apart(world.as_ref()) {
                     DiscoveryState::Apart
                 } else {
                     DiscoveryState::Seeking
@@ -545,9 +555,9 @@ fn create_peers<W: World>(
     Ok(Peers::new(world.clone(), identity, settings.cookie.clone(), hello))
 }
 
-fn membership_of<W: World>(
+fn membership_of(
     Bootstrapped { identity, data_key }: &Bootstrapped,
-    peers: &Peers<W>,
+    peers: &Peers,
     address: &PeerAddress,
     name: &str,
 ) -> Membership {

@@ -8,7 +8,6 @@ use futures_util::FutureExt as _;
 use node::Input;
 
 use crate::alerts::{search, send};
-use crate::env::disk::Disk as _;
 use crate::env::mailbox::{Inbox, Mailbox};
 use crate::env::runtime::detach;
 use crate::env::world::World;
@@ -39,12 +38,12 @@ const TRANSIT_CHANGE_MIN: Duration = Duration::from_millis(5);
 
 /// Starts the background tasks that connect the Raft log to the node's event loop and to other
 /// nodes.
-pub(super) fn spawn_tasks<W: World>(
-    world: &W,
-    rpc: &Arc<PeerRpc<W>>,
-    context: &Arc<MemberContext<W>>,
-    proposer_rx: Inbox<W::Runtime, ProposerMessage<W::Runtime>>,
-    failure: Fatal<W::Runtime>,
+pub(super) fn spawn_tasks(
+    world: &Arc<dyn World>,
+    rpc: &Arc<PeerRpc>,
+    context: &Arc<MemberContext>,
+    proposer_rx: Inbox<ProposerMessage>,
+    failure: Fatal,
 ) {
     let (peers, consensus, local) = (&rpc.peers, context.consensus.clone(), context.local.clone());
     let proposer = Proposer {
@@ -60,9 +59,9 @@ pub(super) fn spawn_tasks<W: World>(
     if context.history.has_task() {
         local.push(Local::Replayed);
     }
-    let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
-    open(early_election::watch::<W>(consensus.clone(), peers.clone()).boxed());
-    quorum::spawn::<W>(consensus, peers.clone(), local.clone(), failure.clone());
+    let open = |work| detach(peers.clone().while_open(work));
+    open(early_election::watch(consensus.clone(), peers.clone()).boxed());
+    quorum::spawn(consensus, peers.clone(), local.clone(), failure.clone());
     open(
         rollback_check::stop_if_rolled_back(peers.clone(), Arc::clone(context), failure.clone())
             .boxed(),
@@ -97,11 +96,7 @@ pub(super) fn spawn_tasks<W: World>(
 
 /// Tells the node's event loop which other nodes are reachable, and shuts the node down if it has
 /// been removed from the cluster.
-async fn watch_links<W: World>(
-    peers: Peers<W>,
-    local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    fatal: Fatal<W::Runtime>,
-) {
+async fn watch_links(peers: Peers, local: Mailbox<Local>, fatal: Fatal) {
     let mut reported: BTreeMap<u64, (Option<u64>, Duration)> = BTreeMap::new();
     let mut silences: BTreeMap<u64, u32> = BTreeMap::new();
     loop {

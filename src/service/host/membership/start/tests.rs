@@ -1,64 +1,22 @@
 //! Tests boot failures: the node must report the right error and close all its sockets.
 
-use std::future::{Ready, pending, ready};
+use std::future::{pending, ready};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Weak;
 
-use bytes::BytesMut;
 use clock::{Duration, Instant, Now, WallTime};
-use openraft_rt_tokio::TokioRuntime;
+use futures_util::future::BoxFuture;
 
 use super::*;
-use crate::env::net::{Reader, Stream, Writer};
-use crate::env::runtime::AsyncRuntime as _;
+use crate::env::disk::Commit;
+use crate::env::net::Stream;
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::peer::CookieKey;
 use crate::storage::faulty_disk::TornDisk;
 use crate::storage::{Batch, Database};
 
 const HERE: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 6_369));
-
-/// A socket type for tests that never open a socket.
-enum Never {}
-
-impl Datagrams for Never {
-    async fn recv(&self, _: &mut [u8]) -> io::Result<crate::env::net::Arrival> {
-        match *self {}
-    }
-
-    fn try_send(&self, _: SocketAddr, _: &[u8]) -> io::Result<()> {
-        match *self {}
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        match *self {}
-    }
-}
-
-impl Stream for Never {
-    type Reader = Self;
-    type Writer = Self;
-
-    fn split(self) -> (Self, Self) {
-        match self {}
-    }
-}
-
-impl Reader for Never {
-    async fn read(&mut self, _: &mut BytesMut, _: usize) -> io::Result<usize> {
-        match *self {}
-    }
-}
-
-impl Writer for Never {
-    async fn write_all(&mut self, _: &[u8]) -> io::Result<()> {
-        match *self {}
-    }
-
-    async fn shutdown(&mut self) -> io::Result<()> {
-        match *self {}
-    }
-}
 
 /// A mock listener that never receives a connection.
 struct Quiet {
@@ -66,10 +24,8 @@ struct Quiet {
 }
 
 impl Listener for Quiet {
-    type Stream = Never;
-
-    async fn accept(&mut self) -> io::Result<(Never, SocketAddr)> {
-        pending().await
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>> {
+        Box::pin(async move { pending().await })
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -81,10 +37,8 @@ impl Listener for Quiet {
 struct Inline(Arc<Database>);
 
 impl Disk for Inline {
-    type Commit = Ready<Result<(), StorageError>>;
-
-    fn commit(&self, batch: Batch) -> Self::Commit {
-        ready(self.0.commit_one(batch))
+    fn commit(&self, batch: Batch) -> Commit {
+        Box::pin(ready(self.0.commit_one(batch)))
     }
 
     fn database(&self) -> &Database {
@@ -107,39 +61,36 @@ struct Lonely {
 }
 
 impl World for Lonely {
-    type Runtime = TokioRuntime;
-    type Datagrams = Never;
-    type Listener = Quiet;
-    type Disk = Inline;
-
     fn now(&self) -> Now {
         Now { instant: Instant::from_secs(1), wall: WallTime::UNIX_EPOCH }
     }
 
-    async fn sleep_until(&self, _: Instant) {
-        pending().await
+    fn sleep_until(&self, _: Instant) -> BoxFuture<'_, ()> {
+        Box::pin(async move { pending().await })
     }
 
     fn seed(&self) -> [u8; 32] {
         [7; 32]
     }
 
-    async fn bind_datagrams(&self, _: SocketAddr) -> io::Result<Never> {
-        Err(io::ErrorKind::Unsupported.into())
+    fn bind_datagrams(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Arc<dyn Datagrams>>> {
+        Box::pin(async move { Err(io::ErrorKind::Unsupported.into()) })
     }
 
-    async fn bind_listener(&self, _: SocketAddr) -> io::Result<Quiet> {
-        let open = Arc::new(());
-        self.listeners.lock().unwrap().push(Arc::downgrade(&open));
-        Ok(Quiet { _open: open })
+    fn bind_listener(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
+        Box::pin(async move {
+            let open = Arc::new(());
+            self.listeners.lock().unwrap().push(Arc::downgrade(&open));
+            Ok(Box::new(Quiet { _open: open }) as _)
+        })
     }
 
-    async fn resolve(&self, _: &str) -> io::Result<Vec<SocketAddr>> {
-        Err(io::ErrorKind::Unsupported.into())
+    fn resolve<'a>(&'a self, _: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async move { Err(io::ErrorKind::Unsupported.into()) })
     }
 
-    async fn connect(&self, _: SocketAddr) -> io::Result<Never> {
-        Err(io::ErrorKind::Unsupported.into())
+    fn connect(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move { Err(io::ErrorKind::Unsupported.into()) })
     }
 
     fn read_state_file(&self, what: StateFile) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
@@ -178,7 +129,7 @@ async fn fail(key_bytes: usize) -> (Lonely, StartError) {
         raft: crate::raft::Settings::default(),
         history: None,
     };
-    match start(world.clone(), disk, settings).await {
+    match start(Arc::new(world.clone()), Arc::new(disk), settings).await {
         Ok(_) => panic!("the node has started"),
         Err(error) => (world, error),
     }
@@ -186,14 +137,14 @@ async fn fail(key_bytes: usize) -> (Lonely, StartError) {
 
 #[test]
 fn a_node_key_of_the_wrong_length_is_not_called_a_missing_data_key() {
-    let (_, error) = TokioRuntime::run(fail(31));
+    let (_, error) = Runtime::run(fail(31));
     assert!(matches!(error, StartError::Bootstrap(BootstrapError::NodeKey(31))), "{error}");
     assert!(error.to_string().starts_with("the key of this node (node.key) has 31 bytes"));
 }
 
 #[test]
 fn a_start_that_fails_late_closes_the_listener_for_other_nodes() {
-    TokioRuntime::run(async {
+    Runtime::run(async {
         let (world, error) = fail(32).await;
         assert!(matches!(error, StartError::Bootstrap(BootstrapError::StateFile(_))), "{error}");
         let is_open = || {
@@ -203,10 +154,10 @@ fn a_start_that_fails_late_closes_the_listener_for_other_nodes() {
         };
         let closed = async {
             while is_open() {
-                TokioRuntime::sleep(Duration::from_millis(1)).await;
+                Runtime::sleep(Duration::from_millis(1)).await;
             }
         };
-        TokioRuntime::timeout(Duration::from_secs(10), closed).await.unwrap();
+        Runtime::timeout(Duration::from_secs(10), closed).await.unwrap();
     });
 }
 
@@ -214,8 +165,9 @@ fn a_start_that_fails_late_closes_the_listener_for_other_nodes() {
 /// cluster together only if their seed lists have the same hash.
 #[test]
 fn the_very_first_greeting_tells_how_the_node_finds_its_cluster() {
-    TokioRuntime::run(async {
-        let world = Lonely { node_key: vec![3; 32], listeners: Arc::default() };
+    Runtime::run(async {
+        let world: Arc<dyn World> =
+            Arc::new(Lonely { node_key: vec![3; 32], listeners: Arc::default() });
         let disk = Inline(Arc::new(Database::open(TornDisk::default()).unwrap()));
         let found = examine(&disk).await.unwrap();
         let all: Vec<PeerAddress> = vec!["here:1".parse().unwrap(), "there:1".parse().unwrap()];

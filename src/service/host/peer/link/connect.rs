@@ -14,9 +14,8 @@ use bytes::BytesMut;
 
 use super::super::noise::{self, Channel, NoiseError};
 use super::{ANOTHER_MEMBER, CONNECT_MAX, Connection, Expected, HOST_IPS_MAX, Shared};
-use crate::env::net::{ANOTHER_NODE, NO_CERTIFICATE, Stream, Writer};
-use crate::env::runtime::AsyncRuntime;
-use crate::env::world::{StreamOf, World};
+use crate::env::net::{ANOTHER_NODE, NO_CERTIFICATE, Stream};
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::peer::message::{Hello, HelloResponse, decode, encode};
 
 /// The error message used when the remote node is a former member and now belongs to another
@@ -69,12 +68,12 @@ impl Expected {
     }
 }
 
-impl<W: World> Shared<W> {
+impl Shared {
     /// Tries each of the peer's addresses until the expected node responds.
     ///
     /// * Errors: all connection attempts failed. The error describes one of the failures. If some
     ///   addresses rejected this node and others did not respond, the last rejection is reported.
-    pub(super) async fn connect(&self) -> Result<(Connection<W>, Hello), Failure> {
+    pub(super) async fn connect(&self) -> Result<(Connection, Hello), Failure> {
         let addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut missed = None;
         for address in addresses {
@@ -87,7 +86,7 @@ impl<W: World> Shared<W> {
             };
             for ip in &ips {
                 let at = if ips.len() == 1 { address.clone() } else { ip.to_string() };
-                let tried = W::Runtime::timeout(CONNECT_MAX, self.connect_to(*ip, &at)).await;
+                let tried = Runtime::timeout(CONNECT_MAX, self.connect_to(*ip, &at)).await;
                 let tried = tried.unwrap_or_else(|_| Err(silence(&at, &"no answer in time")));
                 match tried {
                     Err(Failure::Missed(miss)) if miss.responded || missed.is_none() => {
@@ -102,7 +101,7 @@ impl<W: World> Shared<W> {
     }
 
     async fn resolve(&self, address: &str) -> Result<Vec<SocketAddr>, Failure> {
-        let found = W::Runtime::timeout(CONNECT_MAX, self.peers.world().resolve(address)).await;
+        let found = Runtime::timeout(CONNECT_MAX, self.peers.world().resolve(address)).await;
         let found =
             found.map_err(|_| silence(address, &"the host name is not resolved in time"))?;
         let mut ips = found.map_err(|error| silence(address, &error))?;
@@ -115,11 +114,7 @@ impl<W: World> Shared<W> {
     ///
     /// * `at`: the address as a string. The string appears in error messages, and is recorded as
     ///   the responding node's address.
-    async fn connect_to(
-        &self,
-        ip: SocketAddr,
-        at: &str,
-    ) -> Result<(Connection<W>, Hello), Failure> {
+    async fn connect_to(&self, ip: SocketAddr, at: &str) -> Result<(Connection, Hello), Failure> {
         let stream = self.peers.world().connect_peer(ip).await;
         let stream = stream.map_err(|error| match error.kind() == ErrorKind::InvalidData {
             true => refusal(at, &error),
@@ -131,16 +126,16 @@ impl<W: World> Shared<W> {
     /// Performs the Noise handshake on a new connection, and then exchanges `Hello` messages.
     async fn handshake(
         &self,
-        stream: StreamOf<W>,
+        stream: Box<dyn Stream>,
         at: &str,
-    ) -> Result<(Connection<W>, Hello), Failure> {
+    ) -> Result<(Connection, Hello), Failure> {
         let certificate = stream.peer_certificate();
         let (reader, mut writer) = stream.split();
         let text = |error: &dyn core::fmt::Display| refusal(at, error);
         let noise = |error: NoiseError| text(&error);
         let channel = {
             let credentials = self.peers.credentials();
-            noise::initiate(reader, &mut writer, &credentials).await.map_err(noise)?
+            noise::initiate(reader, &mut *writer, &credentials).await.map_err(noise)?
         };
         let Channel { mut sealer, mut opener, peer, .. } = channel;
         // Exchange `Hello` messages even if the peer's identity key is not the expected key. The

@@ -28,10 +28,9 @@ use super::slow_link::transfer_time;
 use crate::env::mailbox::{Inbox, Mailbox, mailbox};
 use crate::env::net::Writer;
 use crate::env::runtime::{
-    AsyncRuntime, OnceTx, OneshotSender, Select2, WatchReceiver, WatchRx, WatchSender, WatchTx,
-    detach, once, watched,
+    AsyncRuntime as _, OnceTx, OneshotSender, Runtime, Select2, WatchReceiver, WatchRx,
+    WatchSender, WatchTx, detach, once, watched,
 };
-use crate::env::world::{ReaderOf, World, WriterOf};
 use crate::peer::message::{
     Frame, Hello, NodeStatus, Notification, Request, Response, decode, encode,
 };
@@ -127,8 +126,8 @@ pub(crate) enum LinkState {
 }
 
 /// A message that is queued for sending over a link.
-enum Outgoing<R: AsyncRuntime> {
-    Request { body: Bytes, response: OnceTx<R, Result<Bytes, RequestError>> },
+enum Outgoing {
+    Request { body: Bytes, response: OnceTx<Result<Bytes, RequestError>> },
     Notification { body: Bytes },
 }
 
@@ -142,8 +141,8 @@ struct LinkHealth {
     status: NodeStatus,
 }
 
-struct Shared<W: World> {
-    peers: Peers<W>,
+struct Shared {
+    peers: Peers,
     /// The id of this link, which is unique within this process.
     number: u64,
     /// The number of `Hello` messages that this link has sent so far, one for each new connection.
@@ -151,7 +150,7 @@ struct Shared<W: World> {
     /// The candidate addresses of the peer. The address that is most likely to work comes first.
     addresses: Mutex<Vec<String>>,
     expected: Expected,
-    state: Mutex<WatchTx<W::Runtime, LinkState>>,
+    state: Mutex<WatchTx<LinkState>>,
     health: Mutex<LinkHealth>,
     /// Number of connections that this link has had so far.
     connections: AtomicU64,
@@ -160,29 +159,19 @@ struct Shared<W: World> {
 
 /// The link to one other node. All clones refer to the same link, so [`Link::close`] closes the
 /// link for every clone.
-pub(crate) struct Link<W: World> {
-    shared: Arc<Shared<W>>,
-    outbox: Mailbox<W::Runtime, Outgoing<W::Runtime>>,
-    watch: WatchRx<W::Runtime, LinkState>,
-    end: Arc<Mutex<WatchTx<W::Runtime, bool>>>,
+#[derive(Clone)]
+pub(crate) struct Link {
+    shared: Arc<Shared>,
+    outbox: Mailbox<Outgoing>,
+    watch: WatchRx<LinkState>,
+    end: Arc<Mutex<WatchTx<bool>>>,
 }
 
-impl<W: World> Clone for Link<W> {
-    fn clone(&self) -> Self {
-        Self {
-            shared: Arc::clone(&self.shared),
-            outbox: self.outbox.clone(),
-            watch: self.watch.clone(),
-            end: Arc::clone(&self.end),
-        }
-    }
-}
-
-impl<W: World> Link<W> {
+impl Link {
     /// Creates a link to `address`. The TCP connection is established in a background task.
-    pub(crate) fn open(peers: Peers<W>, address: String, expected: Expected) -> Self {
-        let (state, watch) = watched::<W::Runtime, _>(LinkState::Down(NOT_TRIED.into()));
-        let (end, ending) = watched::<W::Runtime, _>(false);
+    pub(crate) fn open(peers: Peers, address: String, expected: Expected) -> Self {
+        let (state, watch) = watched(LinkState::Down(NOT_TRIED.into()));
+        let (end, ending) = watched(false);
         let (outbox, inbox) = mailbox();
         let shared = Arc::new(Shared {
             number: peers.number_link(),
@@ -195,7 +184,7 @@ impl<W: World> Link<W> {
             connections: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
         });
-        detach::<W::Runtime>(Arc::clone(&shared).maintain(inbox, ending));
+        detach(Arc::clone(&shared).maintain(inbox, ending));
         Self { shared, outbox, watch, end: Arc::new(Mutex::new(end)) }
     }
 
@@ -216,7 +205,7 @@ impl<W: World> Link<W> {
     }
 
     /// Returns a watch channel that tracks the state of the link.
-    pub(crate) fn watch(&self) -> WatchRx<W::Runtime, LinkState> {
+    pub(crate) fn watch(&self) -> WatchRx<LinkState> {
         self.watch.clone()
     }
 
@@ -288,9 +277,9 @@ impl<W: World> Link<W> {
         if !self.shared.has_space(body.len()) {
             return Err(RequestError::Unreachable("it does not keep up".into()));
         }
-        let (response, responded) = once::<W::Runtime, _>();
+        let (response, responded) = once();
         self.outbox.push(Outgoing::Request { body, response });
-        let bytes = match W::Runtime::timeout(timeout, responded).await {
+        let bytes = match Runtime::timeout(timeout, responded).await {
             Ok(Ok(response)) => response?,
             Ok(Err(_)) | Err(_) => return Err(RequestError::Unknown),
         };
@@ -309,7 +298,7 @@ impl<W: World> Link<W> {
     }
 }
 
-impl<W: World> Shared<W> {
+impl Shared {
     fn health(&self) -> LinkHealth {
         *self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -331,15 +320,11 @@ impl<W: World> Shared<W> {
         });
     }
 
-    async fn maintain(
-        self: Arc<Self>,
-        mut inbox: Inbox<W::Runtime, Outgoing<W::Runtime>>,
-        mut ending: WatchRx<W::Runtime, bool>,
-    ) {
+    async fn maintain(self: Arc<Self>, mut inbox: Inbox<Outgoing>, mut ending: WatchRx<bool>) {
         let mut pause = PAUSE.0;
         loop {
             let work = self.connect_once(&mut inbox, &mut pause);
-            if let Select2::First(_) = W::Runtime::select2(ending.changed(), work).await {
+            if let Select2::First(_) = Runtime::select2(ending.changed(), work).await {
                 self.refuse(&mut inbox, "this link is closed");
                 return;
             }
@@ -348,11 +333,7 @@ impl<W: World> Shared<W> {
 
     /// Makes one connection attempt, uses the connection until it breaks, and then waits before the
     /// next attempt.
-    async fn connect_once(
-        &self,
-        inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>,
-        pause: &mut Duration,
-    ) {
+    async fn connect_once(&self, inbox: &mut Inbox<Outgoing>, pause: &mut Duration) {
         match self.connect().await {
             Ok((connection, hello)) => {
                 *pause = PAUSE.0;
@@ -376,7 +357,7 @@ impl<W: World> Shared<W> {
             }
         }
         self.refuse(inbox, "not connected");
-        W::Runtime::sleep(*pause).await;
+        Runtime::sleep(*pause).await;
         *pause = (*pause * 2).min(PAUSE.1);
     }
 
@@ -403,7 +384,7 @@ impl<W: World> Shared<W> {
         }
     }
 
-    fn refuse(&self, inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>, why: &str) {
+    fn refuse(&self, inbox: &mut Inbox<Outgoing>, why: &str) {
         for item in inbox.try_take().into_iter().flatten() {
             match item {
                 Outgoing::Request { body, response } => {
@@ -418,20 +399,16 @@ impl<W: World> Shared<W> {
     }
 
     /// Sends and receives messages over a connection until the connection closes.
-    async fn exchange(
-        &self,
-        connection: Connection<W>,
-        inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>,
-    ) {
+    async fn exchange(&self, connection: Connection, inbox: &mut Inbox<Outgoing>) {
         let Connection { sealer, opener, writer, .. } = connection;
-        let pending = Pending::<W::Runtime>::default();
+        let pending = Pending::default();
         let reading = self.read(opener, &pending);
         let writing = self.write(sealer, writer, &pending, inbox);
-        W::Runtime::select2(reading, writing).await;
+        Runtime::select2(reading, writing).await;
         pending.fail();
     }
 
-    async fn read(&self, mut opener: Decryptor<ReaderOf<W>>, pending: &Pending<W::Runtime>) {
+    async fn read(&self, mut opener: Decryptor, pending: &Pending) {
         while let Ok(message) = opener.next_record().await {
             let Some(bytes) = message else {
                 self.note_received(None);
@@ -458,9 +435,9 @@ impl<W: World> Shared<W> {
     async fn write(
         &self,
         mut sealer: Encryptor,
-        mut writer: WriterOf<W>,
-        pending: &Pending<W::Runtime>,
-        inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>,
+        mut writer: Box<dyn Writer>,
+        pending: &Pending,
+        inbox: &mut Inbox<Outgoing>,
     ) {
         let mut next_number = 0;
         let mut out = BytesMut::new();
@@ -468,8 +445,8 @@ impl<W: World> Shared<W> {
             sealer.seal(&frame.encode(), out);
         };
         loop {
-            let alive = W::Runtime::sleep(pending.until_ping(self.peers.now()));
-            match W::Runtime::select2(inbox.take(), alive).await {
+            let alive = Runtime::sleep(pending.until_ping(self.peers.now()));
+            match Runtime::select2(inbox.take(), alive).await {
                 Select2::First(None) => return,
                 Select2::First(Some(items)) => {
                     for item in items {
@@ -503,7 +480,7 @@ impl<W: World> Shared<W> {
                 return;
             }
             let timeout = WRITE_MAX + transfer_time(out.len());
-            let written = W::Runtime::timeout(timeout, writer.write_all(&out)).await;
+            let written = Runtime::timeout(timeout, writer.write_all(&out)).await;
             if !written.is_ok_and(|written| written.is_ok()) {
                 return;
             }
@@ -512,34 +489,34 @@ impl<W: World> Shared<W> {
     }
 }
 
-struct Connection<W: World> {
+struct Connection {
     sealer: Encryptor,
-    opener: Decryptor<ReaderOf<W>>,
-    writer: WriterOf<W>,
+    opener: Decryptor,
+    writer: Box<dyn Writer>,
     peer: NodeKey,
 }
 
-enum Waiting<R: AsyncRuntime> {
-    Request { response: OnceTx<R, Result<Bytes, RequestError>>, bytes: usize },
+enum Waiting {
+    Request { response: OnceTx<Result<Bytes, RequestError>>, bytes: usize },
     Ping(Instant),
 }
 
 /// The requests that are in flight on one connection.
-struct Pending<R: AsyncRuntime>(Mutex<InFlight<R>>);
+struct Pending(Mutex<InFlight>);
 
-struct InFlight<R: AsyncRuntime> {
-    waiting: BTreeMap<u64, Waiting<R>>,
+struct InFlight {
+    waiting: BTreeMap<u64, Waiting>,
     pinged_at: Option<Instant>,
 }
 
-impl<R: AsyncRuntime> Default for Pending<R> {
+impl Default for Pending {
     fn default() -> Self {
         Self(Mutex::new(InFlight { waiting: BTreeMap::new(), pinged_at: None }))
     }
 }
 
-impl<R: AsyncRuntime> Pending<R> {
-    fn put(&self, number: u64, waiting: Waiting<R>) {
+impl Pending {
+    fn put(&self, number: u64, waiting: Waiting) {
         let mut in_flight = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Waiting::Ping(at) = &waiting {
             in_flight.pinged_at = Some(*at);
@@ -547,7 +524,7 @@ impl<R: AsyncRuntime> Pending<R> {
         in_flight.waiting.insert(number, waiting);
     }
 
-    fn take(&self, number: u64) -> Option<Waiting<R>> {
+    fn take(&self, number: u64) -> Option<Waiting> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).waiting.remove(&number)
     }
 

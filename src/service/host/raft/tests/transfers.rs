@@ -19,7 +19,7 @@ use crate::raft::wire::{SnapshotHeader, WireVote};
 /// acknowledgements of selected snapshot chunks.
 #[derive(Clone, Default)]
 struct Hall {
-    nodes: Arc<Mutex<BTreeMap<u64, Tapes>>>,
+    nodes: Arc<Mutex<BTreeMap<u64, Consensus>>>,
     lose: Arc<Mutex<Vec<u32>>>,
     chunks: Arc<AtomicU64>,
     farthest: Arc<AtomicU64>,
@@ -51,7 +51,12 @@ impl Transport for Hall {
 }
 
 impl Hall {
-    async fn start(&self, id: u64, initial_voters: &[u64], settings: Settings) -> (Tapes, Tape) {
+    async fn start(
+        &self,
+        id: u64,
+        initial_voters: &[u64],
+        settings: Settings,
+    ) -> (Consensus, Tape) {
         let settings = Settings {
             raft_id: id,
             initial_voters: initial_voters.iter().copied().collect(),
@@ -59,7 +64,10 @@ impl Hall {
         };
         let (disk, tape) = (InlineDisk::open(&TornDisk::default()), Tape::default());
         let members = Arc::new(self.clone());
-        let node = Tapes::start_among(members, disk, tape.clone(), settings).await.unwrap();
+        let node =
+            Consensus::start_among(members, Arc::new(disk), Arc::new(tape.clone()), settings)
+                .await
+                .unwrap();
         self.nodes.lock().unwrap().insert(id, node.clone());
         (node, tape)
     }
@@ -75,14 +83,14 @@ fn opening(term: u64, index: u64, chunks: u32) -> SnapshotHeader {
     SnapshotHeader::of(WireVote::of(&vote), &meta, chunks)
 }
 
-async fn begin(node: &Tapes, opening: SnapshotHeader) -> u64 {
+async fn begin(node: &Consensus, opening: SnapshotHeader) -> u64 {
     match node.handle_request(Request::SnapshotBegin(opening)).await {
         Some(Response::Transfer(transfer)) => transfer,
         other => panic!("{other:?}"),
     }
 }
 
-async fn chunk(node: &Tapes, transfer: u64, chunk: u32) -> Response {
+async fn chunk(node: &Consensus, transfer: u64, chunk: u32) -> Response {
     let bytes = format!("piece {chunk}").into_bytes();
     node.handle_request(Request::SnapshotChunk { transfer, chunk, bytes }).await.unwrap()
 }
@@ -166,11 +174,11 @@ fn a_snapshot_built_here_spares_the_chunks_of_one_that_is_coming() {
 fn a_snapshot_from_the_leader_may_overtake_one_that_is_being_built() {
     run(async {
         let ((), _, mut node) = Builder.build().await.unwrap();
-        node.machine.0.lock().unwrap().push(command(0));
+        node.machine.restore(Box::new([0].map(command).map(Ok).into_iter())).await.unwrap();
         let mut builder = node.get_snapshot_builder().await;
 
         let ((), _, mut leader) = Builder.build().await.unwrap();
-        leader.machine.0.lock().unwrap().extend([command(0), command(1)]);
+        leader.machine.restore(Box::new([0, 1].map(command).map(Ok).into_iter())).await.unwrap();
         let sent = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
         let last_log_id = Some(LogId::new(CommittedLeaderId::new(1), 9));
         let meta = SnapshotMeta { last_log_id, ..SnapshotMeta::default() };

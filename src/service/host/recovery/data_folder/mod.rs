@@ -43,7 +43,7 @@ pub(crate) struct FolderState {
 /// the node has booted. Its new value is written to disk before the node sends any message.
 ///
 /// * Errors: the storage cannot be read or written.
-pub(crate) async fn examine(disk: &impl Disk) -> Result<FolderState, StorageError> {
+pub(crate) async fn examine(disk: &dyn Disk) -> Result<FolderState, StorageError> {
     let database = disk.database();
     let (identity, log_state) = (Identity::read(database)?, log_state_of(database)?);
     let last = database.meta(Meta::Boot)?;
@@ -141,7 +141,7 @@ struct KeyFingerprints {
 /// * Errors: [`BootstrapError::ForeignDataKey`], [`BootstrapError::ForeignNodeKey`], or a storage
 ///   error.
 pub(crate) async fn check_keys(
-    disk: &impl Disk,
+    disk: &dyn Disk,
     node: NodeKey,
     bootstrapped: &Bootstrapped,
 ) -> Result<(), BootstrapError> {

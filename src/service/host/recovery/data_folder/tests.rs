@@ -2,7 +2,7 @@
 //! files.
 
 use std::collections::BTreeSet;
-use std::future::{Ready, ready};
+use std::future::ready;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -10,16 +10,15 @@ use store::Id;
 use zeroize::Zeroizing;
 
 use super::*;
+use crate::env::disk::Commit;
 use crate::storage::Folder;
 
 #[derive(Clone)]
 struct Inline(Arc<Database>);
 
 impl Disk for Inline {
-    type Commit = Ready<Result<(), StorageError>>;
-
-    fn commit(&self, batch: Batch) -> Self::Commit {
-        ready(self.0.commit_one(batch))
+    fn commit(&self, batch: Batch) -> Commit {
+        Box::pin(ready(self.0.commit_one(batch)))
     }
 
     fn database(&self) -> &Database {

@@ -15,8 +15,8 @@ use store::{Command, Entry, EventRecord, Id, Proposal, RequestId, State};
 
 use self::known::KnownEvents;
 use crate::env::disk::Disk;
-use crate::env::runtime::AsyncRuntime;
-use crate::env::world::{StateFile, World};
+use crate::env::runtime::{AsyncRuntime as _, Runtime};
+use crate::env::world::StateFile;
 use crate::event_loop::handle::StartError;
 use crate::event_loop::message::StopReason;
 use crate::membership::bootstrap::{BootstrapError, Bootstrapped, RETRY_DELAY, intent_of};
@@ -48,8 +48,8 @@ enum Interrupted {
     Retry(String),
 }
 
-async fn request<W: World>(
-    other: &Dialled<W>,
+async fn request(
+    other: &Dialled,
     cluster: Id,
     step: MergeRequest,
 ) -> Result<Response, Interrupted> {
@@ -74,9 +74,9 @@ fn unexpected() -> Interrupted {
 /// Performs the merge that `cluster join` has asked for before the restart, if there is one.
 ///
 /// * Errors: [`StopReason::Rejoin`] when the merge is done, or the storage fails.
-pub(crate) async fn run_pending<W: World>(
-    disk: &W::Disk,
-    rpc: &PeerRpc<W>,
+pub(crate) async fn run_pending(
+    disk: &dyn Disk,
+    rpc: &PeerRpc,
     bootstrapped: &Bootstrapped,
 ) -> Result<(), StartError> {
     let world = rpc.peers.world();
@@ -144,9 +144,9 @@ fn accept_buffered(state: &mut State, frames: &[(bytes::Bytes, bytes::Bytes)]) -
 }
 
 /// The progress of a merge.
-struct Merge<'a, W: World> {
-    disk: &'a W::Disk,
-    rpc: &'a PeerRpc<W>,
+struct Merge<'a> {
+    disk: &'a dyn Disk,
+    rpc: &'a PeerRpc,
     target: &'a str,
     to: Id,
     state: State,
@@ -163,7 +163,7 @@ struct Merge<'a, W: World> {
     left_behind: u64,
 }
 
-impl<W: World> Merge<'_, W> {
+impl Merge<'_> {
     /// Tries until the other cluster has everything. Returns false if it cannot take anything.
     async fn run(&mut self) -> Result<bool, StorageError> {
         loop {
@@ -180,7 +180,7 @@ impl<W: World> Merge<'_, W> {
                 }
                 Err(Interrupted::Retry(why)) => self.explain(&why),
             }
-            W::Runtime::sleep(RETRY_DELAY).await;
+            Runtime::sleep(RETRY_DELAY).await;
         }
         tracing::warn!(
             events_merged = self.merged,
@@ -227,7 +227,7 @@ impl<W: World> Merge<'_, W> {
                 records.last().map_or(self.stored.max(self.next + 1), |record| record.sequence + 1);
             records.retain(|record| self.known.lacks(record, &self.state));
             if records.is_empty() {
-                W::Runtime::sleep(Duration::ZERO).await;
+                Runtime::sleep(Duration::ZERO).await;
             } else {
                 let sent = records.len() as u64;
                 let step = MergeRequest::Events { merges, is_related, records };
@@ -244,7 +244,7 @@ impl<W: World> Merge<'_, W> {
         Ok(())
     }
 
-    async fn send_devices(&self, other: &Dialled<W>) -> Result<(), Interrupted> {
+    async fn send_devices(&self, other: &Dialled) -> Result<(), Interrupted> {
         for some in self.state.multicast_f_cnts_to_merge().chunks(MERGE_ITEMS_MAX) {
             let step = MergeRequest::MulticastFCnts(some.to_vec());
             if request(other, self.to, step).await? != Response::Yes {
@@ -278,7 +278,7 @@ impl<W: World> Merge<'_, W> {
 
     /// Learns of the events that the other cluster has written since the last call. Returns the
     /// number of merges that these include.
-    async fn learn_events(&mut self, other: &Dialled<W>) -> Result<u64, Interrupted> {
+    async fn learn_events(&mut self, other: &Dialled) -> Result<u64, Interrupted> {
         let mut goal = None;
         loop {
             let step = MergeRequest::Fingerprints { from: self.known.until() };
@@ -292,7 +292,7 @@ impl<W: World> Merge<'_, W> {
             }
             self.report(&format!("{}% of the other events are read", page.until * 100 / end));
             if page.fingerprints.is_empty() {
-                W::Runtime::sleep(STORED_SOON).await;
+                Runtime::sleep(STORED_SOON).await;
             }
         }
     }

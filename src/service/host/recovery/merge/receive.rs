@@ -6,7 +6,6 @@ use store::levels::FINISH_FIRST;
 use store::limits::MERGE_ITEMS_MAX;
 use store::{Command, Feature, MergedDevice, Reply, RequestId, State};
 
-use crate::env::disk::Disk;
 use crate::env::world::World;
 use crate::peer::Peers;
 use crate::peer::message::merge::{Fingerprint, FingerprintPage, MergeRequest};
@@ -19,13 +18,13 @@ use crate::storage::{StorageError, read_records};
 /// Maximum number of fingerprints in one response.
 const PAGE_EVENTS: usize = 1_000;
 
-impl<W: World> MemberContext<W> {
+impl MemberContext {
     /// Handles one step of a merge.
     ///
     /// * Errors: [`Rejection::Refused`] only if this cluster's feature level is too low.
     pub(crate) async fn merge(
         &self,
-        peers: &Peers<W>,
+        peers: &Peers,
         step: MergeRequest,
     ) -> Result<Response, Rejection> {
         if let MergeRequest::Buffered(records) = step {
@@ -99,13 +98,13 @@ impl<W: World> MemberContext<W> {
 }
 
 /// Turns keys that are sealed with another cluster's data key into keys of this cluster.
-struct Resealer<'a, W> {
-    world: &'a W,
+struct Resealer<'a> {
+    world: &'a dyn World,
     theirs: &'a [u8; 32],
     ours: &'a [u8; 32],
 }
 
-impl<W: World> Resealer<'_, W> {
+impl Resealer<'_> {
     fn reseal_device(&self, device: &mut MergedDevice, state: &State) -> Option<()> {
         let (dev_eui, known) = (device.dev_eui, state.device(device.dev_eui));
         if let Some(keys) = &mut device.keys {

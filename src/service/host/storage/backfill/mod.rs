@@ -21,8 +21,7 @@ use store::State;
 
 use crate::env::disk::Disk;
 use crate::env::mailbox::{Inbox, Mailbox, mailbox};
-use crate::env::runtime::{AsyncRuntime, detach};
-use crate::env::world::World;
+use crate::env::runtime::{AsyncRuntime as _, Runtime, detach};
 use crate::event_loop::message::Local;
 use crate::peer::Peers;
 use crate::peer::message::{EventRecord, Request, Response};
@@ -73,15 +72,15 @@ pub(crate) fn whole_from(database: &Database, state: &State) -> Result<u64, Stor
 /// Tracks the gaps in this node's copy of the event log. The node's main loop records which events
 /// are missing. A background task fetches the missing events, and removes each gap that it has
 /// filled.
-pub(crate) struct Backfill<R: AsyncRuntime, D> {
-    disk: D,
+pub(crate) struct Backfill {
+    disk: Arc<dyn Disk>,
     missing: Mutex<MissingEvents>,
-    wake: Mailbox<R, ()>,
+    wake: Mailbox<()>,
 }
 
-impl<R: AsyncRuntime, D: Disk> Backfill<R, D> {
+impl Backfill {
     /// Loads the saved list of gaps in the event log.
-    pub(crate) fn load(disk: D) -> Result<(Self, Inbox<R, ()>), StorageError> {
+    pub(crate) fn load(disk: Arc<dyn Disk>) -> Result<(Self, Inbox<()>), StorageError> {
         let noted = disk.database().meta(Meta::MissingEvents)?;
         let missing =
             noted.map_or(Ok(MissingEvents::default()), |bytes| MissingEvents::decode(&bytes))?;
@@ -212,30 +211,30 @@ enum FetchOutcome {
 
 /// A background task that fetches missing events from the other members. The task runs for the
 /// lifetime of the node.
-pub(crate) struct Fetcher<W: World> {
-    peers: Peers<W>,
-    context: Arc<MemberContext<W>>,
-    backfill: Arc<Backfill<W::Runtime, W::Disk>>,
+pub(crate) struct Fetcher {
+    peers: Peers,
+    context: Arc<MemberContext>,
+    backfill: Arc<Backfill>,
     /// Raft id of the member from which this node last fetched events. The node asks this member
     /// first when it needs the next chunk.
     source: Option<u64>,
 }
 
-impl<W: World> Fetcher<W> {
+impl Fetcher {
     pub(crate) const fn new(
-        peers: Peers<W>,
-        context: Arc<MemberContext<W>>,
-        backfill: Arc<Backfill<W::Runtime, W::Disk>>,
+        peers: Peers,
+        context: Arc<MemberContext>,
+        backfill: Arc<Backfill>,
     ) -> Self {
         Self { peers, context, backfill, source: None }
     }
 
     /// Starts the task. It ends when the node stops.
-    pub(crate) fn spawn(self, woken: Inbox<W::Runtime, ()>) {
-        detach::<W::Runtime>(self.peers.clone().while_open(self.run(woken).boxed()));
+    pub(crate) fn spawn(self, woken: Inbox<()>) {
+        detach(self.peers.clone().while_open(self.run(woken).boxed()));
     }
 
-    async fn run(mut self, mut woken: Inbox<W::Runtime, ()>) {
+    async fn run(mut self, mut woken: Inbox<()>) {
         let mut logged: Option<(Instant, Duration)> = None;
         let mut barren: Option<(u64, Instant)> = None;
         loop {
@@ -278,7 +277,7 @@ impl<W: World> Fetcher<W> {
                 }
             };
             self.notify_loop();
-            W::Runtime::sleep(pause).await;
+            Runtime::sleep(pause).await;
         }
     }
 

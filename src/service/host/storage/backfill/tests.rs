@@ -1,18 +1,16 @@
 //! Tests how a node tracks the gaps in its event log. The tests cover snapshot installation, the
 //! fetching of missing events, crashes and full disks.
 
-use std::future::{Ready, ready};
+use std::future::ready;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use openraft_rt::AsyncRuntime;
-use openraft_rt_tokio::TokioRuntime;
 
 use super::*;
+use crate::env::disk::Commit;
+use crate::env::runtime::Runtime;
 use crate::storage::Database;
 use crate::storage::faulty_disk::{Fault as DiskFault, Rng, TornDisk};
-
-type OnDisk = Backfill<TokioRuntime, Inline>;
 
 #[derive(Clone)]
 struct Inline(Arc<Database>);
@@ -29,10 +27,8 @@ impl Inline {
 }
 
 impl Disk for Inline {
-    type Commit = Ready<Result<(), StorageError>>;
-
-    fn commit(&self, batch: Batch) -> Self::Commit {
-        ready(self.0.commit_one(batch))
+    fn commit(&self, batch: Batch) -> Commit {
+        Box::pin(ready(self.0.commit_one(batch)))
     }
 
     fn database(&self) -> &Database {
@@ -44,8 +40,8 @@ impl Disk for Inline {
     }
 }
 
-fn backfill(disk: &Inline) -> OnDisk {
-    OnDisk::load(disk.clone()).unwrap().0
+fn backfill(disk: &Inline) -> Backfill {
+    Backfill::load(Arc::new(disk.clone())).unwrap().0
 }
 
 fn records(range: std::ops::Range<u64>) -> Vec<EventRecord> {
@@ -53,7 +49,7 @@ fn records(range: std::ops::Range<u64>) -> Vec<EventRecord> {
 }
 
 /// Calls [`Backfill::jump_to`] with the given event sequence numbers.
-fn jump(backfill: &OnDisk, before: u64, first: u64, next: u64) {
+fn jump(backfill: &Backfill, before: u64, first: u64, next: u64) {
     backfill.jump_to(before, first, next).unwrap();
 }
 
@@ -104,7 +100,7 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
             disk.0.commit_one(Batch::new()).unwrap();
         }
         if cut_after > 2 {
-            assert!(TokioRuntime::run(before.store(records(10..20))).unwrap());
+            assert!(Runtime::run(before.store(records(10..20))).unwrap());
         }
         torn.cut();
         drop((before, disk));
@@ -124,7 +120,7 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
         }
         while let Some((from, to)) = after.next() {
             if !after.skip_present(from, to).unwrap() {
-                assert!(TokioRuntime::run(after.store(records(from..to.min(from + 7)))).unwrap());
+                assert!(Runtime::run(after.store(records(from..to.min(from + 7)))).unwrap());
             }
         }
         assert!(disk.0.events(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..60));
@@ -140,13 +136,13 @@ fn events_that_are_fetched_while_the_disk_is_full_are_kept() {
     torn.arm(DiskFault::Full(0));
     let large = Op::PutLocalRecord { key: "x".into(), value: vec![7; 1 << 20].into() };
     assert_eq!(disk.0.commit_one(Batch::new().with(large)), Err(StorageError::Full));
-    assert_eq!(TokioRuntime::run(backfill.store(records(1..10))), Ok(true));
+    assert_eq!(Runtime::run(backfill.store(records(1..10))), Ok(true));
     assert_eq!(backfill.ranges(), [(10, 20)]);
     torn.free_space();
     disk.0.commit_one(Batch::new()).unwrap();
     while let Some((from, to)) = backfill.next() {
         if !backfill.skip_present(from, to).unwrap() {
-            assert!(TokioRuntime::run(backfill.store(records(from..to.min(from + 5)))).unwrap());
+            assert!(Runtime::run(backfill.store(records(from..to.min(from + 5)))).unwrap());
         }
     }
     assert!(disk.0.events(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..20));

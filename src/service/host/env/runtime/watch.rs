@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 
 use openraft_rt::watch::{RecvError, SendError};
 use openraft_rt::{OptionalSend, OptionalSync};
 
 use super::locked;
+use crate::env::executor::poll_with_budget;
 
-/// The simulator's implementation of openraft's `Watch` trait. A watch channel lets many tasks
-/// observe changes to one shared value.
+/// Implements openraft's trait `Watch`, a channel for a value that many tasks observe.
 #[derive(Debug)]
-pub struct Watch;
+pub struct Watched;
 
 #[derive(Debug)]
 struct Shared<T> {
@@ -44,31 +44,34 @@ impl<T> Shared<T> {
     }
 
     fn wake(&self) {
-        let waiting = std::mem::take(&mut locked(&self.watchers).waiting);
-        waiting.into_values().for_each(Waker::wake);
+        let mut watchers = locked(&self.watchers);
+        // Emptied in place, so that the next wait allocates nothing.
+        while let Some((_, waker)) = watchers.waiting.pop_first() {
+            waker.wake();
+        }
     }
 
-    fn receiver(self: &Arc<Self>, seen: Option<u64>) -> WatchReceiver<T> {
+    fn receiver(self: &Arc<Self>, seen: Option<u64>) -> WatchRx<T> {
         let mut watchers = locked(&self.watchers);
         watchers.receivers += 1;
         watchers.created += 1;
         let seen = seen.unwrap_or(watchers.version);
-        WatchReceiver { shared: Arc::clone(self), id: watchers.created, seen }
+        WatchRx { shared: Arc::clone(self), id: watchers.created, seen }
     }
 }
 
 /// The sending end of a watch channel.
 #[derive(Debug)]
-pub struct WatchSender<T>(Arc<Shared<T>>);
+pub struct WatchTx<T>(Arc<Shared<T>>);
 
-impl<T> Clone for WatchSender<T> {
+impl<T> Clone for WatchTx<T> {
     fn clone(&self) -> Self {
         locked(&self.0.watchers).senders += 1;
         Self(Arc::clone(&self.0))
     }
 }
 
-impl<T> Drop for WatchSender<T> {
+impl<T> Drop for WatchTx<T> {
     fn drop(&mut self) {
         let left = {
             let mut watchers = locked(&self.0.watchers);
@@ -83,19 +86,34 @@ impl<T> Drop for WatchSender<T> {
 
 /// A receiving end of a watch channel. Each receiver tracks which version of the value it saw last.
 #[derive(Debug)]
-pub struct WatchReceiver<T> {
+pub struct WatchRx<T> {
     shared: Arc<Shared<T>>,
     id: u64,
     seen: u64,
 }
 
-impl<T> Clone for WatchReceiver<T> {
+impl<T> WatchRx<T> {
+    fn poll_changed(&mut self, cx: &Context<'_>) -> Poll<Result<(), RecvError>> {
+        let mut watchers = locked(&self.shared.watchers);
+        if watchers.version != self.seen {
+            self.seen = watchers.version;
+            Poll::Ready(Ok(()))
+        } else if watchers.senders == 0 {
+            Poll::Ready(Err(RecvError(())))
+        } else {
+            watchers.waiting.insert(self.id, cx.waker().clone());
+            Poll::Pending
+        }
+    }
+}
+
+impl<T> Clone for WatchRx<T> {
     fn clone(&self) -> Self {
         self.shared.receiver(Some(self.seen))
     }
 }
 
-impl<T> Drop for WatchReceiver<T> {
+impl<T> Drop for WatchRx<T> {
     fn drop(&mut self) {
         let mut watchers = locked(&self.shared.watchers);
         watchers.receivers -= 1;
@@ -115,21 +133,21 @@ impl<T> Deref for WatchRef<'_, T> {
     }
 }
 
-impl openraft_rt::Watch for Watch {
-    type Sender<T: OptionalSend + OptionalSync> = WatchSender<T>;
-    type Receiver<T: OptionalSend + OptionalSync> = WatchReceiver<T>;
+impl openraft_rt::Watch for Watched {
+    type Sender<T: OptionalSend + OptionalSync> = WatchTx<T>;
+    type Receiver<T: OptionalSend + OptionalSync> = WatchRx<T>;
     type Ref<'a, T: OptionalSend + 'a> = WatchRef<'a, T>;
 
-    fn channel<T: OptionalSend + OptionalSync>(initial: T) -> (WatchSender<T>, WatchReceiver<T>) {
+    fn channel<T: OptionalSend + OptionalSync>(initial: T) -> (WatchTx<T>, WatchRx<T>) {
         let watchers = Watchers { senders: 1, ..Watchers::default() };
         let shared =
             Arc::new(Shared { value: RwLock::new(initial), watchers: Mutex::new(watchers) });
         let receiver = shared.receiver(None);
-        (WatchSender(shared), receiver)
+        (WatchTx(shared), receiver)
     }
 }
 
-impl<T: OptionalSend + OptionalSync> openraft_rt::WatchSender<Watch, T> for WatchSender<T> {
+impl<T: OptionalSend + OptionalSync> openraft_rt::WatchSender<Watched, T> for WatchTx<T> {
     fn send(&self, value: T) -> Result<(), SendError<T>> {
         if locked(&self.0.watchers).receivers == 0 {
             return Err(SendError(value));
@@ -156,26 +174,14 @@ impl<T: OptionalSend + OptionalSync> openraft_rt::WatchSender<Watch, T> for Watc
         self.0.read()
     }
 
-    fn subscribe(&self) -> WatchReceiver<T> {
+    fn subscribe(&self) -> WatchRx<T> {
         self.0.receiver(None)
     }
 }
 
-impl<T: OptionalSend + OptionalSync> openraft_rt::WatchReceiver<Watch, T> for WatchReceiver<T> {
+impl<T: OptionalSend + OptionalSync> openraft_rt::WatchReceiver<Watched, T> for WatchRx<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
-        poll_fn(|cx| {
-            let mut watchers = locked(&self.shared.watchers);
-            if watchers.version != self.seen {
-                self.seen = watchers.version;
-                Poll::Ready(Ok(()))
-            } else if watchers.senders == 0 {
-                Poll::Ready(Err(RecvError(())))
-            } else {
-                watchers.waiting.insert(self.id, cx.waker().clone());
-                Poll::Pending
-            }
-        })
-        .await
+        poll_fn(|cx| poll_with_budget(cx, |cx| self.poll_changed(cx))).await
     }
 
     fn borrow_watched(&self) -> WatchRef<'_, T> {
@@ -183,6 +189,7 @@ impl<T: OptionalSend + OptionalSync> openraft_rt::WatchReceiver<Watch, T> for Wa
     }
 
     fn borrow_and_update(&mut self) -> WatchRef<'_, T> {
+        // The version is read before the value, so a change by another thread is never missed.
         self.seen = locked(&self.shared.watchers).version;
         self.shared.read()
     }

@@ -1,19 +1,20 @@
 //! A lock that a task can hold during an await. Waiting tasks get the lock in order of arrival.
 
 use std::collections::BTreeMap;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::ops::{Deref, DerefMut};
 use std::pin::Pin;
-use std::sync::Mutex as StdMutex;
+use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
 
 use openraft_rt::OptionalSend;
 
 use super::locked;
+use crate::env::executor::poll_with_budget;
 
 /// An asynchronous lock around a value.
 #[derive(Debug)]
-pub struct Mutex<T>(StdMutex<State<T>>);
+pub struct AsyncMutex<T>(Mutex<State<T>>);
 
 #[derive(Debug)]
 struct State<T> {
@@ -37,7 +38,7 @@ impl<T> State<T> {
 /// Gives access to the value behind a lock. The task holds the lock until it drops this guard.
 #[derive(Debug)]
 pub struct Guard<'a, T> {
-    lock: &'a Mutex<T>,
+    lock: &'a AsyncMutex<T>,
     value: Option<T>,
 }
 
@@ -64,7 +65,7 @@ impl<T> Drop for Guard<'_, T> {
 
 /// A future that waits for the lock.
 struct Locking<'a, T> {
-    lock: &'a Mutex<T>,
+    lock: &'a AsyncMutex<T>,
     place: Option<u64>,
 }
 
@@ -99,15 +100,16 @@ impl<T> Drop for Locking<'_, T> {
     }
 }
 
-impl<T: OptionalSend + 'static> openraft_rt::Mutex<T> for Mutex<T> {
+impl<T: OptionalSend + 'static> openraft_rt::Mutex<T> for AsyncMutex<T> {
     type Guard<'a> = Guard<'a, T>;
 
     fn new(value: T) -> Self {
         let state = State { value: Some(value), waiting: BTreeMap::new(), arrivals: 0 };
-        Self(StdMutex::new(state))
+        Self(Mutex::new(state))
     }
 
     fn lock(&self) -> impl Future<Output = Guard<'_, T>> + OptionalSend {
-        Locking { lock: self, place: None }
+        let mut locking = Locking { lock: self, place: None };
+        poll_fn(move |cx| poll_with_budget(cx, |cx| Pin::new(&mut locking).poll(cx)))
     }
 }

@@ -8,8 +8,9 @@ use std::task::{Context, Poll, Waker};
 use openraft_rt::OptionalSend;
 
 use super::locked;
+use crate::env::executor::poll_with_budget;
 
-/// Implements openraft's trait `Oneshot`, a channel for one value, for simulated nodes.
+/// Implements openraft's trait `Oneshot`, a channel for one value.
 #[derive(Debug)]
 pub struct Once;
 
@@ -28,25 +29,25 @@ pub struct Closed;
 
 /// The sending end of a channel for one value.
 #[derive(Debug)]
-pub struct OnceSender<T>(Arc<Mutex<State<T>>>);
+pub struct OnceTx<T>(Arc<Mutex<State<T>>>);
 
 /// The receiving end of a channel for one value.
 #[derive(Debug)]
-pub struct OnceReceiver<T>(Arc<Mutex<State<T>>>);
+pub struct OnceRx<T>(Arc<Mutex<State<T>>>);
 
 impl openraft_rt::Oneshot for Once {
-    type Sender<T: OptionalSend> = OnceSender<T>;
-    type Receiver<T: OptionalSend> = OnceReceiver<T>;
+    type Sender<T: OptionalSend> = OnceTx<T>;
+    type Receiver<T: OptionalSend> = OnceRx<T>;
     type ReceiverError = Closed;
 
-    fn channel<T: OptionalSend>() -> (OnceSender<T>, OnceReceiver<T>) {
+    fn channel<T: OptionalSend>() -> (OnceTx<T>, OnceRx<T>) {
         let state = State { value: None, sender_gone: false, receiver_gone: false, waiting: None };
         let state = Arc::new(Mutex::new(state));
-        (OnceSender(Arc::clone(&state)), OnceReceiver(state))
+        (OnceTx(Arc::clone(&state)), OnceRx(state))
     }
 }
 
-impl<T: OptionalSend> openraft_rt::OneshotSender<T> for OnceSender<T> {
+impl<T: OptionalSend> openraft_rt::OneshotSender<T> for OnceTx<T> {
     fn send(self, value: T) -> Result<(), T> {
         let mut state = locked(&self.0);
         if state.receiver_gone {
@@ -54,25 +55,33 @@ impl<T: OptionalSend> openraft_rt::OneshotSender<T> for OnceSender<T> {
         }
         state.value = Some(value);
         Ok(())
-        // There is no need to wake the receiving task here, because `OnceSender`'s destructor does
+        // There is no need to wake the receiving task here, because `OnceTx`'s destructor does
         // that when `self` is dropped.
     }
 }
 
-impl<T> Drop for OnceSender<T> {
+impl<T> Drop for OnceTx<T> {
     fn drop(&mut self) {
         let mut state = locked(&self.0);
         state.sender_gone = true;
-        if let Some(waiting) = state.waiting.take() {
+        let waiting = state.waiting.take();
+        drop(state);
+        if let Some(waiting) = waiting {
             waiting.wake();
         }
     }
 }
 
-impl<T> Future for OnceReceiver<T> {
+impl<T> Future for OnceRx<T> {
     type Output = Result<T, Closed>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        poll_with_budget(cx, |cx| self.poll_value(cx))
+    }
+}
+
+impl<T> OnceRx<T> {
+    fn poll_value(&self, cx: &Context<'_>) -> Poll<Result<T, Closed>> {
         let mut state = locked(&self.0);
         if let Some(value) = state.value.take() {
             return Poll::Ready(Ok(value));
@@ -85,7 +94,7 @@ impl<T> Future for OnceReceiver<T> {
     }
 }
 
-impl<T> Drop for OnceReceiver<T> {
+impl<T> Drop for OnceRx<T> {
     fn drop(&mut self) {
         let value = {
             let mut state = locked(&self.0);
