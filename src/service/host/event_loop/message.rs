@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use backend::NodeJob;
 use broker::StreamId;
@@ -190,23 +189,18 @@ pub enum StopReason {
 /// A handle through which any task can stop the node and report the reason. If several tasks report
 /// a reason, only the first reason is kept.
 #[derive(Clone)]
-pub(crate) struct Fatal(Arc<Mutex<WatchTx<Option<StopReason>>>>);
+pub(crate) struct Fatal(WatchTx<Option<StopReason>>);
 
 impl Fatal {
-    pub(crate) fn new(first: Mutex<WatchTx<Option<StopReason>>>) -> Self {
-        Self(Arc::new(first))
-    }
-
     /// Returns a new handle, and the channel on which the reason arrives.
     pub(crate) fn open() -> (Self, WatchRx<Option<StopReason>>) {
         let (first, reason) = watched(None);
-        (Self::new(Mutex::new(first)), reason)
+        (Self(first), reason)
     }
 
     /// Stops the node, and records the given reason. Only the first call has any effect.
     pub(crate) fn raise(&self, ended: StopReason) {
-        let first = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        first.send_if_modified(|first| {
+        self.0.send_if_modified(|first| {
             let is_first = first.is_none();
             if is_first {
                 *first = Some(ended);

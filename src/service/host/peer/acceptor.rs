@@ -266,7 +266,7 @@ impl<D: RpcHandler> Acceptor<D> {
                 cookie,
                 outbox,
                 open,
-                done: Arc::new(Mutex::new(done)),
+                done,
             };
             requests.read(opener, &mut room).await;
         };
@@ -295,7 +295,7 @@ struct RequestReader<D> {
     outbox: Mailbox<Bytes>,
     open: Arc<AtomicUsize>,
     /// The number of requests that have been handled so far.
-    done: Arc<Mutex<WatchTx<u64>>>,
+    done: WatchTx<u64>,
 }
 
 impl<D: RpcHandler> RequestReader<D> {
@@ -355,12 +355,11 @@ impl<D: RpcHandler> RequestReader<D> {
         self.open.fetch_add(1, Ordering::Relaxed);
         let (rpc, caller, outbox) =
             (Arc::clone(&self.rpc), self.caller.clone(), self.outbox.clone());
-        let (open, done) = (Arc::clone(&self.open), Arc::clone(&self.done));
+        let (open, done) = (Arc::clone(&self.open), self.done.clone());
         detach(async move {
             let response = rpc.handle_request(&caller, request).await;
             outbox.push(reply(number, &response));
             open.fetch_sub(1, Ordering::Relaxed);
-            let done = done.lock().unwrap_or_else(PoisonError::into_inner);
             done.send_if_modified(|count| {
                 *count += 1;
                 true

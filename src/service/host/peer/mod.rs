@@ -104,10 +104,10 @@ struct PeerTable {
 
 struct Inner {
     closing: WatchRx<bool>,
-    close: Mutex<WatchTx<bool>>,
+    close: WatchTx<bool>,
     /// Whether there is a link to any other member.
     has_others: WatchRx<bool>,
-    set_has_others: Mutex<WatchTx<bool>>,
+    set_has_others: WatchTx<bool>,
     world: Arc<dyn World>,
     identity: KeyPair,
     /// The pre-shared key for the handshake. This key was derived from the cluster cookie when the
@@ -178,10 +178,9 @@ impl Peers {
             log_limits: BTreeMap::new(),
         };
         let (close, closing) = watched::<bool>(false);
-        let (close, table) = (Mutex::new(close), Mutex::new(table));
+        let table = Mutex::new(table);
         let links = AtomicU64::new(0);
         let (set_has_others, has_others) = watched::<bool>(false);
-        let set_has_others = Mutex::new(set_has_others);
         Self(Arc::new(Inner {
             closing,
             close,
@@ -305,8 +304,7 @@ impl Peers {
             }
         }
         table.redirect();
-        let has_others = self.0.set_has_others.lock().unwrap_or_else(PoisonError::into_inner);
-        has_others.send_if_different(!table.members.is_empty());
+        self.0.set_has_others.send_if_different(!table.members.is_empty());
         opened
     }
 
@@ -397,7 +395,7 @@ impl Peers {
 
     /// Closes all links, and cancels all work that was started with [`Self::while_open`].
     pub(crate) fn close(&self) {
-        self.0.close.lock().unwrap_or_else(PoisonError::into_inner).send(true).ok();
+        self.0.close.send(true).ok();
         for known in core::mem::take(&mut self.table().members).into_values() {
             known.link.close();
         }

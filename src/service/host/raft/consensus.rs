@@ -56,13 +56,12 @@ pub struct Consensus {
 }
 
 /// Signals the task that supervises openraft to exit. The signal is sent on shutdown, or when the
-/// last `Consensus` handle is dropped. Several threads need access to the channel's sender, which
-/// might not be `Sync` on every runtime. The sender is therefore wrapped in a mutex.
-struct ShutdownSignal(Mutex<WatchTx<bool>>);
+/// last `Consensus` handle is dropped.
+struct ShutdownSignal(WatchTx<bool>);
 
 impl ShutdownSignal {
     fn send(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).send(true).ok();
+        self.0.send(true).ok();
     }
 }
 
@@ -86,7 +85,7 @@ pub(super) struct Inner {
     pub(super) log: Mutex<Option<LogReader>>,
     /// Whether this node was the only voter when openraft last stopped.
     pub(super) was_alone: AtomicBool,
-    // The lock allows several threads to share the sender.
+    // The lock makes both channels change in one step.
     health: Mutex<[WatchTx<Health>; 2]>,
     watch: WatchRx<Health>,
     leadership: WatchRx<Health>,
@@ -163,8 +162,7 @@ impl Consensus {
         };
         let [(health, watch), (leads, leadership)] = [idle.clone(), idle].map(watched);
         let (end, ending) = watched(false);
-        let (health, end) =
-            (Mutex::new([health, leads]), Arc::new(ShutdownSignal(Mutex::new(end))));
+        let (health, end) = (Mutex::new([health, leads]), Arc::new(ShutdownSignal(end)));
         let raft = RwLock::new(None);
         let inner = Inner {
             disk,

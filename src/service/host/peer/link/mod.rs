@@ -150,7 +150,7 @@ struct Shared {
     /// The candidate addresses of the peer. The address that is most likely to work comes first.
     addresses: Mutex<Vec<String>>,
     expected: Expected,
-    state: Mutex<WatchTx<LinkState>>,
+    state: WatchTx<LinkState>,
     health: Mutex<LinkHealth>,
     /// Number of connections that this link has had so far.
     connections: AtomicU64,
@@ -164,7 +164,7 @@ pub(crate) struct Link {
     shared: Arc<Shared>,
     outbox: Mailbox<Outgoing>,
     watch: WatchRx<LinkState>,
-    end: Arc<Mutex<WatchTx<bool>>>,
+    end: WatchTx<bool>,
 }
 
 impl Link {
@@ -179,13 +179,13 @@ impl Link {
             peers,
             addresses: Mutex::new(vec![address]),
             expected,
-            state: Mutex::new(state),
+            state,
             health: Mutex::default(),
             connections: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
         });
         detach(Arc::clone(&shared).maintain(inbox, ending));
-        Self { shared, outbox, watch, end: Arc::new(Mutex::new(end)) }
+        Self { shared, outbox, watch, end }
     }
 
     /// Sets the peer addresses to try for the next connection. The address that is most likely to
@@ -201,7 +201,7 @@ impl Link {
 
     /// Closes the link, and fails all requests that are waiting for a response.
     pub(crate) fn close(&self) {
-        self.end.lock().unwrap_or_else(PoisonError::into_inner).send(true).ok();
+        self.end.send(true).ok();
     }
 
     /// Returns a watch channel that tracks the state of the link.
@@ -312,8 +312,7 @@ impl Shared {
     }
 
     fn set_state(&self, state: LinkState) {
-        let current = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        current.send_if_modified(|now| {
+        self.state.send_if_modified(|now| {
             let changed = *now != state;
             *now = state;
             changed
