@@ -89,10 +89,9 @@ impl CertificatePolicy {
             _ if is_excused => Ok(()),
             Some(flaw) => Err(format!("{own} {NO_CERTIFICATE}, and cannot use its own: {flaw}")),
             None => Err(format!(
-                "{own} {NO_CERTIFICATE}, and {name} shows none: it runs Tern 0.3.0 or older, or \
-                 lacks node.proto_dist = inet_tls, or its certificate has expired, names another \
-                 node or is unusable, as `tern doctor` there shows. To accept it, set \
-                 node.certificates = optional on {own}"
+                "{own} {NO_CERTIFICATE}, and {name} shows none: it lacks node.proto_dist = \
+                 inet_tls, or its certificate has expired, names another node or is unusable, as \
+                 `tern doctor` there shows. To accept it, set node.certificates = optional on {own}"
             )),
         }
     }

@@ -336,7 +336,8 @@ impl EventLoop {
     }
 
     fn follow_state(&mut self) {
-        if self.node.state().supports(store::Feature::WriteAheadLog) {
+        // A cluster below this level may go back to a version that cannot read the file.
+        if self.node.state().feature_level() >= store::limits::PREVIOUS_LEVEL {
             self.disk.database().allow_wal();
         }
         self.announce_holdings();

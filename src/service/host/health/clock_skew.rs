@@ -11,7 +11,7 @@ use std::sync::Arc;
 use clock::{Duration, WallTime};
 use cluster::clock_skew::{ClockComparison, SetBackTimer, SkewWarnings, is_clock_right, seconds};
 use reports::MemberInfo;
-use store::{Command, Feature, Reply, RequestId};
+use store::{Command, Reply, RequestId};
 
 use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
@@ -41,14 +41,14 @@ pub(crate) async fn watch(world: Arc<dyn World>, peers: Peers, context: Arc<Memb
         let differ = !reported.is_empty();
         let looked = context.with_node(move |node, _| {
             node.set_clocks_differ(differ);
-            (node.state().feature_level(), node.state().now())
+            node.state().now()
         });
-        let Some((level, state_time)) = looked.await else { return };
+        let Some(state_time) = looked.await else { return };
         let others: Vec<_> = clocks.into_values().collect();
         let now = world.now();
         let is_due = set_back.is_due(now, state_time, is_clock_right(0, &others));
         let status = context.consensus.status();
-        if is_due && Feature::ClockJumps.is_in(level) && status.leader == Some(status.id) {
+        if is_due && status.leader == Some(status.id) {
             set_time_back(&*world, &context, state_time, now.wall).await;
         }
     }

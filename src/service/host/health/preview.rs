@@ -26,7 +26,7 @@ fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// Whether a member takes over gateways and clients. An older version does not tell its state.
+/// Whether a member takes over gateways and clients. Without a report, that is presumed.
 fn serves(member: &MemberDetails) -> bool {
     let is_serving =
         |state| matches!(state, NodeState::Ready | NodeState::NoQuorum | NodeState::DiskFull);

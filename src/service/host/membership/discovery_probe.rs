@@ -15,7 +15,7 @@ use cluster::discovery::beacon::BeaconKey;
 use cluster::discovery::{ClusterSummary, DiscoveryState, MergeDecision, decide_merge};
 use cluster::identity::NodeKey;
 use reports::DiscoveryInfo;
-use store::{Command, Feature, RequestId, State};
+use store::{Command, RequestId, State};
 
 use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::{StateFile, World};
@@ -47,7 +47,6 @@ const IS_OFF: &str = "this node has left a cluster, so it does not look for othe
 struct StateSummary {
     discovery_state: DiscoveryState,
     members: u32,
-    can_dissolve: bool,
     is_dissolved: bool,
 }
 
@@ -60,7 +59,6 @@ fn summary_of(state: &State) -> StateSummary {
     StateSummary {
         discovery_state,
         members: u32::try_from(state.live_members().count()).unwrap_or(u32::MAX),
-        can_dissolve: state.supports(Feature::Dissolve),
         is_dissolved: state.dissolved_into().is_some(),
     }
 }
@@ -208,7 +206,7 @@ async fn handle_second_cluster(
         }
     }
     note_second_cluster(discovery, rival);
-    if let Some(into) = target.filter(|_| summary.can_dissolve).cloned() {
+    if let Some(into) = target.cloned() {
         let mut request = [0; 16];
         request.copy_from_slice(&peers.world().seed()[..16]);
         // The proposal to dissolve this cluster might fail. The node then proposes `Dissolve` again

@@ -15,8 +15,7 @@ use std::sync::Arc;
 use backend::{ApiError, Unavailable};
 use clock::Duration;
 use cluster::schema::check_without_vote;
-use store::levels::FINISH_FIRST;
-use store::{Command, Feature, MemberStatus, NodeId, Reply, RequestId, SchemaCopy, State};
+use store::{Command, MemberStatus, NodeId, Reply, RequestId, SchemaCopy, State};
 
 use crate::env::runtime::{AsyncRuntime as _, Runtime, once};
 use crate::env::world::{StateFile, World};
@@ -58,12 +57,9 @@ pub(crate) async fn set_schema_copy(
         return Err(ApiError::Unavailable(Unavailable::NoQuorum));
     }
     await_join(context, node).await;
-    let read = move |state: &State| {
-        let member = state.member(node).filter(|member| member.is_live());
-        (member.cloned(), state.supports(Feature::RamMembers))
-    };
+    let read = move |state: &State| state.member(node).filter(|member| member.is_live()).cloned();
     let looked = context.with_state(read).await;
-    let (member, is_known) = looked.ok_or(ApiError::Unavailable(Unavailable::Starting))?;
+    let member = looked.ok_or(ApiError::Unavailable(Unavailable::Starting))?;
     let member = member.ok_or_else(|| ApiError::NotFound(format!("member {}", node.0)))?;
     let (name, place) = (&member.identity.name, if on_disk { "on disc" } else { "in RAM" });
     let refused =
@@ -71,7 +67,6 @@ pub(crate) async fn set_schema_copy(
     match (member.schema(), on_disk) {
         (SchemaCopy::Disc | SchemaCopy::ToDisc, true)
         | (SchemaCopy::Ram | SchemaCopy::ToRam, false) => return Ok(()),
-        _ if !is_known => return Err(refused(FINISH_FIRST)),
         // The log refuses it.
         (SchemaCopy::ToDisc | SchemaCopy::ToRam, _) => {}
         (SchemaCopy::Disc | SchemaCopy::Ram, _) => {

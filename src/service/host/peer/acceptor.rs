@@ -233,11 +233,13 @@ impl<D: RpcHandler> Acceptor<D> {
         let Some(hello) = decode::<Hello>(&bytes).filter(Hello::is_valid) else {
             return Err(NoiseError::Malformed("it does not greet as a node does"));
         };
-        let certified =
-            self.peers.check_certificate(peer, Some(&hello.name), certificate.as_deref());
-        let greeting = match (&certified, hello.raft_id) {
+        let checked = match self.peers.hello().version_mismatch(&hello) {
+            Some(why) => Err(why),
+            None => self.peers.check_certificate(peer, Some(&hello.name), certificate.as_deref()),
+        };
+        let greeting = match (&checked, hello.raft_id) {
             (Ok(()), _) => self.peers.check_hello(peer, &hello),
-            // A removed member must learn of its removal, with or without a certificate.
+            // A removed member must learn of its removal, whatever its version and certificate.
             (Err(_), Some(raft_id)) if self.peers.is_revoked(peer, &hello) => {
                 HelloResponse::Removed { raft_id }
             }
@@ -247,7 +249,7 @@ impl<D: RpcHandler> Acceptor<D> {
         let mut out = BytesMut::new();
         sealer.seal(&encode(&greeting), &mut out);
         writer.write_all(&out).await?;
-        certified.map_err(std::io::Error::other)?;
+        checked.map_err(std::io::Error::other)?;
         let caller = Caller { key: peer, hello: Arc::new(hello) };
         Ok(welcome.then_some(Inbound { sealer, opener, writer, caller, cookie }))
     }

@@ -1,8 +1,7 @@
 //! Finds the command that admits a node, and the member that the node replaces.
 
 use clock::{Duration, WallTime};
-use store::levels::FINISH_FIRST;
-use store::{Command, Feature, Member, MemberStatus, NodeId, NodeIdentity, State};
+use store::{Command, Member, MemberStatus, NodeId, NodeIdentity, State};
 
 /// How long an admitted node may stay silent before another node of its name takes its place.
 const JOINING_SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -14,28 +13,20 @@ pub(crate) struct Joiner {
     pub(crate) is_in_memory: bool,
 }
 
-/// Tells a node with its schema in RAM why a cluster of an older version does not admit it.
-pub(crate) fn too_old_for_ram() -> String {
-    format!("this cluster admits no node with its schema in RAM yet: {FINISH_FIRST}")
-}
-
 impl Joiner {
     /// Returns the command that admits the node.
     ///
     /// * `alive`: the raft ids of the members that answer.
-    /// * Errors: a message for the operator, if older members could not read the command.
-    pub(crate) fn command(self, state: &State, alive: &[u64]) -> Result<Command, String> {
+    pub(crate) fn command(self, state: &State, alive: &[u64]) -> Command {
         let Self { identity, feature_level, is_in_memory } = self;
         let former = former_selves(state, &identity, alive);
         if is_in_memory {
             let replaces = former.last().map(|(id, _)| *id);
-            let command = Command::AdmitRamMember { identity, feature_level, replaces };
-            let is_known = state.supports(Feature::RamMembers);
-            return is_known.then_some(command).ok_or_else(too_old_for_ram);
+            return Command::AdmitRamMember { identity, feature_level, replaces };
         }
         let stays = |status| !matches!(status, MemberStatus::Joining | MemberStatus::Leaving);
         let replaces = former.into_iter().find(|(_, status)| stays(*status)).map(|(id, _)| id);
-        Ok(Command::AdmitMember { identity, feature_level, replaces })
+        Command::AdmitMember { identity, feature_level, replaces }
     }
 }
 

@@ -43,7 +43,7 @@ impl Peers {
         let (name, is_member) = (name.or(known.as_deref()), member.is_some());
         self.world().check_peer(&PeerClaim { key, is_member, name, certificate })?;
         if let (None, Some(node), Some(_)) = (certificate, name, self.world().certified_as()) {
-            let reason = "that node runs Tern 0.3.0 or older, or has no usable certificate yet";
+            let reason = "that node has no usable certificate yet";
             self.note(format!("{node} without TLS"), |_| {
                 tracing::warn!(node, reason, "a peer link has no TLS");
             });
@@ -63,12 +63,7 @@ impl Peers {
     /// Decides whether to accept a connecting node, and returns the response to that node's
     /// `Hello`.
     pub(crate) fn check_hello(&self, key: NodeKey, hello: &Hello) -> HelloResponse {
-        let table = self.table();
-        let ours = table.hello.clone();
-        if let Some(why) = ours.version_mismatch(hello) {
-            return HelloResponse::Refused(why);
-        }
-        drop(table);
+        let ours = self.hello();
         if let Some(raft_id) = hello.raft_id.filter(|_| self.is_revoked(key, hello)) {
             return HelloResponse::Removed { raft_id };
         }
@@ -101,7 +96,7 @@ impl Peers {
     ///   because operators look there first.
     pub(crate) fn check_process(&self, key: NodeKey, hello: &Hello) -> Result<(), HelloResponse> {
         let judged = self.table().processes.check_hello(self.now(), key, hello);
-        let (why, is_older) = match judged {
+        let (why, is_rolled_back) = match judged {
             Ok(()) => return Ok(()),
             // Do not log the rejection yet. The peer might simply have restarted, and this node
             // might not have noticed yet that the old process has exited.
@@ -115,10 +110,7 @@ impl Peers {
         self.note(format!("{name} refused"), |count| {
             tracing::warn!(node = %name, reason = why, count, "peer turned away");
         });
-        // Older versions of Tern cannot decode `HelloResponse::RolledBack`. A peer that runs an
-        // older Tern version can be recognized by the missing `log_state` field in its `Hello`.
-        let is_understood = is_older && hello.log_state.is_some();
-        Err(if is_understood {
+        Err(if is_rolled_back {
             HelloResponse::RolledBack(why)
         } else {
             HelloResponse::Refused(why)

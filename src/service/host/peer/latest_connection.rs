@@ -43,9 +43,7 @@ impl LatestConnections {
     ///   connection.
     pub(super) fn enter(&self, caller: &Caller) -> Option<(OnceRx<()>, Registration)> {
         let (end, ending) = once::<()>();
-        let Some((link, number)) = caller.hello.connection else {
-            return Some((ending, Registration::Untracked { _end: end }));
-        };
+        let (link, number) = caller.hello.connection.unwrap_or_default();
         let name = (caller.key, caller.hello.started, link);
         let mut all = self.all();
         if all.get(&name).is_some_and(|(newest, _)| *newest >= number) {
@@ -56,32 +54,22 @@ impl LatestConnections {
         }
         drop(all);
         let latest = Self(Arc::clone(&self.0));
-        Some((ending, Registration::Tracked { latest, name, number }))
+        Some((ending, Registration { latest, name, number }))
     }
 }
 
 /// A guard for an entry in the table of open connections. Dropping the guard removes the entry.
-pub(super) enum Registration {
-    /// The peer runs an older Tern version, which does not number its connections. Without sequence
-    /// numbers, this node cannot tell which of a peer's connections is the newest, so it leaves
-    /// them all open.
-    Untracked {
-        _end: OnceTx<()>,
-    },
-    Tracked {
-        latest: LatestConnections,
-        name: LinkId,
-        number: u64,
-    },
+pub(super) struct Registration {
+    latest: LatestConnections,
+    name: LinkId,
+    number: u64,
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        if let Self::Tracked { latest, name, number } = self {
-            let mut all = latest.all();
-            if all.get(name).is_some_and(|(newest, _)| newest == number) {
-                all.remove(name);
-            }
+        let mut all = self.latest.all();
+        if all.get(&self.name).is_some_and(|(newest, _)| *newest == self.number) {
+            all.remove(&self.name);
         }
     }
 }
@@ -93,7 +81,7 @@ mod tests {
     use super::*;
     use crate::peer::message::{Hello, VERSIONS};
 
-    fn caller(started: i64, connection: Option<(u64, u64)>) -> Caller {
+    fn caller(started: i64, connection: (u64, u64)) -> Caller {
         let hello = Hello {
             versions: VERSIONS,
             cluster: None,
@@ -101,13 +89,13 @@ mod tests {
             boot: 1,
             name: "n2@h".to_owned(),
             address: "h:6369".to_owned(),
-            feature_level: 1,
+            feature_level: store::limits::FEATURE_LEVEL,
             seeds: None,
             members: 0,
             devices: 0,
             joining: false,
             started,
-            connection,
+            connection: Some(connection),
             to: None,
             region: None,
             log_state: None,
@@ -124,19 +112,18 @@ mod tests {
     #[tokio::test]
     async fn a_newer_connection_of_a_link_ends_the_one_before_and_no_other() {
         let latest = LatestConnections::new();
-        let (ended, first) = latest.enter(&caller(5, Some((0, 0)))).unwrap();
-        let (mut other_link, _other) = latest.enter(&caller(5, Some((1, 0)))).unwrap();
-        let (mut other_process, _process) = latest.enter(&caller(6, Some((0, 0)))).unwrap();
-        let (mut unnumbered, _unnumbered) = latest.enter(&caller(5, None)).unwrap();
-        let (mut newest, second) = latest.enter(&caller(5, Some((0, 1)))).unwrap();
+        let (ended, first) = latest.enter(&caller(5, (0, 0))).unwrap();
+        let (mut other_link, _other) = latest.enter(&caller(5, (1, 0))).unwrap();
+        let (mut other_process, _process) = latest.enter(&caller(6, (0, 0))).unwrap();
+        let (mut newest, second) = latest.enter(&caller(5, (0, 1))).unwrap();
         assert_eq!(ended.await, Ok(()));
-        for open in [&mut other_link, &mut other_process, &mut unnumbered, &mut newest] {
+        for open in [&mut other_link, &mut other_process, &mut newest] {
             assert!(open.now_or_never().is_none(), "it goes on");
         }
         // When the guard of the older connection is dropped, the newer connection must stay
         // registered.
         drop(first);
-        assert!(latest.enter(&caller(5, Some((0, 0)))).is_none(), "it comes too late");
+        assert!(latest.enter(&caller(5, (0, 0))).is_none(), "it comes too late");
         drop(second);
         assert_eq!(latest.all().len(), 2);
     }

@@ -398,10 +398,9 @@ impl MemberContext {
             return because("its earlier, unfinished join is being removed");
         }
         let joiner = Joiner { identity, feature_level: caller.hello.feature_level, is_in_memory };
-        let command = match self.with_state(move |state| joiner.command(state, &alive)).await {
-            Some(Ok(command)) => command,
-            Some(Err(why)) => return because(&why),
-            None => return Response::No(Rejection::NotReady),
+        let Some(command) = self.with_state(move |state| joiner.command(state, &alive)).await
+        else {
+            return Response::No(Rejection::NotReady);
         };
         let id = match self.commit(RequestId(request), command).await {
             Some(Reply::Admitted(id)) => id,

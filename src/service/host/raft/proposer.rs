@@ -13,11 +13,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use node::Input;
-use store::{Command, Entry, Feature, Proposal, ProposalError, RequestId, State};
+use store::{Command, Entry, Proposal, ProposalError, RequestId};
 
 use crate::env::mailbox::{Inbox, Mailbox};
 use crate::env::runtime::{
-    AsyncRuntime as _, OnceTx, OneshotSender, Runtime, Select3, WatchReceiver, detach, once,
+    AsyncRuntime as _, OnceTx, OneshotSender, Runtime, Select3, WatchReceiver, detach,
 };
 use crate::env::world::World;
 use crate::event_loop::message::{ForwardError, Local, ProposerMessage};
@@ -398,7 +398,6 @@ impl Proposer {
         clock.advance(now.instant, status.term);
         if let Some(mut step) = clock.watch.step(now)
             && status.leader == Some(status.id)
-            && self.supports(Feature::ClockSteps).await
         {
             step.led_micros += clock.passed_micros();
             let request = RequestId(self.world.seed().first_chunk().copied().unwrap_or_default());
@@ -407,14 +406,6 @@ impl Proposer {
             tracing::info!(from = %step.from, to = %step.to, is_logged, "the clock has stepped");
         }
         now
-    }
-
-    async fn supports(&self, feature: Feature) -> bool {
-        let (sender, response) = once::<bool>();
-        self.local.push(Local::WithState(Box::new(move |state: &State| {
-            sender.send(state.supports(feature)).ok();
-        })));
-        response.await.unwrap_or(false)
     }
 
     /// Appends one entry to this node's Raft log. The entry contains the proposals and the current
@@ -571,7 +562,7 @@ mod tests {
     fn costly_proposals_are_spread_over_several_entries() {
         let mut outstanding = Outstanding::default();
         for (name, steps) in (0..).zip([1, ENTRY_STEPS - 1, 1, 5 * ENTRY_STEPS, 1, 1]) {
-            let command = Command::RaiseFeatureLevel(2);
+            let command = Command::RaiseFeatureLevel(store::limits::FEATURE_LEVEL);
             let proposal = Proposal::new(RequestId([name; 16]), command);
             outstanding.push(proposal, steps, Instant::ZERO);
         }

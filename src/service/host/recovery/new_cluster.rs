@@ -181,7 +181,7 @@ mod tests {
             admin: user,
             tenant: store::model::Tenant::default(),
             initial_members: Vec::new(),
-            feature_level: Some(store::limits::RELEASED_LEVEL),
+            feature_level: Some(store::limits::PREVIOUS_LEVEL),
         };
         let proposals = vec![store::Proposal::new(store::RequestId([1; 16]), command)];
         let wall = clock::WallTime::from_unix_secs(1_790_000_000);

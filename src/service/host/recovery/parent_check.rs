@@ -17,11 +17,12 @@ use node::Input;
 use reports::MembershipResponse;
 use store::{Id, NodeIdentity, Parent};
 
-use crate::env::net::{ANOTHER_NODE, NO_CERTIFICATE};
+use crate::env::net::ANOTHER_NODE;
 use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::event_loop::message::Local;
 use crate::peer::Peers;
 use crate::peer::link::Expected;
+use crate::peer::message::hides_running_node;
 use crate::peer::rpc::MemberContext;
 use crate::storage::{Batch, Meta, Op};
 
@@ -42,8 +43,8 @@ enum Affiliation {
     /// The node belongs to the old cluster, or to a third cluster that was also created from the
     /// old cluster's data.
     Relative,
-    /// The node runs and is no member of this cluster. One side lacks a certificate, so its cluster
-    /// is unknown.
+    /// The node runs and is no member of this cluster. It is too old, or one side lacks a
+    /// certificate, so its cluster is unknown.
     Unknown,
 }
 
@@ -52,7 +53,7 @@ async fn probe(peers: &Peers, parent: Id, identity: &NodeIdentity) -> Option<Aff
     // new cluster, and would then have a new key.
     let dialled = match peers.dial_to(&identity.address, Expected::Guessed).await {
         Ok(dialled) => dialled,
-        Err(why) if why.contains(NO_CERTIFICATE) => return probe_key(peers, identity).await,
+        Err(why) if hides_running_node(&why) => return probe_key(peers, identity).await,
         Err(_) => return None,
     };
     let theirs = &dialled.hello;
@@ -64,14 +65,14 @@ async fn probe(peers: &Peers, parent: Id, identity: &NodeIdentity) -> Option<Aff
 }
 
 /// Tells a node of the old cluster from another server at its address. A node proves its identity
-/// key before the link is refused for lack of a certificate.
+/// key before the link is refused for its version or for lack of a certificate.
 async fn probe_key(peers: &Peers, identity: &NodeIdentity) -> Option<Affiliation> {
     let key = NodeKey(identity.key);
     if peers.member(key).is_some() {
         return None;
     }
     let why = peers.dial(&identity.address, Some(key)).await.err()?;
-    (why.contains(NO_CERTIFICATE) && !why.contains(ANOTHER_NODE)).then_some(Affiliation::Unknown)
+    (hides_running_node(&why) && !why.contains(ANOTHER_NODE)).then_some(Affiliation::Unknown)
 }
 
 /// Periodically checks whether the old cluster is still running. The check applies only if this

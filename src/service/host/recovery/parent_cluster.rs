@@ -17,10 +17,11 @@ use futures_util::future::join_all;
 use store::Id;
 use zeroize::Zeroizing;
 
-use crate::env::net::{NO_CERTIFICATE, Stream};
+use crate::env::net::Stream;
 use crate::env::world::World;
 use crate::peer::message::{
     Frame, Hello, HelloResponse, NodeStatus, Request, Response, VERSIONS, decode, encode,
+    hides_running_node,
 };
 use crate::peer::noise::{self, Channel, KeyPair, NoiseError};
 use crate::peer::{CookieKey, Peers};
@@ -54,7 +55,7 @@ pub fn find_member<'a>(
             let dialled = match peers.dial(address, None).await {
                 Ok(dialled) => dialled,
                 // Such a node does not name its cluster, but it has the cookie and a member's address.
-                Err(why) if why.contains(NO_CERTIFICATE) => {
+                Err(why) if hides_running_node(&why) => {
                     return Some(FoundNode { name: "a node".to_owned(), address: address.clone() });
                 }
                 Err(_) => return None,
@@ -112,7 +113,7 @@ pub struct HandshakeInfo {
     /// The id of the node's cluster, or `None` if the node does not belong to a cluster yet.
     pub cluster: Option<Id>,
     /// The difference between the node's wall clock and this machine's clock. `None` if the node
-    /// runs a Tern version that does not report its time.
+    /// does not report its time.
     pub clock: Option<ClockOffset>,
 }
 

@@ -18,7 +18,7 @@ use cluster::bootstrap::{BootstrapMode, BootstrapRecord, Message};
 use cluster::identity::{NodeKey, PeerAddress};
 use planted_bugs::Bug;
 use sha2::{Digest as _, Sha256};
-use store::{Feature, Id};
+use store::Id;
 use zeroize::Zeroizing;
 
 use crate::env::disk::Disk;
@@ -28,7 +28,6 @@ use crate::env::world::{StateFile, World};
 use crate::membership::discovery::candidates::{CandidateLinks, attempts, is_open_cluster};
 use crate::membership::discovery::{DiscoveryHandle, Problem};
 use crate::membership::identity::{Identity, PendingChange};
-use crate::peer::admission::too_old_for_ram;
 use crate::peer::link::{Expected, LinkState};
 use crate::peer::message::{Admission, Rejection, Request, Response};
 use crate::peer::{Contact, Peers, SAME_NODE};
@@ -284,8 +283,7 @@ impl Bootstrapper {
                 if is_done || discovers && !is_open {
                     continue;
                 }
-                let Some(message) = self.request_for(&link.state(), request) else { continue };
-                match link.request(&message, ADMISSION_MAX).await {
+                match link.request(&self.admission_request(request), ADMISSION_MAX).await {
                     Ok(Response::Admitted(admission)) => found = Some(*admission),
                     // Keep the same request id when asking to join again. An earlier join request
                     // that timed out might still be committed later. A retry under a new id would
@@ -329,19 +327,12 @@ impl Bootstrapper {
         self.begin_as(admission).await
     }
 
-    /// Returns the request for admission, or `None` if the node at the link could not read it.
-    fn request_for(&self, link: &LinkState, request: [u8; 16]) -> Option<Request> {
+    fn admission_request(&self, request: [u8; 16]) -> Request {
         let cluster = self.wanted;
-        if !self.is_in_memory() {
-            return Some(Request::Admit { request, cluster });
+        match self.is_in_memory() {
+            true => Request::AdmitInMemory { request, cluster },
+            false => Request::Admit { request, cluster },
         }
-        if let LinkState::Up { hello, .. } = link
-            && !Feature::RamMembers.is_in(hello.feature_level)
-        {
-            self.explain(&too_old_for_ram());
-            return None;
-        }
-        Some(Request::AdmitInMemory { request, cluster })
     }
 
     /// Saves the raft id, the member list and the key that the cluster sent when it admitted this

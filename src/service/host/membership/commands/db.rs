@@ -5,7 +5,6 @@ use backend::ApiError;
 use eventual_store::{CopyKind, Layout, Table};
 use history::tables;
 use reports::{CopyType, DbCopy, DbInfo, DbMember, DbTable, HistoryTable, MemberDetails};
-use store::levels::FINISH_FIRST;
 use store::{MemberStatus, NodeId, SchemaCopy, State};
 
 use super::{MembershipApi, starting};
@@ -158,7 +157,7 @@ fn progress(kind: CopyType, part: &HistoryTable) -> String {
 
 fn warnings(info: &DbInfo) -> Vec<String> {
     if info.epoch == 0 {
-        return vec![format!("the cluster keeps no history yet: {FINISH_FIRST}")];
+        return vec!["the cluster keeps no history yet".to_owned()];
     }
     let mut warnings = Vec::new();
     for member in &info.members {

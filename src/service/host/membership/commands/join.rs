@@ -19,7 +19,6 @@ use cluster::join::{
     IGNORED, JOINED, JoinDecision, JoinRefusal, JoinStatus, TWO_VOTERS, decide_join,
 };
 use reports::MembershipResponse;
-use store::Feature;
 use store::levels::FINISH_FIRST;
 
 use super::{Handled, MembershipApi, Target, failed_to, starting};
@@ -169,7 +168,7 @@ impl MembershipApi {
             return Err(refused(&JoinRefusal::Starting(name)));
         };
         let us = self.side(context, own, discard_local).await?;
-        let is_loading = hello.holds.is_none() && Feature::Merge.is_in(hello.feature_level);
+        let is_loading = hello.holds.is_none();
         if is_loading && us.cluster_id != side.cluster_id {
             return Ok(JoinAttempt::Later(JoinRefusal::Starting(name)));
         }
@@ -177,8 +176,8 @@ impl MembershipApi {
         if attach {
             verdict = attached(verdict, &side)?;
         }
-        if us.is_related_to(&side) {
-            check_merge(context, &dialled, &verdict).await?;
+        if us.is_related_to(&side) && matches!(verdict, JoinDecision::WeJoinThem) {
+            check_merge(&dialled).await?;
         }
         match verdict {
             JoinDecision::Ignore => Ok(JoinAttempt::Done(Box::new(ignored(&us.name)))),
@@ -239,12 +238,7 @@ impl MembershipApi {
             name: name.clone(),
             cluster_id: cluster.0,
             members: hello.members,
-            holds: hello.holds.clone().unwrap_or_else(|| {
-                format!(
-                    "{} devices, and perhaps more that its older version does not list",
-                    hello.devices
-                )
-            }),
+            holds: hello.holds.clone().unwrap_or_default(),
             parent: hello.origin.or(hello.parent).map(|parent| parent.0),
             is_joining: hello.joining,
             discard_local: false,
@@ -354,28 +348,13 @@ fn attached(verdict: JoinDecision, them: &JoinStatus) -> Result<JoinDecision, Ap
     Ok(if is_about_data { JoinDecision::TheyJoinUs } else { verdict })
 }
 
-/// Checks that the cluster that stays can take the counters of the related one that is given up.
-async fn check_merge(
-    context: &MemberContext,
-    other: &Dialled,
-    verdict: &JoinDecision,
-) -> Result<(), ApiError> {
-    let is_able = match verdict {
-        JoinDecision::WeJoinThem => {
-            let cluster = other.hello.cluster.unwrap_or_default();
-            let probe =
-                Request::Merge { cluster, step: MergeRequest::Fingerprints { from: u64::MAX } };
-            let response = other.link.request(&probe, REQUEST_TIMEOUT).await;
-            Feature::Merge.is_in(other.hello.feature_level)
-                && !matches!(response, Ok(Response::No(Rejection::Refused(_))))
-        }
-        JoinDecision::TheyJoinUs => {
-            let level =
-                context.with_state(store::State::feature_level).await.ok_or_else(starting)?;
-            Feature::Merge.is_in(level.min(other.hello.feature_level))
-        }
-        JoinDecision::Ignore | JoinDecision::Refuse(_) => true,
-    };
+/// Checks that the other cluster can take the counters of this related one. Tern 0.4.0 refuses them
+/// while its own upgrade is unfinished.
+async fn check_merge(other: &Dialled) -> Result<(), ApiError> {
+    let cluster = other.hello.cluster.unwrap_or_default();
+    let probe = Request::Merge { cluster, step: MergeRequest::Fingerprints { from: u64::MAX } };
+    let response = other.link.request(&probe, REQUEST_TIMEOUT).await;
+    let is_able = !matches!(response, Ok(Response::No(Rejection::Refused(_))));
     let why = format!(
         "both clusters have served the same devices, and their frame counters and events cannot \
          be merged yet. In the cluster that stays, {FINISH_FIRST}"

@@ -14,9 +14,9 @@ use bytes::BytesMut;
 
 use super::super::noise::{self, Channel, NoiseError};
 use super::{ANOTHER_MEMBER, CONNECT_MAX, Connection, Expected, HOST_IPS_MAX, Shared};
-use crate::env::net::{ANOTHER_NODE, NO_CERTIFICATE, Stream};
+use crate::env::net::{ANOTHER_NODE, Stream};
 use crate::env::runtime::{AsyncRuntime as _, Runtime};
-use crate::peer::message::{Hello, HelloResponse, decode, encode};
+use crate::peer::message::{Hello, HelloResponse, decode, encode, hides_running_node};
 
 /// The error message used when the remote node is a former member and now belongs to another
 /// cluster.
@@ -162,19 +162,19 @@ impl Shared {
         };
         let response = decode::<HelloResponse>(&bytes);
         let check = |name| self.peers.check_certificate(peer, name, certificate.as_deref());
-        let certified = match &response {
+        let checked = match &response {
             Some(HelloResponse::Welcome(hello)) if hello.is_valid() => {
-                check(Some(hello.name.as_str()))
+                ours.version_mismatch(hello).map_or_else(|| check(Some(hello.name.as_str())), Err)
             }
             Some(HelloResponse::Removed { .. } | HelloResponse::RolledBack(_)) => check(None),
             // These end the attempt, and change nothing.
             Some(HelloResponse::Welcome(_) | HelloResponse::Refused(_)) | None => Ok(()),
         };
-        let refused = |why: &str| match !is_meant && why.contains(NO_CERTIFICATE) {
+        let refused = |why: &str| match !is_meant && hides_running_node(why) {
             true => text(&format!("{ANOTHER_NODE}: {why}")),
             false => text(&why),
         };
-        certified.map_err(|why| refused(&why))?;
+        checked.map_err(|why| refused(&why))?;
         match response {
             Some(HelloResponse::Welcome(hello)) if hello.is_other_than(to) => {
                 Err(text(&ANOTHER_MEMBER))

@@ -2,8 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-/// A question to a member about itself, or an order to drain. An older version cannot decode the
-/// request and says so.
+/// A question to a member about itself, or an order to drain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum MemberCall {
     /// Asks for the member's [`reports::MemberReport`].

@@ -9,6 +9,8 @@
 pub(crate) mod log_state;
 pub(crate) mod member;
 pub(crate) mod merge;
+#[cfg(test)]
+mod tests;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clock::WallTime;
@@ -17,11 +19,13 @@ use cluster::discovery::DiscoveryState;
 use cluster::identity::NodeKey;
 use minicbor::{Decode, Encode};
 use store::Id;
+use store::limits::PREVIOUS_LEVEL;
 
 use log_state::{LogState, LogSummary};
 use member::MemberCall;
 use merge::{FingerprintPage, MergeRequest};
 
+use crate::env::net::NO_CERTIFICATE;
 use crate::raft::wire::{
     SnapshotHeader, WireAppend, WireAppendResponse, WireTransfer, WireVote, WireVoteRequest,
     WireVoteResponse,
@@ -31,9 +35,13 @@ use crate::raft::wire::{
 pub(crate) const VERSIONS: (u32, u32) = (1, 1);
 /// Maximum length of each text in a [`Hello`], in bytes.
 const TEXT_MAX: usize = 512;
+/// Part of the message that refuses a program below [`PREVIOUS_LEVEL`].
+const TOO_OLD: &str = "runs a version of Tern before 0.4";
 
 /// The handshake message in which a node describes itself to a peer. A `Hello` is the first message
 /// on each encrypted channel, in both directions.
+///
+/// That of every release must decode, so that the refusal can tell an old node what to do.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Hello {
     /// The oldest and the newest peer protocol version that the sender supports.
@@ -68,8 +76,8 @@ pub(crate) struct Hello {
     /// Number of members in the sender's cluster, including the sender; 0 if it has no cluster.
     #[n(8)]
     pub(crate) members: u32,
-    /// Number of devices registered in the sender's cluster. Older versions decide by this number
-    /// which of two nodes gives up its cluster.
+    /// Number of devices registered in the sender's cluster. Nothing reads it, but Tern 0.4.0
+    /// cannot decode a `Hello` without it.
     #[n(9)]
     pub(crate) devices: u64,
     /// True if the sender is about to move to another cluster. A node that is about to leave for
@@ -78,16 +86,14 @@ pub(crate) struct Hello {
     pub(crate) joining: bool,
     /// The start time of the sender's process, in microseconds on the sender's own clock. If a data
     /// folder is copied, two processes can report the same number of boots. The two processes can
-    /// then be told apart by this field. The start time is 0 if the sender runs an older version
-    /// that omits this field.
+    /// then be told apart by this field.
     #[n(11)]
     #[cbor(default)]
     pub(crate) started: i64,
     /// A pair of numbers that identifies this TCP connection. The first number identifies the
     /// sender's logical link to the peer, and stays the same across reconnects. The second number
     /// in the pair increases each time the link reconnects. When a link reconnects, the receiver
-    /// closes that link's earlier connection. The value is `None` if the sender runs an older
-    /// version that omits this field.
+    /// closes that link's earlier connection. It is `None` in a response, and from `tern doctor`.
     #[n(12)]
     pub(crate) connection: Option<(u64, u64)>,
     /// The raft id of the member that the sender intends to reach. The value is `None` if the
@@ -95,12 +101,11 @@ pub(crate) struct Hello {
     #[n(13)]
     pub(crate) to: Option<u64>,
     /// The sending node's `region` setting. That node uses this region for new device profiles that
-    /// do not specify one. The value is `None` if the sender runs an older version that omits this
-    /// field.
+    /// do not specify one. The value is `None` if it has no such setting.
     #[n(14)]
     pub(crate) region: Option<String>,
     /// The sender's Raft state at boot: its term and the position of its last log entry. The value
-    /// is `None` if the sender runs an older version that omits this field.
+    /// is `None` if the sender is a command, not a node.
     #[n(15)]
     pub(crate) log_state: Option<LogState>,
     /// Whether the sending node might have forgotten votes that it cast or log entries that it
@@ -110,8 +115,7 @@ pub(crate) struct Hello {
     pub(crate) maybe_stale: bool,
     /// If the sender's cluster was created from an older cluster's data, this is the older
     /// cluster's id. `tern restore` and `tern cluster recover` create a cluster in this way. The
-    /// value is `None` if the cluster has no parent. Older Tern versions omit this field, which
-    /// also gives `None`.
+    /// value is `None` if the cluster has no parent.
     #[n(17)]
     pub(crate) parent: Option<Id>,
     /// Whether the sender's cluster contains data. The value is `None` if the sender does not use
@@ -119,7 +123,7 @@ pub(crate) struct Hello {
     #[n(18)]
     pub(crate) discovery_state: Option<DiscoveryState>,
     /// What the sender's cluster holds, as [`store::Inventory`] lists it. The value is `None` if
-    /// the sender has not loaded its state, or runs an older version.
+    /// the sender has not loaded its state.
     #[n(19)]
     pub(crate) holds: Option<String>,
     /// Like `parent`, but also after the operator has let both clusters run side by side.
@@ -149,9 +153,7 @@ pub(crate) enum HelloResponse {
     Refused(#[n(0)] String),
     /// The connection is rejected because the connecting node has lost data. For example, the node
     /// now reports a lower boot counter, Raft term or last log position than it reported earlier.
-    /// The string describes the evidence for the data loss. Older Tern versions cannot decode this
-    /// variant, so they receive `Refused` instead. An older version is recognised by the missing
-    /// [`Hello::log_state`] field.
+    /// The string describes the evidence for the data loss.
     #[n(3)]
     RolledBack(#[n(0)] String),
 }
@@ -242,8 +244,7 @@ pub(crate) enum Request {
         #[n(1)]
         cluster: Option<Id>,
     },
-    /// Like `Admit`, from a node whose storage is in memory. An older version would skip a further
-    /// field of `Admit`, and give the node a vote.
+    /// Like `Admit`, from a node whose storage is in memory.
     #[n(90)]
     AdmitInMemory {
         /// As in `Admit`.
@@ -385,9 +386,6 @@ pub(crate) enum Response {
     #[n(10)]
     Lags(#[n(0)] std::collections::BTreeMap<u64, u64>),
     /// The responding node's status, sent in response to the liveness check [`Request::Ping`].
-    /// Older Tern versions respond to a liveness check with [`Response::Yes`] instead. Sending this
-    /// variant to an older version is safe, because older versions accept any response to a
-    /// liveness check.
     #[n(11)]
     Pong(#[n(0)] NodeStatus),
     /// A summary of the responding node's Raft log, sent in response to [`Request::LogSummary`].
@@ -412,19 +410,16 @@ pub(crate) enum Response {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct NodeStatus {
     #[n(0)]
-    #[cbor(default)]
     pub(crate) disk_full: bool,
     /// Whether the node is the leader and is rejecting commands because too many members have full
     /// disks.
     #[n(1)]
-    #[cbor(default)]
     pub(crate) refuses: bool,
     /// The time on the node's wall clock.
     #[n(2)]
     pub(crate) wall: Option<WallTime>,
     /// Whether the node is a witness, which is a member that only votes.
     #[n(3)]
-    #[cbor(default)]
     pub(crate) witness: bool,
     /// Number of members that have not responded to the node recently.
     #[n(4)]
@@ -546,6 +541,12 @@ pub(crate) fn decode<'b, T: Decode<'b, ()>>(body: &'b [u8]) -> Option<T> {
     minicbor::decode(body).ok()
 }
 
+/// Returns whether the reason for a failed link shows that a node with this cluster's cookie runs
+/// there. Its cluster is then unknown.
+pub(crate) fn hides_running_node(why: &str) -> bool {
+    why.contains(NO_CERTIFICATE) || why.contains(TOO_OLD)
+}
+
 impl Hello {
     /// Returns whether every string in this `Hello` is at most [`TEXT_MAX`] bytes long.
     pub(crate) fn is_valid(&self) -> bool {
@@ -559,8 +560,17 @@ impl Hello {
         meant.is_some_and(|meant| self.raft_id.is_some_and(|raft_id| raft_id != meant))
     }
 
-    /// Returns an error message if the two nodes have no protocol version in common.
+    /// Returns an error message if the other node is too old, or if the two nodes have no protocol
+    /// version in common.
     pub(crate) fn version_mismatch(&self, other: &Self) -> Option<String> {
+        if other.feature_level < PREVIOUS_LEVEL {
+            return Some(format!(
+                "{old} {TOO_OLD}, and a rolling upgrade works only from 0.4: stop {old} and start \
+                 it with Tern {}",
+                env!("CARGO_PKG_VERSION"),
+                old = other.name
+            ));
+        }
         let ((from, to), (other_from, other_to)) = (self.versions, other.versions);
         (to < other_from || other_to < from).then(|| {
             let older = if to < other_from { &self.name } else { &other.name };

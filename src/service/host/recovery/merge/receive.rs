@@ -2,9 +2,8 @@
 
 use mac::Sealed;
 use secrets::{Vault, aad_root, aad_session};
-use store::levels::FINISH_FIRST;
 use store::limits::MERGE_ITEMS_MAX;
-use store::{Command, Feature, MergedDevice, Reply, RequestId, State};
+use store::{Command, MergedDevice, Reply, RequestId, State};
 
 use crate::env::world::World;
 use crate::peer::Peers;
@@ -34,9 +33,6 @@ impl MemberContext {
             return Err(Rejection::NoQuorum);
         }
         let state = self.with_state(State::clone).await.ok_or(Rejection::NotReady)?;
-        if !state.supports(Feature::Merge) {
-            return Err(Rejection::Refused(FINISH_FIRST.to_owned()));
-        }
         let (mut command, response) = match step {
             MergeRequest::Buffered(_) => unreachable!("handled before the read barrier"),
             MergeRequest::Fingerprints { from } => return self.fingerprints(&state, from),
