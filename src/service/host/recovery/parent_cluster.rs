@@ -54,7 +54,7 @@ pub fn find_member<'a>(
         let looked = join_all(addresses.iter().map(|address| async {
             let dialled = match peers.dial(address, None).await {
                 Ok(dialled) => dialled,
-                // Such a node does not name its cluster, but it has the cookie and a member's address.
+                // Its cluster is unknown, but it has the cookie and a member's address.
                 Err(why) if hides_running_node(&why) => {
                     return Some(FoundNode { name: "a node".to_owned(), address: address.clone() });
                 }
