@@ -130,7 +130,6 @@ marks! {
     VersionConflict "version-conflict": "of two changes of one version, one was refused";
     BatchChanged "batch-changed": "a batch of devices was moved or deleted";
     BatchConflict "batch-conflict": "a batch was refused because a device had just been deleted";
-    BatchSwitchedOff "batch-switched-off": "a batch was refused because an upgrade was unfinished";
     ActiveDevicesDeleted "active-devices-deleted": "devices that send uplinks were deleted";
     TokenRefused "token-refused": "a node refused a token after its logout";
     RightEnded "right-ended": "a node hid an application after the right to it was taken away";

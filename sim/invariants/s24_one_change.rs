@@ -9,8 +9,7 @@
 //! * A change that the API has refused never takes effect.
 //! * The API never shows two values of an object under one `updatedAt`.
 //!
-//! Until an upgrade is finished, the promise holds only for changes that are sent one after the
-//! other. If a majority loses data from its disks, the versions before that are excused.
+//! If a majority loses data from its disks, the versions before that are excused.
 //!
 //! Source: RFC 9110 §13.1.1; docs/reference/api.md.
 

@@ -9,8 +9,7 @@
 //!
 //! The same holds for the right to an application that is taken away.
 //!
-//! Until an upgrade is finished, only the node that acknowledged the logout is asked. If a majority
-//! loses data from its disks, the logins before that are excused.
+//! If a majority loses data from its disks, the logins before that are excused.
 //!
 //! Source: CWE-613; docs/reference/api.md.
 

@@ -1,12 +1,12 @@
-//! S28, feature level: no command enters the Raft log before its feature level is switched on.
+//! S28, feature level: old data gets no command but those that start a node and raise its level.
 //!
-//! A member that runs the previous release could not read such an entry. The checker knows the
-//! commands of conditional changes, batches, logouts, rejoins, local joins, multicast, firmware
-//! updates, access control and the audit log.
+//! Below the level of the previous release, `apply` follows old rules, and a member that runs that
+//! release refuses most commands. Its state would then differ from that of the others.
 //!
 //! Source: CONTRIBUTING.md, "Change what the log does".
 
-use store::{Command, Feature};
+use store::Command;
+use store::limits::PREVIOUS_LEVEL;
 
 use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{Fact, Observation};
@@ -20,34 +20,24 @@ pub struct FeatureLevel {
 }
 
 impl FeatureLevel {
-    /// Returns the feature that a command needs, if that feature is switched off.
-    fn lacks(&mut self, command: &Command) -> Option<Feature> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "few commands concern it")]
-        let feature = match command {
+    /// Returns whether the command comes before the level at which it may be logged.
+    fn is_early(&mut self, command: &Command) -> bool {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "all other commands must wait")]
+        match command {
             Command::Bootstrap { feature_level: Some(level), .. }
-            | Command::RaiseFeatureLevel(level) => {
+            | Command::RaiseFeatureLevel(level)
+            | Command::RaiseWithoutOldMembers(level) => {
                 self.level = self.level.max(*level);
-                return None;
+                false
             }
-            Command::UpdateIfUnchanged { .. } => Feature::ConditionalUpdates,
-            Command::MoveDevices { .. } | Command::DeleteDeviceBatch(_) => Feature::DeviceBatches,
-            Command::SetTimeForward(_) => Feature::ClockSteps,
-            Command::LogOut { .. } => Feature::Logouts,
-            Command::SetReplicationFactor(_)
-            | Command::SetCopy { .. }
-            | Command::UpdateLayout(_) => Feature::History,
-            Command::SetMemberSite(..) => Feature::Sites,
-            Command::Multicast(_) => Feature::Multicast,
-            Command::Fuota(_) => Feature::Fuota,
-            Command::AcceptLocalJoin(_) => Feature::LocalJoins,
-            Command::AcceptLocalQueue(_) | Command::ReserveRanges(..) => Feature::LocalDownlinks,
-            Command::ForceRejoin(..) => Feature::LoRaWan1_1,
-            Command::Access(_) => Feature::AccessControl,
-            Command::Audit(_) => Feature::AuditLog,
-            _ => return None,
-        };
-        self.cases.judge(Rule::Features);
-        (!feature.is_in(self.level)).then_some(feature)
+            Command::Boot { .. }
+            | Command::AdmitMember { .. }
+            | Command::SetMemberStatus { .. } => false,
+            _ => {
+                self.cases.judge(Rule::Features);
+                self.level < PREVIOUS_LEVEL
+            }
+        }
     }
 }
 
@@ -62,10 +52,9 @@ impl Invariant for FeatureLevel {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let Fact::Logged { node, index, proposals } = &seen.fact else { return Vec::new() };
-        let describe = |feature: Feature| {
-            violation("S28", seen, format!("entry {index} of {node} needs {feature:?}"))
-        };
-        proposals.iter().filter_map(|one| self.lacks(&one.command)).map(describe).collect()
+        let early = proposals.iter().filter(|proposal| self.is_early(&proposal.command));
+        let text = || format!("entry {index} of {node} comes before the rise of the level");
+        early.map(|_| violation("S28", seen, text())).collect()
     }
 }
 
@@ -75,12 +64,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_passes_from_its_level_on() {
+    fn a_command_passes_once_the_level_has_risen() {
         let found = |level| {
             let commands = [Command::RaiseFeatureLevel(level), Command::DeleteDeviceBatch(vec![])];
             judge(&mut FeatureLevel::default(), [logged(1, commands)]).len()
         };
-        assert_eq!(found(Feature::DeviceBatches.level_before()), 1);
-        assert_eq!(found(Feature::DeviceBatches.level()), 0);
+        assert_eq!(found(PREVIOUS_LEVEL - 1), 1);
+        assert_eq!(found(PREVIOUS_LEVEL), 0);
     }
 }

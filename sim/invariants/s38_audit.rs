@@ -8,43 +8,15 @@
 //!
 //! Source: docs/operate/audit.md.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
 use store::audit::ActorKind;
-use store::{Command, Feature, Proposal, RequestId};
 
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{AdminStep, Fact, Observation};
-
-/// By then, each node knows that the upgrade is finished, or has given up its earlier proposals.
-const UPGRADE_KNOWN_AFTER: Duration = Duration::from_secs(5);
 
 /// Checks that the audit log has one record of each change (invariant S38).
 #[derive(Debug, Default)]
 pub struct AuditRecords {
-    began_without_audit_log: bool,
-    upgraded_at: Option<Duration>,
-    /// The proposals without a caller that the log has taken just after that.
-    of_old_level: BTreeSet<RequestId>,
     cases: Cases,
-}
-
-impl AuditRecords {
-    fn logged(&mut self, at: Duration, proposal: &Proposal) {
-        if let Command::Bootstrap { feature_level: Some(level), .. } = proposal.command {
-            self.began_without_audit_log = !Feature::AuditLog.is_in(level);
-        } else if let Command::RaiseFeatureLevel(level) = proposal.command
-            && self.began_without_audit_log
-            && Feature::AuditLog.is_in(level)
-        {
-            self.upgraded_at.get_or_insert(at);
-        } else if proposal.caller.is_none()
-            && self.upgraded_at.is_some_and(|since| at < since + UPGRADE_KNOWN_AFTER)
-        {
-            self.of_old_level.insert(proposal.request);
-        }
-    }
 }
 
 impl Invariant for AuditRecords {
@@ -57,15 +29,8 @@ impl Invariant for AuditRecords {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if let Fact::Logged { proposals, .. } = &seen.fact {
-            proposals.iter().for_each(|proposal| self.logged(seen.at, proposal));
-        }
         let Fact::Admin(AdminStep::Applied(change)) = &seen.fact else { return Vec::new() };
-        let is_old =
-            self.of_old_level.contains(&change.request) && change.actors == [ActorKind::Server];
-        if !self.cases.applies(Rule::Records, Exemption::OldLevel.when(is_old)) {
-            return Vec::new();
-        }
+        self.cases.judge(Rule::Records);
         let what = match (change.is_refused, change.actors.as_slice()) {
             (false, [ActorKind::Server]) => "a record without an actor",
             (false, [_]) | (true, []) => return Vec::new(),

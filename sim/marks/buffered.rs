@@ -139,7 +139,15 @@ mod tests {
 
     fn boot(index: u64) -> Fact {
         let (node, boot) = (store::NodeId(1), 1);
-        logged(index, [Command::Boot { node, boot, feature_level: 9, identity: None }])
+        logged(
+            index,
+            [Command::Boot {
+                node,
+                boot,
+                feature_level: store::limits::FEATURE_LEVEL,
+                identity: None,
+            }],
+        )
     }
 
     fn accepted(payload: &'static str, proposer: u64) -> Fact {

@@ -466,8 +466,8 @@ pub struct Admins {
     /// Time at which `admin1` deletes the last two devices of `[devices]` in one batch. By default,
     /// only devices without a radio are deleted.
     pub delete_at: Option<SpanRange>,
-    /// Time at which `admin1` finishes an upgrade. The cluster then begins at the feature level of
-    /// release 0.2.0. By default, it begins at the newest level.
+    /// Time at which `admin1` finishes an upgrade. The cluster then begins with old data, and
+    /// rises to the level of the previous release. By default, it begins at the newest level.
     pub upgrade_at: Option<SpanRange>,
     /// Whether they also try second factors, and take rights by application away.
     pub access: bool,

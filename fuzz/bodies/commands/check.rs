@@ -9,7 +9,9 @@ use lorawan::JoinNonce;
 use mac::{DeviceSession, SessionEpoch};
 use store::limits::{CLIENT_SESSIONS_MAX, DEVICE_QUEUE_MAX, LONG_QUEUE_MAX};
 use store::model::{Device, DeviceKeys, DeviceProfile, EarlierReplies, Tags, TenantUser};
-use store::{Change, Event, EventRecord, Id, Member, MessageRef, MqttLimit, SessionSlot, State};
+use store::{
+    Change, Event, EventRecord, Id, Member, MessageRef, MqttLimit, Notice, SessionSlot, State, Text,
+};
 
 use super::model::Model;
 use super::names::{address, application, profile, tenant};
@@ -246,7 +248,7 @@ pub(super) fn plain(record: &EventRecord) -> EventRecord {
     let event = match &record.event {
         Event::Log { level, code, description, .. } => {
             assert!(!description.is_empty());
-            let (description, context) = (String::new(), Tags::new());
+            let (description, context) = (Text::default(), Tags::new());
             Event::Log { level: *level, code: *code, description, context }
         }
         other => other.clone(),
@@ -257,7 +259,7 @@ pub(super) fn plain(record: &EventRecord) -> EventRecord {
 /// Returns the sequence number of an event that tells of a MAC request that pauses.
 pub(super) fn pause_warning(record: &EventRecord) -> Option<u64> {
     let Event::Log { description, .. } = &record.event else { return None };
-    description.contains(" pauses for ").then_some(record.sequence)
+    matches!(description, Text::Code(Notice::RequestPauses(_))).then_some(record.sequence)
 }
 
 /// Checks that nothing in the state has changed, except that client sessions may have expired.

@@ -147,7 +147,7 @@ impl History {
             let wanted = self.model.decide(proposal, reply);
             assert_eq!(textless(reply), textless(&wanted), "to {proposal:?}");
             if let Some(first) = self.model.answer(proposal.request) {
-                assert_eq!(reply, first, "asked again: {proposal:?}");
+                assert_eq!(textless(reply), *first, "asked again: {proposal:?}");
             }
             self.uniqueness.note(proposal, reply, &self.model);
         }
@@ -247,15 +247,6 @@ fn changes_nothing(reply: &Reply) -> bool {
 /// Returns a copy of the reply without its error message. The reference model does not predict
 /// error messages, so they cannot be compared.
 fn textless(reply: &Reply) -> Reply {
-    use store::Refusal as R;
-    let text = String::new;
     let Reply::Refused(refusal) = reply else { return reply.clone() };
-    Reply::Refused(match refusal {
-        R::NotFound(_) => R::NotFound(text()),
-        R::AlreadyExists(_) => R::AlreadyExists(text()),
-        R::InUse(_) => R::InUse(text()),
-        R::LimitReached(_) => R::LimitReached(text()),
-        R::Invalid(_) => R::Invalid(text()),
-        R::Fenced => R::Fenced,
-    })
+    Reply::Refused(refusal.without_words())
 }

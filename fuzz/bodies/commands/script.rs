@@ -224,11 +224,6 @@ impl<'a> Script<'a> {
             op::BOOT => self.boot(model),
             op::ADMIT => self.admit(model),
             op::STATUS => self.status(model),
-            op::LOCAL_QUEUE | op::RESERVE_RANGES
-                if !store::Feature::LocalDownlinks.is_in(model.level) =>
-            {
-                self.raise_level()
-            }
             op::LOCAL_QUEUE => self.local_queue(model),
             op::RESERVE_RANGES => self.reserve_ranges(),
             _ => self.raise_level(),

@@ -7,13 +7,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clock::{Duration, WallTime};
+use clock::Duration;
 use lorawan::{DevEui, DevNonce, JoinEui};
 use mac::{
     AssignedItem, FCntRange, JoinReply, NodeId, PlanReply, RequestId, SessionEpoch, UplinkReply,
 };
 use store::limits::{EVENT_AGE_MAX, EVENT_SEGMENT_AGE};
-use store::{Command, Event, EventRecord, Feature, Id, Proposal, Reply, State};
+use store::{Command, Event, EventRecord, Id, Proposal, Reply, State};
 
 use super::model::Model;
 
@@ -41,40 +41,20 @@ pub(super) struct Uniqueness {
     events: BTreeSet<Id>,
     /// The time at which each record of the event log was written, oldest first. This list also
     /// includes events that the state machine has already deleted.
-    event_times: Vec<EventTime>,
+    event_times: Vec<Duration>,
     first_event: u64,
 }
 
-/// The time at which an event was added to the event log, as both wall-clock time and monotonic
-/// time.
-#[derive(Clone, Copy, Debug)]
-struct EventTime {
-    wall: WallTime,
-    /// The cluster's age in microseconds, measured with the monotonic clock of whichever node is
-    /// Raft leader. `None` without `Feature::ClockJumps`. When the cluster gets that feature, the
-    /// age of every existing event restarts at zero.
-    ticks: Option<u64>,
-}
-
-impl EventTime {
-    fn now(state: &State) -> Self {
-        let has_ticks = state.supports(Feature::ClockJumps);
-        Self { wall: state.now(), ticks: has_ticks.then_some(state.ticks()) }
-    }
-
-    fn since(self, earlier: Self) -> Duration {
-        match (self.ticks, earlier.ticks) {
-            (Some(now), Some(before)) => Duration::from_micros(now - before),
-            _ => self.wall.since(earlier.wall),
-        }
-    }
+/// The cluster's monotonic time, by which events age.
+fn ticks_of(state: &State) -> Duration {
+    Duration::from_micros(state.ticks())
 }
 
 impl Uniqueness {
     /// Records the reply to a proposal, and checks it against all earlier replies.
     pub(super) fn note(&mut self, proposal: &Proposal, reply: &Reply, model: &Model) {
         let first = self.replies.get(&proposal.request);
-        if first == Some(reply) {
+        if first.map(super::textless) == Some(super::textless(reply)) {
             // This proposal is a retry. The state machine answers a retry with the original reply,
             // and does not execute the command again.
             return;
@@ -174,7 +154,7 @@ impl Uniqueness {
     /// Records a new record of the event log. Each event must have a unique identifier. Join events
     /// are exempt from this check, because duplicate joins are detected by their DevNonce.
     pub(super) fn note_event(&mut self, record: &EventRecord, state: &State) {
-        self.event_times.push(EventTime::now(state));
+        self.event_times.push(ticks_of(state));
         let is_join = matches!(record.event, Event::Join { .. });
         assert!(is_join || self.events.insert(record.id), "two events with one id: {record:?}");
     }
@@ -186,21 +166,18 @@ impl Uniqueness {
         let before = core::mem::replace(&mut self.first_event, first);
         assert!(before <= first && (first < state.next_event() || self.event_times.is_empty()));
         assert_eq!(drop_below.unwrap_or(before.max(1)), first);
-        let now = EventTime::now(state);
-        for at in &mut self.event_times {
-            at.ticks = at.ticks.or(now.ticks);
-        }
+        let now = ticks_of(state);
         let time = |sequence: u64| {
             let at = usize::try_from(sequence.saturating_sub(1)).expect("few events");
             self.event_times.get(at).copied()
         };
-        let age = |at: EventTime| now.since(at);
+        let age = |at: Duration| now - at;
         for at in (before.max(1)..first).filter_map(time) {
             assert!(age(at) > EVENT_AGE_MAX, "an event of {at:?} is gone at {now:?}");
         }
         if let (Some(oldest), Some(newest)) = (time(first), self.event_times.last()) {
             let is_due = age(oldest) > EVENT_AGE_MAX + EVENT_SEGMENT_AGE;
-            let stays = newest.since(oldest) < EVENT_SEGMENT_AGE;
+            let stays = *newest - oldest < EVENT_SEGMENT_AGE;
             assert!(!is_due || stays, "an event of {oldest:?} is still there at {now:?}");
         }
     }

@@ -110,8 +110,6 @@ exemptions! {
         "Its publisher has moved to a new connection, and the old node passes it on late.";
     RetainedWaits "retained-waits" "one message, until 5 s after a fault"
         "It is retained and waits for a quorum. A later one at QoS 0 need not, and overtakes it.";
-    OldLevel "old-level" "a change in the 5 s after the end of an upgrade"
-        "It was proposed while the log had to be readable for nodes that know no actors.";
     OtherNode "other-node" "two downlinks" "They come from different nodes.";
     Overtaken "overtaken" "one uplink"
         "The device has sent in a newer session meanwhile, or anything newer if `late_max` is 0.";

@@ -83,7 +83,7 @@ rules! {
     Batches "S25" 90 "a batch of devices" [LostMajority];
     Tokens "S26" 90 "a use of a token" [LostMajority];
     Gathered "S27" 90 "a call that asks all members" [LostMajority];
-    Features "S28" 100 "a logged command that needs a feature level" [];
+    Features "S28" 100 "a logged command that is not about members or levels" [];
     Overlaps "S29" 80 "a downlink that a gateway has accepted"
         [Tampered, Twin, OtherNode, NodeRestart, JumpInPause];
     Ledgers "S30" 40 "an uplink that the history should have" [CopiesLost];
@@ -100,7 +100,7 @@ rules! {
     Values "S37 values" 100 "an uplink with a payload that a target takes" [];
     Told "S37 alerts" 100 "a look at an integration that lists events as set aside" [];
     Ways "S37 ways" 100 "a try at rest to reach a target that a node has missed" [];
-    Records "S38" 95 "a change that a node applies" [OldLevel];
+    Records "S38" 100 "a change that a node applies" [];
     Codes "S39" 90 "a login with a code of a second factor" [LostMajority];
     JoinServerCalls "S40 calls" 90 "a call to a join server"
         [NodeFault, Partition, SlowLink, DiskError, SlowDisk];

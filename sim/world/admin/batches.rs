@@ -6,7 +6,6 @@ use std::time::Duration;
 use api::wire::{DevicesDelete, DevicesMove, ListQuery};
 use api::{ApiError, Operation, Outcome, ops};
 use lorawan::DevEui;
-use store::levels::FINISH_FIRST;
 
 use super::{Admin, RETRY_AFTER, device};
 use crate::clocks::virtual_now;
@@ -38,15 +37,8 @@ impl Admin {
         } else {
             ops::DeleteDevices(DevicesDelete { dev_euis, ..Default::default() }).into()
         };
-        let was_upgraded = self.is_upgraded();
         let [reply, _] = self.race([batch, ops::DeleteDevice(euis[1].clone()).into()]).await;
-        if let Err(ApiError::Conflict(text)) = &reply {
-            let is_off = text.contains(FINISH_FIRST);
-            self.record.hit(if is_off { Mark::BatchSwitchedOff } else { Mark::BatchConflict });
-            if is_off && was_upgraded {
-                self.record.violate("S25", format!("{name} after the upgrade: {text}"));
-            }
-        }
+        sometimes!(self.record, Mark::BatchConflict, matches!(reply, Err(ApiError::Conflict(_))));
         sometimes!(self.record, Mark::BatchChanged, reply.is_ok());
         let outcome = self.outcome("S25", &reply);
         let query = ListQuery { search: name.clone(), limit: 3, ..ListQuery::default() };

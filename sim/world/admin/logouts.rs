@@ -26,13 +26,10 @@ impl Admin {
         self.outcome("S26", &reply);
         let Ok(Outcome::Login(token)) = reply else { return };
         let login = (self.round_name(), Credentials::Bearer(Secret::new(token.jwt)));
-        let (target, is_upgraded) = (self.target(), self.is_upgraded());
+        let target = self.target();
         self.use_token(&target, &login).await;
         let reply = target.call_as(login.1.clone(), ops::Logout.into()).await;
         self.report(AdminStep::LoggedOut(login.0.clone(), self.outcome("S26", &reply)));
-        if !is_upgraded {
-            return self.use_token(&target, &login).await;
-        }
         for machine in self.machines.clone() {
             let target = self.target_at(machine);
             self.use_token(&target, &login).await;

@@ -12,7 +12,6 @@ mod updates;
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api::CallResult;
@@ -47,8 +46,6 @@ pub(super) struct Shared {
     password: String,
     /// ID of the application into which they move devices.
     destination: String,
-    /// Whether the cluster is known to be at the newest feature level.
-    is_upgraded: AtomicBool,
 }
 
 /// What one task of an administrator does in each round.
@@ -113,11 +110,8 @@ impl World {
             return Err("an application and a user were asked for, something else came".to_owned());
         };
         self.record.guard("the password of the administrators", user.password.as_bytes());
-        self.admins = Some(Arc::new(Shared {
-            password: user.password,
-            destination: destination.id,
-            is_upgraded: AtomicBool::new(self.scenario.admins.upgrade_at.is_none()),
-        }));
+        self.admins =
+            Some(Arc::new(Shared { password: user.password, destination: destination.id }));
         Ok(())
     }
 
@@ -177,16 +171,11 @@ impl Admin {
         while virtual_now() < end {
             let reply = self.target().call(ops::FinishUpgrade.into()).await;
             if matches!(reply, Ok(Outcome::Upgrade(info)) if info.finished) {
-                self.shared.is_upgraded.store(true, Ordering::Relaxed);
                 self.record.note(&self.name, "has finished the upgrade");
                 return self.record.hit(Mark::UpgradeFinished);
             }
             sleep_virtual(RETRY_AFTER).await;
         }
-    }
-
-    fn is_upgraded(&self) -> bool {
-        self.shared.is_upgraded.load(Ordering::Relaxed)
     }
 
     /// Returns a name that no other round of the same work has, like `admin2.17`.

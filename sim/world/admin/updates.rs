@@ -7,7 +7,7 @@ use clock::WallTime;
 
 use super::{Admin, EUI, NAME};
 use crate::marks::Mark;
-use crate::oracle::{AdminStep, CallOutcome, Versioned};
+use crate::oracle::{AdminStep, Versioned};
 use crate::sometimes;
 
 /// An object as the API has shown it.
@@ -58,7 +58,6 @@ impl Object {
 
 impl Admin {
     pub(super) async fn update(&mut self) {
-        let is_upgraded = self.is_upgraded();
         let read: Operation = match self.rng.below(3) {
             0 => ops::GetApplication(NAME.to_owned()).into(),
             1 => ops::GetDevice(EUI.to_owned()).into(),
@@ -69,9 +68,6 @@ impl Admin {
         let Some((object, version)) = reply.ok().and_then(Object::of) else { return };
         let values = ["a", "b"].map(|letter| format!("{}{letter}", self.round_name()));
         let changes = values.clone().map(|value| object.change(value, version));
-        if !is_upgraded {
-            return self.update_in_turn(changes).await;
-        }
         let read = object.versioned(version);
         self.report(AdminStep::Read(read.clone()));
         for value in values.clone() {
@@ -84,18 +80,5 @@ impl Admin {
         let has_conflict = replies.iter().any(|one| matches!(one, Err(ApiError::Conflict(_))));
         let has_winner = replies.iter().any(Result::is_ok);
         sometimes!(self.record, Mark::VersionConflict, has_conflict && has_winner);
-    }
-
-    /// Sends one change after the other. Until an upgrade is finished, no more is promised.
-    async fn update_in_turn(&mut self, changes: [Operation; 2]) {
-        let mut acknowledged = 0;
-        for change in changes {
-            let reply = self.target().call(change).await;
-            acknowledged += u32::from(self.outcome("S24", &reply) == CallOutcome::Done);
-        }
-        if acknowledged > 1 {
-            let text = format!("both changes of {} are acknowledged", self.round_name());
-            self.record.violate("S24", text);
-        }
     }
 }

@@ -16,8 +16,7 @@ use node::NetworkSettings;
 use node::{BootstrapConfig, Config, HealMode, HistoryConfig, MemberSettings};
 use scenario::Scenario;
 use secrets::Vault;
-use store::levels::LEVEL_V0_2;
-use store::limits::FEATURE_LEVEL;
+use store::limits::{FEATURE_LEVEL, PREVIOUS_LEVEL};
 use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
 
@@ -209,7 +208,7 @@ fn bootstrap(
         cluster_id: Some(cluster_id),
         founders: membership.initial_voters.clone(),
         cluster_name: "sim".to_owned(),
-        feature_level: if is_old { LEVEL_V0_2 } else { FEATURE_LEVEL },
+        feature_level: if is_old { PREVIOUS_LEVEL - 1 } else { FEATURE_LEVEL },
         admin,
         tenant,
     }

@@ -3,7 +3,7 @@
 use store::access::AccessCommand;
 use store::fuota::FuotaCommand;
 use store::multicast::MulticastCommand;
-use store::{Command, Feature, Proposal, Reply, State};
+use store::{Command, Proposal, Reply, State};
 
 use crate::oracle::AppliedChange;
 
@@ -59,7 +59,7 @@ pub(super) fn applied_change(
 ) -> Option<AppliedChange> {
     let request = proposal.request;
     let own = || state.audit_records(0).filter(|(_, record)| record.id == request.0);
-    (is_change(&proposal.command) && state.supports(Feature::AuditLog)).then(|| AppliedChange {
+    is_change(&proposal.command).then(|| AppliedChange {
         node: node.to_owned(),
         request,
         is_refused: matches!(reply, Reply::Refused(_)),

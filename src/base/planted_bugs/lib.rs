@@ -271,8 +271,8 @@ bugs! {
     CallerForgotten: "caller-forgotten", ["S38"], "admins_netsplit";
     /// Only the node that takes a code checks that it is unused, and `apply` does not.
     CodeCheckedByNode: "code-checked-by-node", ["S39"], "admins_access";
-    /// A logout goes into the log before the upgrade has enabled that command.
-    LogoutBeforeLevel: "logout-before-level", ["S28"], "admins_upgrade";
+    /// A node serves from old data, without raising its feature level first.
+    OldDataServed: "old-data-served", ["S28"], "admins_upgrade";
     /// A node does not record in the log that it has sent an alert.
     MailUnrecorded: "mail-unrecorded", ["S31"], "alerts_once";
 

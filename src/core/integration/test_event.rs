@@ -40,7 +40,10 @@ impl IntegrationTest {
             event: Event::Log {
                 level: LogLevel::Info,
                 code: LogCode::Unknown,
-                description: format!("a test of the integration {}", integration.name),
+                description: store::Text::Words(format!(
+                    "a test of the integration {}",
+                    integration.name
+                )),
                 context: BTreeMap::new(),
             },
             history: None,

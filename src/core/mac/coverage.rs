@@ -29,7 +29,7 @@ pub struct HeardBy {
     pub has_gps_time: bool,
     /// Whether it has only got the uplink from a relay gateway, so that it can send no multicast.
     #[n(2)]
-    #[cbor(with = "crate::cbor_flag", has_nil)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
     pub through_mesh: bool,
 }
 

@@ -1,4 +1,4 @@
-//! What a session remembers of its exchange of MAC commands from feature level 11 on.
+//! What a session remembers of its exchange of MAC commands.
 
 use minicbor::{Decode, Encode};
 
@@ -30,8 +30,8 @@ fn bit_of(cid: u8) -> u32 {
     u32::from(if (0x40..=0x47).contains(&cid) { cid - 0x40 + 0x18 } else { cid })
 }
 
-/// The state of the MAC dialogue, beside the pending requests. A session that has one follows the
-/// rules of feature level 11.
+/// The state of the MAC dialogue, beside the pending requests. Only the replay of an old log
+/// meets a session that has sent an uplink and has none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Dialogue {
     /// FCntUp of the last uplink without ADRACKReq.

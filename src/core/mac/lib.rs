@@ -18,7 +18,7 @@
 //!   has not committed yet. After a restart, a node skips some downlink frame counters.
 
 pub mod cbor_bytes;
-mod cbor_flag;
+pub mod cbor_default;
 mod channels;
 mod clock_reading;
 mod coverage;

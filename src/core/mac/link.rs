@@ -1,5 +1,5 @@
-//! What a session remembers of its device's radio from feature level 10 on: the settings that the
-//! device has accepted, and the history and decisions of ADR.
+//! What a session remembers of its device's radio: the settings that the device has accepted, and
+//! the history and decisions of ADR.
 
 use std::collections::BTreeMap;
 

@@ -46,11 +46,10 @@ pub struct MacProfile {
     #[n(10)]
     pub confirmed_timeout_s: u32,
     /// The RECEIVE_DELAY1 with which ABP devices start, in seconds; `None` if it is `rx1_delay_s`.
-    /// Set only from feature level 10 on.
     #[n(11)]
     pub abp_rx1_delay_s: Option<u8>,
-    /// ADR, channel plan and regional revision. Set only from feature level 10 on, so it also
-    /// tells `transition` whether the rules of that level hold.
+    /// ADR, channel plan and regional revision. `None` in a profile that was stored before these
+    /// existed; `transition` then leaves the radio of its devices alone.
     #[n(12)]
     pub radio: Option<Box<RadioSettings>>,
 }

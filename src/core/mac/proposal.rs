@@ -66,7 +66,7 @@ pub struct Reception {
     /// nothing.
     #[n(12)]
     pub missing: Option<MissingMetadata>,
-    /// What only some gateways tell. Set only from feature level 11 on.
+    /// What only some gateways tell.
     #[n(13)]
     pub extras: Option<Box<RxExtras>>,
 }
@@ -199,13 +199,13 @@ pub struct AcceptUplink {
     /// Whether the device seems to have restarted its frame counter. Either the counter was used
     /// before, or an identical frame has arrived too late to be a retransmission.
     #[n(20)]
-    #[cbor(with = "crate::cbor_flag", has_nil)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
     pub f_cnt_reset: bool,
     /// Whether the frame has waited in a node's buffer or in a gateway's backlog. Such a
     /// frame can arrive after newer frames. The cluster still accepts a late frame if its
     /// counter fills a gap in the uplink counters received so far (see [`crate::Gap`]).
     #[n(21)]
-    #[cbor(with = "crate::cbor_flag", has_nil)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
     pub late: bool,
     /// How often the device's previous uplink was heard again. Set only if the profile has ADR.
     #[n(22)]
@@ -213,10 +213,9 @@ pub struct AcceptUplink {
     /// The work of the device's payload codec; `None` without a codec or without a payload.
     #[n(23)]
     pub decoded: Option<Decoded>,
-    /// Whether the codec has not answered yet. The event then waits for it, and `decoded` counts
-    /// only below feature level 11.
+    /// Whether the codec has not answered yet. The event then waits for it.
     #[n(24)]
-    #[cbor(with = "crate::cbor_flag", has_nil)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
     pub awaits_codec: bool,
     /// With local downlinks, the item of the log that this uplink or an earlier buffered one has
     /// acknowledged. The ACK bit is of no use if uplinks are committed late or out of order.
@@ -473,12 +472,12 @@ pub struct PlanDownlink {
     pub f_cnt_only: bool,
     /// Whether it follows no uplink (class B or C). `uplink_f_cnt` is then that of the last one.
     #[n(9)]
-    #[cbor(with = "crate::cbor_flag", has_nil)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
     pub class_b_c: bool,
     /// Whether the counter is for an end device's frame, which a LoRaWAN 1.1 relay takes under
     /// AFCntDown. `f_cnt_only` is then set.
     #[n(10)]
-    #[cbor(with = "crate::cbor_flag", has_nil)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
     pub for_relay: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The settings of a device profile that exist from feature level 10 on.
+//! The settings of a device profile for ADR, the channel plan and the regional revision.
 
 use std::collections::BTreeMap;
 

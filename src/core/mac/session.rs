@@ -151,10 +151,9 @@ pub struct Traffic {
     /// Changes how the cluster reserves downlink frame counters for the device. If this flag is
     /// set, a session's first range of downlink frame counters goes to a node whose own gateways
     /// heard the device. The cluster also reserves the maximum number of counters if the device
-    /// sends confirmed uplinks. The flag is set only if the cluster runs at feature level 9 or
-    /// higher.
+    /// sends confirmed uplinks. Only the replay of an old log leaves it unset.
     #[n(5)]
-    #[cbor(with = "crate::cbor_flag", has_nil)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
     pub eager_ranges: bool,
 }
 
@@ -173,7 +172,7 @@ pub struct UplinkCounter {
     /// Monotonic timestamp of the last accepted uplink, in microseconds. The timestamp comes from a
     /// clock that all nodes share through the Raft log. The current Raft leader keeps the shared
     /// clock running, using its own monotonic clock to measure elapsed time. `None` if no timestamp
-    /// was recorded. The cluster records this timestamp only at feature level 5 or higher.
+    /// was recorded.
     #[n(3)]
     pub ticks: Option<u64>,
 }
@@ -194,7 +193,7 @@ pub struct Gap {
     #[n(2)]
     pub since: u64,
     /// The cluster's monotonic time of that entry in seconds, if a gateway may bring the uplinks
-    /// later. Set only from feature level 11 on.
+    /// later.
     #[n(3)]
     pub at_s: Option<u32>,
 }
@@ -249,12 +248,11 @@ pub struct PendingRequest {
     #[n(1)]
     #[cbor(with = "minicbor::bytes")]
     pub bytes: Vec<u8>,
-    /// Number of downlinks that have carried it. From feature level 11 on, a downlink counts only
+    /// Number of downlinks that have carried it. With a [`crate::Dialogue`], a downlink counts only
     /// if it can have gone on the air.
     #[n(2)]
     pub tries: u8,
-    /// The counter of the downlink that carries it, until that downlink counts as a try. Set only
-    /// from feature level 11 on.
+    /// The counter of the downlink that carries it, until that downlink counts as a try.
     #[n(3)]
     pub f_cnt_down: Option<u32>,
 }
@@ -341,13 +339,13 @@ pub struct DeviceSession {
     #[n(23)]
     pub gaps: Option<Vec<Gap>>,
     /// The receive windows of an ABP device after a restart; `None` if no MAC command has moved
-    /// them. Set only from feature level 10 on.
+    /// them.
     #[n(24)]
     pub boot_windows: Option<RxWindows>,
     /// `None` before the first uplink, and unless the profile has [`crate::RadioSettings`].
     #[n(25)]
     pub link: Option<Box<LinkState>>,
-    /// `None` before the first uplink at feature level 11 or higher.
+    /// `None` before the first uplink.
     #[n(26)]
     pub dialogue: Option<Dialogue>,
     /// Set if a join server has given the AppSKey to the application alone.

@@ -14,7 +14,7 @@ use store::access::{AccessCommand, LocalLogin};
 use store::audit::{
     ADDED_MAX, ActorKind, AuditCommand, Channel, Object, Origin, Outcome, Record, Subject,
 };
-use store::{Feature, Id, RequestId};
+use store::{Id, RequestId};
 
 use crate::context::{Context, Phase};
 use crate::metrics::drops::DropReason;
@@ -113,9 +113,6 @@ impl AuditNotes {
 impl Context {
     /// Adds a note. It gets its id, its time and its node here.
     pub(crate) fn note(&mut self, now: Now, record: Record) {
-        if !self.state.supports(Feature::AuditLog) {
-            return;
-        }
         self.end_refusal_period(now);
         let notes = &mut self.audit_notes;
         let is_refusal = record.outcome == Outcome::Refused;

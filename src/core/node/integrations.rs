@@ -9,7 +9,7 @@ use reports::metrics::{catalog, number};
 use secrets::Vault;
 use store::held_events::HeldEvent;
 use store::integrations::Integration;
-use store::{Feature, Id, NodeId, SiteName, State};
+use store::{Id, NodeId, SiteName, State};
 
 use crate::context::Context;
 use crate::frames::{local_records, provisional};
@@ -111,13 +111,12 @@ fn cut_off_view(cx: &Context) -> Option<DeliveryView> {
 }
 
 pub(crate) fn delivery_view(cx: &Context) -> Option<DeliveryView> {
-    if cx.halted {
+    if cx.halted || !cx.state.may_serve() {
         return None;
     }
     let Some(leader) = cx.leader else { return cut_off_view(cx) };
     let leads = leader == cx.node;
-    let is_spread = cx.state.supports(Feature::SpreadDelivery);
-    let owns = |integration: &Integration| is_spread && integration.progress.owner == Some(cx.node);
+    let owns = |integration: &Integration| integration.progress.owner == Some(cx.node);
     if !cx.state.integrations().any(|integration| leads || owns(integration)) {
         return None;
     }
@@ -125,9 +124,9 @@ pub(crate) fn delivery_view(cx: &Context) -> Option<DeliveryView> {
         true => cx.peers.is_serving(),
         false => cx.peers.serves(*node),
     };
-    let members = cx.state.live_members().map(|(node, _)| node).filter(|_| is_spread);
+    let members = cx.state.live_members().map(|(node, _)| node);
     let mut servers: BTreeSet<_> = members.filter(serves).collect();
-    if is_spread && servers.is_empty() {
+    if servers.is_empty() {
         servers.insert(leader);
     }
     Some(DeliveryView {

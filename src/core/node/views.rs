@@ -80,10 +80,6 @@ impl<'a> StateView<'a> {
 }
 
 impl Devices for StateView<'_> {
-    fn supports_1_1(&self) -> bool {
-        self.state.supports(store::Feature::LoRaWan1_1)
-    }
-
     fn current_session(&self, dev_eui: DevEui) -> Option<SessionView<'_>> {
         let device = self.state.device(dev_eui)?;
         self.view(device, device.session.as_ref()?)
@@ -112,10 +108,6 @@ impl Devices for StateView<'_> {
         ended.into_iter().flatten().any(|one| one.epoch == epoch && one.lacks(f_cnt))
     }
 
-    fn supports_recent_uplinks(&self) -> bool {
-        self.state.supports(store::Feature::RecentUplinks)
-    }
-
     fn f_cnt_before_reset(&self, dev_eui: DevEui) -> Option<u32> {
         self.state.device(dev_eui)?.recent_uplinks.as_ref()?.f_cnt_before_reset()
     }
@@ -125,7 +117,7 @@ impl Devices for StateView<'_> {
     }
 
     fn gap_horizon(&self) -> GapHorizon {
-        self.state.gap_horizon().unwrap_or_default()
+        self.state.gap_horizon()
     }
 
     fn keys(&self, dev_eui: DevEui, session: &DeviceSession) -> Option<SessionKeys> {
@@ -249,7 +241,7 @@ impl Devices for StateView<'_> {
             None if self.is_foreign(gateway) => false,
             None => return None,
         };
-        let keeps_duty_cycle = !is_exempt && self.state.supports(store::Feature::ChannelPlans);
+        let keeps_duty_cycle = !is_exempt;
         let has_path = self.pull_age(gateway).is_some_and(|age| age <= PATH_AGE_MAX);
         let link = self.link(gateway).and_then(|(link, _, transit)| link.view(transit));
         Some(GatewayView { has_path, keeps_duty_cycle, link })

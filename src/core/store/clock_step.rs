@@ -38,7 +38,7 @@ impl ClockStep {
     }
 }
 
-/// For how long a message or a downlink is valid. Needs [`crate::Feature::ClockSteps`].
+/// For how long a message or a downlink is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Lifetime {
     #[n(0)]

@@ -21,6 +21,9 @@
 //!   further entries. Snapshots do not contain the event log. A node that installs a snapshot
 //!   fetches the missing events from other nodes.
 //!
+//! [`levels`] says what the cluster may use during an upgrade. `legacy.rs` has the rules under
+//! which the logs of older releases are replayed.
+//!
 //! [`limits`] defines a limit for every growable list, queue and map. The indexes in `index.rs` are
 //! derived from the state and are never sent to other nodes.
 
@@ -36,15 +39,18 @@ mod events;
 pub mod fuota;
 mod id;
 mod index;
+mod legacy;
 pub mod levels;
 pub mod limits;
 pub mod model;
 pub mod multicast;
+mod notice;
 mod raft_log;
 mod read;
 mod snapshot;
 mod state;
 mod table;
+mod text;
 
 pub use apply::{
     Applied, ApplyError, Change, Dropped, ImportGuard, ImportedDevice, ImportedKeys, Renewal,
@@ -81,6 +87,7 @@ pub use id::{Id, ParseIdError};
 pub use index::SessionSlot;
 pub use levels::Feature;
 pub use mac::{NodeId, RequestId};
+pub use notice::{Notice, Request};
 pub use raft_log::codec::{
     CodecError, decode_entry, decode_event_record, encode_entry, encode_event_record, proposal_size,
 };
@@ -92,6 +99,7 @@ pub use raft_log::update::{RootKeys, Update};
 pub use read::{OwnerFilter, Page};
 pub use snapshot::{CHUNK_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};
 pub use state::{Cluster, Parent, State};
+pub use text::Text;
 
 #[cfg(test)]
 mod tests;

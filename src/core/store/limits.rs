@@ -1,8 +1,8 @@
 //! Size limits for every growable list, queue and map in the replicated state. All nodes must apply
 //! the same limits, or their states would diverge. A change to a limit must therefore be tied to a
 //! new feature level (a cluster-wide version number). All nodes then start using the new limit at
-//! the same log entry. Where a [`crate::MqttLimit`] covers a limit, the constant here is its fixed
-//! value without [`crate::Feature::MqttLimits`].
+//! the same log entry. Where a [`crate::MqttLimit`] covers a limit, the constant here is its
+//! default.
 
 use clock::Duration;
 
@@ -14,9 +14,6 @@ use clock::Duration;
 pub const FEATURE_LEVEL: u32 = 12;
 /// The feature level of the release before this one, and the lowest at which a node serves.
 pub const PREVIOUS_LEVEL: u32 = 11;
-/// The feature level of a cluster that was bootstrapped by Tern 0.1.0. Tern 0.1.0 does not write a
-/// feature level into the cluster's first log entry.
-pub const RELEASED_LEVEL: u32 = 2;
 /// Maximum length of an encoded log entry, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 8 << 20;
 /// A single log entry advances the cluster's monotonic clock by at most this many microseconds. In
@@ -24,9 +21,6 @@ pub const ENTRY_BYTES_MAX: usize = 8 << 20;
 /// the monotonic clock by a full day, the clock would lose time while the cluster is idle. The
 /// cluster's monotonic clock does not advance while the leader's process is suspended.
 pub const ELAPSED_MICROS_MAX: u64 = 24 * 3_600 * 1_000_000;
-/// The value that replaces [`ELAPSED_MICROS_MAX`] without [`crate::Feature::LongTicks`]. The unit
-/// is microseconds.
-pub const ELAPSED_MICROS_MAX_LEVEL_2: u64 = 60_000_000;
 /// Maximum number of replies that are cached so that retried requests can be answered. This limit
 /// does not cover commands that handle a device's uplink, join-request or downlink. Each device has
 /// its own bounded cache for the replies to commands that concern its radio frames.
@@ -97,8 +91,6 @@ pub const MQTT_RULES_MAX: usize = 100;
 pub const CLEANED_GRACE_MICROS: u64 = 7 * 24 * 3_600 * 1_000_000;
 /// Maximum number of persistent MQTT sessions.
 pub const CLIENT_SESSIONS_MAX: usize = 10_000;
-/// Maximum number of subscriptions in one persistent session.
-pub const SUBSCRIPTIONS_MAX: usize = 100;
 /// The guaranteed queue capacity of each persistent session, in entries. A queue can grow to
 /// [`LONG_QUEUE_MAX`] entries if there is room under the cluster-wide limit, [`QUEUED_MAX`]. When a
 /// queue is over its limit, its oldest entries are dropped, and the session counts the dropped
@@ -117,10 +109,6 @@ pub const SESSION_QUEUE_BYTES_MAX: u64 = 16 << 20;
 /// is queued for several sessions is counted only once. If the total exceeds this limit, the oldest
 /// messages are dropped from the session with the most queued bytes.
 pub const QUEUED_BYTES_MAX: u64 = 64 << 20;
-/// Maximum number of topics with a retained message.
-pub const RETAINED_MAX: usize = 20_000;
-/// Maximum total size of the retained messages, in bytes.
-pub const RETAINED_BYTES_MAX: u64 = 64 << 20;
 
 /// For so many seconds a gateway may bring an uplink that newer ones have overtaken, unless an
 /// operator has chosen another time.

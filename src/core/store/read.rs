@@ -7,6 +7,7 @@ use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::{DeviceSession, NodeId};
 use mqtt::TopicName;
 
+use crate::Member;
 use crate::broker::client_session::{
     ClientSession, MessageRef, QueueEntry, Retained, StoredMessage,
 };
@@ -16,7 +17,6 @@ use crate::model::{
 };
 use crate::state::{Cluster, State};
 use crate::{ClusterSettings, Id, MqttSubscription};
-use crate::{Feature, Member};
 
 /// One page of a list.
 #[derive(Clone, Debug, PartialEq)]
@@ -91,10 +91,9 @@ impl State {
     }
 
     /// Returns the number of microseconds since the cluster was founded. Nodes use the monotonic
-    /// clock to measure the age of data frames. Returns `None` without
-    /// [`Feature::FCntResetDetection`].
-    pub fn frame_ticks(&self) -> Option<u64> {
-        self.supports(Feature::FCntResetDetection).then_some(self.core.ticks)
+    /// clock to measure the age of data frames.
+    pub const fn frame_ticks(&self) -> u64 {
+        self.core.ticks
     }
 
     /// Returns the cluster's feature level, a version number that determines which commands are

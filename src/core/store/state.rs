@@ -171,7 +171,7 @@ pub(crate) struct RetiredFCnts {
     /// over the counter.
     #[n(3)]
     pub(crate) a_epoch: u32,
-    /// `Some(true)` if the last session was of LoRaWAN 1.1. Needs [`crate::Feature::LoRaWan1_1`].
+    /// `Some(true)` if the last session was of LoRaWAN 1.1.
     #[n(4)]
     pub(crate) is_1_1: Option<bool>,
 }
@@ -218,7 +218,7 @@ pub struct State {
     /// By tenant and id.
     pub(crate) partners: OrdMap<lorawan::NetId, Arc<Partner>>,
     pub(crate) relay_gateways: OrdMap<(Id, lorawan::RelayId), Arc<RelayGateway>>,
-    /// A recent reading at which each clock was right. Needs [`crate::Feature::GatewayBacklogs`].
+    /// A recent reading at which each clock was right.
     pub(crate) gateway_clocks: OrdMap<GatewayEui, mac::ClockReading>,
     /// The serial numbers of devices and gateways, as far as they are not 0.
     pub(crate) serials: OrdMap<Registered, u32>,

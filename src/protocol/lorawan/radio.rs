@@ -295,7 +295,7 @@ pub enum TxStatus {
     /// The gateway reported some other error.
     #[n(9)]
     InternalError,
-    /// The frame would take the gateway beyond its duty cycle. It exists from feature level 10 on.
+    /// The frame would take the gateway beyond its duty cycle.
     #[n(10)]
     DutyCycleOverflow,
 }

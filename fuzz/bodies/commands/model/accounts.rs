@@ -74,7 +74,7 @@ impl Model {
 
     fn is_last_admin(&self, id: Id) -> bool {
         let admins = self.users.values().filter(|one| one.is_admin && one.is_active);
-        store::Feature::AccessControl.is_in(self.level) && admins.map(|one| one.id).eq([id])
+        admins.map(|one| one.id).eq([id])
     }
 
     pub(super) fn set_password(&mut self, id: Id, password: &PasswordHash) -> Decision {
@@ -115,8 +115,7 @@ impl Model {
         };
         need(is_there, not_found())?;
         let created_at = old.map_or(self.now, |old| old.created_at);
-        let changed = old.filter(|_| store::Feature::ConditionalUpdates.is_in(self.level));
-        let updated_at = changed.map(|old| self.version_after(Some(old.changed_at())));
+        let updated_at = old.map(|old| self.version_after(Some(old.changed_at())));
         if old.is_some_and(|old| old.scope != value.scope) {
             self.sessions.retain(|_, session| session.account != value.name);
         }

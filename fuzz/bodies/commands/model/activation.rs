@@ -5,7 +5,7 @@ use lorawan::{DevEui, JoinNonce};
 use mac::{DeviceSession, DownlinkCounter, Sealed, SessionEpoch};
 use store::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX};
 use store::model::{Device, DeviceKeys, ItemState, QueueItem};
-use store::{Command, Event, Feature, Id, LogCode, Refusal};
+use store::{Command, Event, Id, LogCode, Refusal};
 
 use super::f_cnt_ranges::skip;
 use super::{
@@ -65,8 +65,7 @@ impl Model {
     ) -> Decision {
         let first = self.first_join_nonce();
         let before = self.device(dev_eui)?.keys_updated_at();
-        let is_versioned = before.is_some() && Feature::LoRaWan1_1.is_in(self.level);
-        let updated_at = is_versioned.then(|| self.version_after(before));
+        let updated_at = before.map(|_| self.version_after(before));
         let device = self.device(dev_eui)?;
         expect(must_exist, device.keys.is_some())?;
         let keys = device.keys.get_or_insert_with(|| DeviceKeys {
@@ -93,7 +92,7 @@ impl Model {
         let key = (dev_eui, given.dev_addr);
         let mut noted = self.reached.get(&key).copied().unwrap_or_default();
         let was_1_1 = self.reached_in_1_1.get(&key) == Some(&true);
-        if Feature::LoRaWan1_1.is_in(self.level) && was_1_1 != given.mac_version.is_1_1() {
+        if was_1_1 != given.mac_version.is_1_1() {
             let next = noted[0].next.max(noted[1].next);
             noted.iter_mut().for_each(|counter| counter.next = next);
         }
@@ -140,8 +139,7 @@ impl Model {
     /// Writes a `log` event for each item of `before` that is gone and gets no `ack` event.
     pub(super) fn emit_dropped(&mut self, dev_eui: DevEui, before: &[QueueItem]) {
         let left: Vec<Id> = self.queue_of(dev_eui).iter().map(|item| item.id).collect();
-        let is_reported = Feature::ItemOutcomes.is_in(self.level);
-        for item in before.iter().filter(|item| is_reported && !left.contains(&item.id)) {
+        for item in before.iter().filter(|item| !left.contains(&item.id)) {
             if item.state == ItemState::Queued {
                 self.emit_log(dev_eui, LogCode::Expired);
             } else if !item.confirmed {
@@ -169,7 +167,7 @@ impl Model {
     pub(super) fn note_reached(&mut self, dev_eui: DevEui) {
         let session = self.devices.get(&dev_eui).and_then(|device| device.session.as_ref());
         let Some(session) = session else { return };
-        let is_1_1 = session.mac_version.is_1_1() && Feature::LoRaWan1_1.is_in(self.level);
+        let is_1_1 = session.mac_version.is_1_1();
         self.reached_in_1_1.insert((dev_eui, session.dev_addr), is_1_1);
         let noted = self.reached.entry((dev_eui, session.dev_addr)).or_default();
         for (noted, counter) in noted.iter_mut().zip(counters(session)) {

@@ -6,13 +6,10 @@ use std::collections::BTreeMap;
 use clock::WallTime;
 use mac::NodeId;
 use mqtt::{TopicFilter, TopicName};
-use store::limits::{
-    CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX, RETAINED_MAX, SESSION_QUEUE_MAX, SUBSCRIPTIONS_MAX,
-};
+use store::limits::{CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX};
 use store::model::MqttScope;
 use store::{
-    EventRecord, Feature, MessageRef, MqttMessage, MqttSubscription, QueueEntry, Refusal, Reply,
-    Retained,
+    EventRecord, MessageRef, MqttMessage, MqttSubscription, QueueEntry, Refusal, Reply, Retained,
 };
 
 use super::{DONE, Decision, Model, in_use, invalid, limit_reached, need, not_found};
@@ -121,7 +118,7 @@ impl Model {
         add: &[MqttSubscription],
         remove: &[String],
     ) -> Decision {
-        let most = if Feature::MqttLimits.is_in(self.level) { 10_000 } else { SUBSCRIPTIONS_MAX };
+        let most = 10_000;
         let session = self.owned(client_id, fence)?;
         let mut wanted = session.subscriptions.clone();
         wanted.retain(|filter, _| !remove.contains(filter));
@@ -157,7 +154,7 @@ impl Model {
         let topic = TopicName::parse(&message.topic).map_err(|_| invalid())?;
         let empty = message.payload.is_empty();
         let replaces = self.retained.contains_key(&message.topic);
-        let most = if Feature::MqttLimits.is_in(self.level) { 1_000_000 } else { RETAINED_MAX };
+        let most = 1_000_000;
         let has_room = empty || replaces || self.retained.len() < most;
         need(!message.retain || has_room, limit_reached())?;
         if message.retain {
@@ -237,8 +234,7 @@ impl Model {
         let first_event = self.first_event;
         // Only the per-session limit is modelled. The real state machine also limits the total size
         // of all queues, but a fuzz run is too short to reach that limit.
-        let most =
-            if Feature::LongQueues.is_in(self.level) { LONG_QUEUE_MAX } else { SESSION_QUEUE_MAX };
+        let most = LONG_QUEUE_MAX;
         let Some(session) = self.sessions.get_mut(client_id) else { return };
         session.queue.insert(session.next, place);
         session.next += 1;

@@ -61,7 +61,7 @@ impl Model {
         let session = self.devices.get(&dev_eui).and_then(|device| device.session.as_ref());
         if !was_single && session.is_some_and(has_single_f_cnt_ranges) {
             let (level, code) = (LogLevel::Warning, LogCode::FCntDown);
-            let (description, context) = (String::new(), Tags::new());
+            let (description, context) = (store::Text::default(), Tags::new());
             let event = Event::Log { level, code, description, context };
             self.emit(dev_eui, self.now, event);
         }
@@ -79,7 +79,6 @@ pub(super) fn has_single_f_cnt_ranges(session: &DeviceSession) -> bool {
 /// Each device is assigned to one node. A device is reassigned when its node has missed eight
 /// uplinks in a row ([`FAR`]). The device then moves to a node that heard the latest uplink. If no
 /// frame counters are reserved for the device yet, it is reassigned after only one missed uplink.
-/// This shortcut requires `Feature::EagerFCntRanges`.
 pub(super) fn range_with_uplink(
     session: &mut DeviceSession,
     uplink: &AcceptUplink,

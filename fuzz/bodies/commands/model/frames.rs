@@ -13,9 +13,7 @@ use mac::{
     RecordTxAck, RequestId, SessionEpoch, UplinkCounter, UplinkReply,
 };
 use store::model::{Device, DeviceStatus, ItemState, QueueItem, Tags, UsedNonces};
-use store::{
-    DeviceInfo, Event, EventRecord, Feature, Id, LogCode, LogLevel, Reply, TxAckEvent, UpEvent,
-};
+use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, Reply, TxAckEvent, UpEvent};
 
 use super::Model;
 use super::activation::end_flights;
@@ -103,9 +101,8 @@ impl Model {
         activates: bool,
         is_reset: bool,
     ) -> UplinkReply {
-        let (now, dev_eui, level) = (self.now, uplink.dev_eui, self.level);
-        let ticks = Feature::FCntResetDetection.is_in(level).then_some(self.ticks);
-        let flush = self.flushes_on_activation(dev_eui) && !Feature::FlushAtJoin.is_in(self.level);
+        let (now, dev_eui) = (self.now, uplink.dev_eui);
+        let ticks = Some(self.ticks);
         let (timeout, queue) = (self.confirmed_timeout(dev_eui), self.queue_of(dev_eui));
         let old = self.devices[&dev_eui].session.as_ref();
         if activates && old.is_some_and(|old| old.abp) {
@@ -127,17 +124,16 @@ impl Model {
         session.uplink = UplinkCounter { last, digest, at, ticks };
         (session.dr, session.adr) = (uplink.dr, uplink.adr);
         let was_single = has_single_f_cnt_ranges(session);
-        session.traffic.get_or_insert_default().eager_ranges |=
-            Feature::EagerFCntRanges.is_in(level);
+        session.traffic.get_or_insert_default().eager_ranges = true;
         // An item that is encrypted with a counter keeps the counters at the node that answers.
         let is_ciphertext =
             |item: &QueueItem| item.state == ItemState::Queued && item.encrypted_f_cnt.is_some();
-        let stays = Feature::JoinServers.is_in(level) && device.queue.iter().any(is_ciphertext);
+        let stays = device.queue.iter().any(is_ciphertext);
         let received_by = uplink.received_by.filter(|_| !stays);
         let range =
             range_with_uplink(session, &AcceptUplink { received_by, ..uplink.clone() }, now);
         let settled = if activates {
-            end_flights(device, flush).into_iter().map(|(id, number)| (id, number, false)).collect()
+            end_flights(device, false).into_iter().map(|(id, number)| (id, number, false)).collect()
         } else {
             settle(device, session, uplink.ack, timeout, now)
         };
@@ -149,14 +145,14 @@ impl Model {
         device.status = reported.or(device.status);
         device.last_seen_at = device.last_seen_at.max(Some(uplink.received_at.min(now)));
         device.last_owner = Some(uplink.owner);
-        if Feature::Multicast.is_in(level) && (!uplink.late || device.heard_by.is_none()) {
+        if !uplink.late || device.heard_by.is_none() {
             // No script has private gateways or channel plans.
             device.heard_by = Some(mac::heard_by(uplink, |_| true));
         }
         self.emit_dropped(dev_eui, &queue);
         self.emit_single_f_cnt_warning(dev_eui, was_single);
         // No script sends RekeyInd.
-        if activates && session.mac_version.is_1_1() && Feature::LoRaWan1_1.is_in(level) {
+        if activates && session.mac_version.is_1_1() {
             self.emit_link_warning(dev_eui);
         }
         while self.pause_warnings.contains(&(self.event_count + 1)) {
@@ -176,8 +172,7 @@ impl Model {
         let heard_by = uplink.receptions.iter().take(mac::RECEPTIONS_MAX);
         let place = |heard: &mac::Reception| self.gateways.get(&heard.gateway).map(|g| g.location);
         let places: Vec<_> = heard_by.map(place).collect();
-        let is_reported =
-            Feature::ExtendedMetadata.is_in(self.level) && places.iter().any(Option::is_some);
+        let is_reported = places.iter().any(Option::is_some);
         let up = UpEvent {
             dev_addr,
             adr: uplink.adr,
@@ -199,7 +194,7 @@ impl Model {
 
     fn emit_link_warning(&mut self, dev_eui: DevEui) {
         let (level, code) = (LogLevel::Warning, LogCode::Unknown);
-        let (description, context) = (String::new(), Tags::new());
+        let (description, context) = (store::Text::default(), Tags::new());
         self.emit(dev_eui, self.now, Event::Log { level, code, description, context });
     }
 
@@ -277,15 +272,13 @@ impl Model {
         keys.next_join_nonce = JoinNonce(next.0 + 1);
         device.last_epoch = session_epoch;
         let unused = device.pending_session.replace(Box::new(session));
-        if let Some(unused) =
-            unused.filter(|_| !rises && Feature::ReplacedSessions.is_in(self.level))
-        {
+        if let Some(unused) = unused.filter(|_| !rises) {
             let replaced = device.replaced_sessions.get_or_insert_default();
             replaced.push(*unused);
             replaced.drain(..replaced.len().saturating_sub(7));
         }
-        device.last_join_eui = Feature::FlushAtJoin.is_in(self.level).then_some(join.join_eui);
-        if flushes && Feature::FlushAtJoin.is_in(self.level) {
+        device.last_join_eui = Some(join.join_eui);
+        if flushes {
             device.queue.retain(|item| item.state != ItemState::Queued);
         }
         device.last_seen_at = device.last_seen_at.max(Some(join.received_at.min(now)));
@@ -302,7 +295,7 @@ impl Model {
             return first;
         }
         let (now, requests) = (self.now, requests_of(given));
-        let may_grow = Feature::MacDialogue.is_in(self.level) && self.lacks_region(plan.dev_eui);
+        let may_grow = self.lacks_region(plan.dev_eui);
         let device = self.devices.get_mut(&plan.dev_eui).filter(|device| !device.is_disabled);
         let Some(device) = device else { return Reply::Plan(PlanReply::Gone) };
         let session = device.session.as_mut().filter(|one| one.epoch == plan.session_epoch);
@@ -358,9 +351,7 @@ impl Model {
         let Some(device) = self.devices.get_mut(&record.dev_eui) else { return Reply::Done };
         let session = device.session.as_mut().filter(|one| one.epoch == record.session_epoch);
         let Some(session) = session else { return Reply::Done };
-        let reports_all = Feature::ItemOutcomes.is_in(self.level);
-        if reports_all
-            && record.requeue_for.is_some_and(|f_cnt| session.item_for == Some(f_cnt))
+        if record.requeue_for.is_some_and(|f_cnt| session.item_for == Some(f_cnt))
             && let Some(item) = device.queue.iter_mut().find(|one| Some(one.id.0) == record.item_id)
         {
             item.state = ItemState::Queued;
@@ -386,7 +377,7 @@ impl Model {
             in_hand && Some(item.id.0) == record.item_id && (refused || !item.confirmed)
         });
         let ended = at.map(|at| device.queue.remove(at));
-        let is_reported = is_first || reports_all && sent && ended.is_some();
+        let is_reported = is_first || sent && ended.is_some();
         if let Some(item_id) = record.item_id.filter(|_| is_reported) {
             self.emit(record.dev_eui, now, Event::TxAck(tx_ack_event(record, item_id)));
         }
@@ -402,7 +393,7 @@ impl Model {
     }
 
     pub(super) fn emit_log(&mut self, dev_eui: DevEui, code: LogCode) {
-        let (description, context) = (String::new(), Tags::new());
+        let (description, context) = (store::Text::default(), Tags::new());
         let event = Event::Log { level: LogLevel::Error, code, description, context };
         self.emit(dev_eui, self.now, event);
     }

@@ -2,7 +2,7 @@
 
 use mac::NodeId;
 use store::limits::{MEMBERS_MAX, REVOKED_MAX};
-use store::{Feature, Member, MemberStatus, NodeIdentity, Reply};
+use store::{Member, MemberStatus, NodeIdentity, Reply};
 
 use super::{
     DONE, Decision, Model, already_exists, in_use, invalid, limit_reached, need, not_found,
@@ -62,7 +62,7 @@ impl Model {
         need(before != MemberStatus::Leaving || gone, invalid())?;
         let out = gone || status == MemberStatus::Leaving;
         need(!out || self.live().count() > 1, in_use())?;
-        let given_up = status == MemberStatus::Cleaned && Feature::Autoclean.is_in(self.level);
+        let given_up = status == MemberStatus::Cleaned;
         if gone || given_up {
             self.void(node);
         }

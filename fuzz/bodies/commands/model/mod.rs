@@ -27,8 +27,8 @@ use store::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
 use store::{
-    Command, Entry, EventRecord, Feature, Id, Member, MqttMessage, NodeIdentity, Proposal, Refusal,
-    Reply, Retained,
+    Command, Entry, EventRecord, Id, Member, MqttMessage, NodeIdentity, Proposal, Refusal, Reply,
+    Retained,
 };
 
 pub(crate) use clients::ClientSession;
@@ -181,7 +181,7 @@ impl Model {
             command => self.decide_order(command),
         };
         let reply = reply.unwrap_or_else(Reply::Refused);
-        self.answers.insert(*request, given.clone());
+        self.answers.insert(*request, super::textless(given));
         self.answered.push_back(*request);
         if self.answered.len() > REPLIES_MAX
             && let Some(oldest) = self.answered.pop_front()
@@ -193,8 +193,7 @@ impl Model {
 
     /// Returns the `updated_at` of an object that is written now. No two changes get the same.
     fn version_after(&self, before: Option<WallTime>) -> WallTime {
-        let is_on = Feature::ConditionalUpdates.is_in(self.level);
-        let next = before.filter(|_| is_on).map(|at| at.unix_micros().saturating_add(1));
+        let next = before.map(|at| at.unix_micros().saturating_add(1));
         next.map_or(self.now, |micros| self.now.max(WallTime::from_unix_micros(micros)))
     }
 
@@ -263,7 +262,7 @@ impl Model {
         level: Option<u32>,
     ) -> Decision {
         need(self.cluster.is_none(), already_exists())?;
-        self.level = level.unwrap_or(store::limits::RELEASED_LEVEL);
+        self.level = level.expect("the script names a level");
         let now = self.now;
         self.cluster = Some(cluster);
         let member = Member { feature_level: self.level, booted_at: now, ..Member::default() };
@@ -334,7 +333,7 @@ impl Model {
     fn assign_lanes(&mut self) {
         let live = self.members.iter().filter(|(_, member)| member.is_live());
         let live: Vec<NodeId> = live.map(|(id, _)| *id).collect();
-        if live.len() < 2 || !Feature::LocalJoins.is_in(self.level) {
+        if live.len() < 2 {
             return;
         }
         for member in &live {

@@ -3,7 +3,6 @@
 
 use mac::transition::repeats_for;
 use mac::{AcceptUplink, UplinkReply};
-use store::Feature;
 
 use super::Model;
 
@@ -14,7 +13,7 @@ impl Model {
     pub(super) fn judge_with_recent(&mut self, uplink: &AcceptUplink) -> UplinkReply {
         let device = self.devices.get(&uplink.dev_eui).filter(|device| !device.is_disabled);
         let Some(device) = device else { return UplinkReply::Gone };
-        if !device.skip_f_cnt_check || !Feature::RecentUplinks.is_in(self.level) {
+        if !device.skip_f_cnt_check {
             self.recent_uplinks.remove(&uplink.dev_eui);
             return self.judge_uplink(uplink);
         }

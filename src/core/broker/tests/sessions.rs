@@ -4,9 +4,11 @@
 use bytes::BytesMut;
 use mqtt::{Disconnect, encode};
 use store::MqttSubscription;
-use store::limits::{CLIENT_SESSIONS_MAX, SUBSCRIPTIONS_MAX};
+use store::limits::CLIENT_SESSIONS_MAX;
 
 use super::*;
+
+const SUBSCRIPTIONS_MAX: usize = 100;
 
 fn reason_codes(bench: &mut Fixture, number: u64) -> Vec<ReasonCode> {
     let mut reasons = Vec::new();

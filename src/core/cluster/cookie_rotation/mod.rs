@@ -290,8 +290,6 @@ impl KeyRing {
 pub enum StatusResponse {
     /// The member has responded.
     Reports(Report),
-    /// The member's version of Tern cannot rotate the cookie.
-    TooOld,
     /// The member does not respond.
     Away,
 }
@@ -327,9 +325,6 @@ pub struct RotationRequest {
 /// The reasons why a request to change the cluster cookie can be rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RotationRefusal {
-    /// The listed members run a version of Tern that does not support cookie rotation.
-    #[error("the version of Tern on {} cannot rotate the cookie: upgrade it first", .0.join(", "))]
-    TooOld(Vec<String>),
     /// The listed members do not respond.
     #[error(
         "no answer from {}: the rotation needs every member. Repeat it when all are back. With \
@@ -390,7 +385,7 @@ pub fn plan(
     let stages = participants.iter().enumerate().filter_map(|(index, participant)| {
         match &participant.seen {
             StatusResponse::Reports(report) => Some((index, &report.stage)),
-            StatusResponse::TooOld | StatusResponse::Away => None,
+            StatusResponse::Away => None,
         }
     });
     let used = stages.clone().find_map(|(_, stage)| stage.used());
@@ -406,7 +401,7 @@ pub fn plan(
         (None, None) => {
             let has_setting = |seen: &StatusResponse| match seen {
                 StatusResponse::Reports(report) => report.has_setting,
-                StatusResponse::TooOld | StatusResponse::Away => false,
+                StatusResponse::Away => false,
             };
             match names(participants, has_setting) {
                 with_setting if with_setting.is_empty() => drawn,
@@ -445,13 +440,10 @@ fn names(participants: &[Participant], is_meant: impl Fn(&StatusResponse) -> boo
 /// Returns the names of the unreachable members, or an error if the cookie rotation is not allowed
 /// to proceed.
 fn left_behind(participants: &[Participant], force: bool) -> Result<Vec<String>, RotationRefusal> {
-    let too_old = names(participants, |seen| *seen == StatusResponse::TooOld);
     let away = names(participants, |seen| *seen == StatusResponse::Away);
     let voters = participants.iter().filter(|one| one.votes);
     let reached = voters.clone().filter(|one| one.seen != StatusResponse::Away).count();
-    if !too_old.is_empty() {
-        Err(RotationRefusal::TooOld(too_old))
-    } else if away.is_empty() {
+    if away.is_empty() {
         Ok(away)
     } else if !force {
         Err(RotationRefusal::Away(away))

@@ -80,10 +80,6 @@ fn a_rotation_names_the_members_that_stop_it() {
     assert_eq!(refusal([None, None, away()], false), Err(RotationRefusal::Away(n3())));
     assert_eq!(refusal([None, None, away()], true), Ok(n3()));
     assert!(matches!(refusal([None, away(), away()], true), Err(RotationRefusal::Minority(_))));
-    assert_eq!(
-        refusal([None, None, Some(StatusResponse::TooOld)], true),
-        Err(RotationRefusal::TooOld(n3()))
-    );
     let set = StatusResponse::Reports(rings()[2].report(Some(&cookie("old"))));
     assert_eq!(refusal([None, None, Some(set)], false), Err(RotationRefusal::Setting(n3())));
 }

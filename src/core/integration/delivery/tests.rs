@@ -39,7 +39,7 @@ fn event(sequence: u64, device: u8) -> EventRecord {
         id: Id::default(),
         time: WallTime::UNIX_EPOCH,
         device: Arc::new(DeviceInfo { dev_eui, ..DeviceInfo::default() }),
-        event: Event::Log { level, code, description: String::new(), context: [].into() },
+        event: Event::Log { level, code, description: "".into(), context: [].into() },
         history: None,
     }
 }

@@ -369,7 +369,7 @@ impl EventJson {
                 deduplication_id: String::new(),
                 level: Some(level_name(*level)),
                 code: Some(code_name(*code)),
-                description: Some(description.clone()),
+                description: Some(description.to_string()),
                 context: Some(context.clone()),
                 ..message
             },

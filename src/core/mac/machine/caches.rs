@@ -24,10 +24,9 @@ pub(super) struct LogTime {
 
 impl LogTime {
     /// * `ticks`: the cluster's monotonic time, in microseconds. The current Raft leader advances
-    ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 5 or
-    ///   higher.
-    pub(super) fn update(&mut self, now: Instant, ticks: Option<u64>) {
-        self.last_entry = ticks.map(|ticks| (now, ticks));
+    ///   this time.
+    pub(super) fn update(&mut self, now: Instant, ticks: u64) {
+        self.last_entry = Some((now, ticks));
     }
 
     /// Estimates the current reading of the shared cluster clock, in microseconds. The function

@@ -111,12 +111,6 @@ pub enum UplinkError {
         /// DevEUI of the disabled device.
         dev_eui: DevEui,
     },
-    /// The session uses a LoRaWAN version that the feature level does not have.
-    #[error("device {dev_eui} speaks LoRaWAN 1.1, which needs a finished upgrade")]
-    Version {
-        /// The device that sent the rejected frame.
-        dev_eui: DevEui,
-    },
     /// The device or its session was deleted, or the device was disabled, while the node was
     /// handling the frame.
     #[error("device {dev_eui} or its session is gone")]
@@ -313,7 +307,6 @@ impl UplinkError {
             Self::Disabled { .. } => "disabled",
             Self::RelayOnly { .. } => "relay_only",
             Self::RoamingNotAllowed { .. } => "roaming_not_allowed",
-            Self::Version { .. } => "version",
             Self::Gone { .. } => "gone",
             Self::KeysUnavailable { .. } => "keys_closed",
             Self::FCntTooLow { .. } => "f_cnt_too_low",
@@ -380,7 +373,6 @@ impl UplinkError {
                 "if it is meant to roam: tern profile update PROFILE --roaming true".into()
             }
             Self::RelayOnly { .. } => "nothing, as long as a relay forwards its frames".into(),
-            Self::Version { .. } => "tern cluster upgrade finish".into(),
             Self::KeysUnavailable { .. } => {
                 "this node lacks the key file of the data folder".into()
             }
@@ -427,7 +419,6 @@ impl UplinkError {
             Self::Disabled { dev_eui }
             | Self::RelayOnly { dev_eui }
             | Self::RoamingNotAllowed { dev_eui }
-            | Self::Version { dev_eui }
             | Self::MicContext { dev_eui }
             | Self::RejoinMic { dev_eui }
             | Self::RejoinReplayed { dev_eui, .. }
@@ -477,7 +468,6 @@ impl UplinkError {
             | Self::Disabled { .. }
             | Self::RelayOnly { .. }
             | Self::RoamingNotAllowed { .. }
-            | Self::Version { .. }
             | Self::MicContext { .. }
             | Self::Gone { .. }
             | Self::KeysUnavailable { .. }
@@ -547,7 +537,6 @@ impl UplinkError {
             | Self::Disabled { .. }
             | Self::RelayOnly { .. }
             | Self::RoamingNotAllowed { .. }
-            | Self::Version { .. }
             | Self::MicContext { .. }
             | Self::Gone { .. }
             | Self::KeysUnavailable { .. }

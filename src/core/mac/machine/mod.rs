@@ -378,12 +378,11 @@ impl Mac {
     /// Call this when this node has applied a Raft log entry.
     ///
     /// * `ticks`: the cluster's monotonic time, in microseconds. The current Raft leader advances
-    ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 5 or
-    ///   higher. The node uses the cluster's time to measure the interval between two identical
+    ///   this time. The node uses the cluster's time to measure the interval between two identical
     ///   uplinks. If the two uplinks arrive close together, the second is a retransmission. If an
     ///   identical uplink arrives much later, the device might have restarted and reset its frame
     ///   counter.
-    pub fn handle_log_time(&mut self, now: Instant, ticks: Option<u64>) {
+    pub fn handle_log_time(&mut self, now: Instant, ticks: u64) {
         self.log_time.update(now, ticks);
     }
 

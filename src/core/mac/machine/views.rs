@@ -99,11 +99,6 @@ pub enum GatewayAccess {
 /// Gives the MAC layer read access to the replicated state. The trait also has methods that encrypt
 /// and decrypt device keys.
 pub trait Devices {
-    /// Returns whether the cluster's feature level has LoRaWAN 1.1.
-    fn supports_1_1(&self) -> bool {
-        true
-    }
-
     /// The session of a device's last uplink. Only rejoins and classes B and C need it.
     fn current_session(&self, dev_eui: DevEui) -> Option<SessionView<'_>> {
         let _ = dev_eui;
@@ -128,12 +123,6 @@ pub trait Devices {
     /// Returns whether the log has never had this uplink of an ended session.
     fn lacks_uplink(&self, dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32) -> bool {
         let _ = (dev_eui, epoch, f_cnt);
-        false
-    }
-
-    /// Returns whether the cluster tells the uplinks of a device with `skipFCntCheck` from their
-    /// copies by content and time.
-    fn supports_recent_uplinks(&self) -> bool {
         false
     }
 

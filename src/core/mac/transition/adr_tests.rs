@@ -1,4 +1,4 @@
-//! Tests of ADR and of the MAC requests of feature level 10, with a device that answers as told.
+//! Tests of ADR and of the MAC requests, with a device that answers as told.
 
 use lorawan::{DownlinkMacCommand as Down, LinkAdrReq, MacCommand as _, UplinkMacCommand as Up};
 

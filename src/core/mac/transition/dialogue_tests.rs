@@ -1,4 +1,4 @@
-//! Tests of the MAC dialogue at feature level 11, with a device that answers as told.
+//! Tests of the MAC dialogue, with a device that answers as told.
 
 use lorawan::{DownlinkMacCommand as Down, MacCommand as _, TxStatus, UplinkMacCommand as Up};
 

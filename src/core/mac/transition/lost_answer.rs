@@ -51,8 +51,8 @@ fn moved_by<'a>(
     moved
 }
 
-/// Returns whether queue items wait, because the next downlink tries the requested windows. Below
-/// feature level 11 the session has no dialogue, and they do not.
+/// Returns whether queue items wait, because the next downlink tries the requested windows. In a
+/// session without a dialogue they do not.
 #[must_use]
 pub fn holds_items_back(session: &DeviceSession) -> bool {
     session.dialogue.is_some() && with_requested_windows(session).is_some()

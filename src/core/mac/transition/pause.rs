@@ -6,6 +6,7 @@
 
 use clock::WallTime;
 use lorawan::{MacCommand as _, UplinkMacCommand};
+use minicbor::{Decode, Encode};
 use planted_bugs::Bug;
 
 use super::ADR_NOT_APPLIED_MAX;
@@ -19,26 +20,34 @@ const DOUBLINGS_MAX: u8 = 6;
 const TRIES_AFTER_PAUSE: u8 = 3;
 
 /// Why a request pauses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum PauseCause {
     /// The device has not answered it.
+    #[n(0)]
     Unanswered,
     /// The device has refused it.
+    #[n(1)]
     Refused,
     /// The device accepts a data rate, and uses another.
+    #[n(2)]
     DataRateIgnored,
     /// The device accepts a channel mask, and uses other channels.
+    #[n(3)]
     MaskIgnored,
 }
 
 /// A request whose pause begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Pause {
     /// The identifier of the request.
+    #[n(0)]
     pub cid: u8,
     /// Why it pauses.
+    #[n(1)]
     pub cause: PauseCause,
     /// After how many uplinks it is sent again.
+    #[n(2)]
     pub uplinks: u32,
 }
 

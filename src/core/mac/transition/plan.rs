@@ -10,6 +10,7 @@
 
 use bytes::Bytes;
 use clock::WallTime;
+use minicbor::{Decode, Encode};
 
 use super::class_b::awaits_ping_slot;
 use super::f_cnt_range::{own_part, raise_next, reserve_range, reserve_with_plan, skip};
@@ -71,19 +72,24 @@ pub struct QueueItem<'a> {
 
 /// The reason why a queue item is discarded without being sent. Each reason is reported to the
 /// application in an event of type `log`, with a distinct code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum DiscardReason {
     /// The queue item is too long for either receive window. The event's code is
     /// DOWNLINK_PAYLOAD_SIZE.
+    #[n(0)]
     TooLarge,
     /// The queue item has expired. The event's code is EXPIRED.
+    #[n(1)]
     Expired,
     /// The application encrypted the queued payload with a downlink frame counter that is already
     /// taken or too far ahead. The event's code is F_CNT_DOWN. A frame counter is considered taken
     /// if it might already have been used, for example by another node.
+    #[n(2)]
     WrongFCnt,
     /// The payload is plaintext, and only the application has the AppSKey. The event's code is
     /// UNKNOWN.
+    #[n(3)]
     NotEncrypted,
 }
 

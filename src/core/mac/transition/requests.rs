@@ -3,8 +3,8 @@
 //! requests (DevStatusReq).
 //!
 //! The server repeats a MAC request in every downlink until the device answers it. After
-//! [`TRIES_MAX`] tries or [`REJECTIONS_MAX`] refusals, the request [pauses](super::pause). Below
-//! feature level 11, that lasts for the rest of the session. Source: LoRaWAN 1.0.4 §5.
+//! [`TRIES_MAX`] tries or [`REJECTIONS_MAX`] refusals, the request [pauses](super::pause). Without
+//! a dialogue, that lasts for the rest of the session. Source: LoRaWAN 1.0.4 §5.
 
 use clock::{Duration, WallTime};
 use lorawan::{
@@ -181,7 +181,7 @@ pub(super) fn is_wanted(
 }
 
 /// Returns whether the device can still be expected to answer a TxParamSetupReq, in whichever
-/// downlink that goes. Below feature level 11, it is in this one or in none.
+/// downlink that goes. Without a dialogue, it is in this one or in none.
 pub(super) fn awaits_tx_params(
     session: &DeviceSession,
     profile: &MacProfile,
@@ -221,8 +221,8 @@ struct Context<'a> {
 
 type Builder = fn(&Context<'_>) -> Vec<DownlinkMacCommand>;
 
-/// Number of downlinks that have carried a request of this kind since the last answer. Below
-/// feature level 11, only those with the same bytes count, apart from data rate and power.
+/// Number of downlinks that have carried a request of this kind since the last answer. Without a
+/// dialogue, only those with the same bytes count, apart from data rate and power.
 fn tries_before(session: &DeviceSession, cid: u8, bytes: &[u8]) -> u8 {
     let same = |old: &PendingRequest| {
         old.bytes.len() == bytes.len()

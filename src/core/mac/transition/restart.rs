@@ -23,8 +23,7 @@ pub fn is_overtaken(session: &DeviceSession, f_cnt: u32) -> bool {
 }
 
 /// Notes an ABP device's receive windows before a MAC answer moves them, and resets its MAC state
-/// if it has restarted. Call this for each accepted uplink before [`super::apply_mac_answers()`],
-/// and only if the cluster's feature level is 10 or higher.
+/// if it has restarted. Call this for each accepted uplink before [`super::apply_mac_answers()`].
 pub fn follow_restart(session: &mut DeviceSession, profile: &MacProfile, has_restarted: bool) {
     if !session.abp {
         return;

@@ -135,8 +135,7 @@ pub fn repeats_for(session: &DeviceSession, confirmed: bool) -> Duration {
 /// After a restart, a device's first uplink can be byte-for-byte identical to its previous uplink.
 /// Such an uplink must not be mistaken for a duplicate. This function therefore erases the previous
 /// uplink's stored digest, so that the duplicate check finds no match. [`accept_uplink()`] then
-/// treats the repeated frame counter as a counter reset. Call this function only if the cluster's
-/// feature level is 3 or higher.
+/// treats the repeated frame counter as a counter reset.
 ///
 /// * A delayed Raft proposal can repeat the last uplink too, but this function never mistakes it
 ///   for a device restart. A device restart begins a new LoRaWAN session, and this function ignores
@@ -171,20 +170,18 @@ pub fn forget_last(
 /// * `last_owner`: the node that submitted the device's last accepted frame to the Raft log. This
 ///   node is reported as the `winner` in `UplinkReply::Duplicate`.
 /// * `now`: the cluster's replicated wall-clock time.
-/// * `eager_ranges`: sets [`crate::Traffic::eager_ranges`]. Pass true only if the cluster's feature
-///   level is 7 or higher.
+/// * `eager_ranges`: sets [`crate::Traffic::eager_ranges`]. False only in the replay of an old log.
 /// * If the frame is accepted, the cluster normally reserves downlink frame counters for the
 ///   proposing node and returns them. However, a node that does not seem to hear the device gets no
 ///   frame counters. The cluster assumes that a node cannot hear a device if the node's gateways
-///   miss 8 uplinks in a row. From feature level 9 on, missing just the first uplink of a session
+///   miss 8 uplinks in a row. With `eager_ranges`, missing just the first uplink of a session
 ///   is enough for a node to be passed over. The downlink frame counters are then reserved for
 ///   whichever node received the latest uplink best.
 /// * `session`: the session that `uplink.session_epoch` identifies.
 /// * After a frame is accepted, the caller must process the MAC answers and the ACK bit in that
 ///   frame. Accepting a frame can start a new session, so the caller must build the uplink event
 ///   with the returned `session_epoch`. The caller must also record when the frame was accepted, by
-///   storing the cluster's monotonic time in `session.uplink.ticks`. This step applies only at
-///   feature level 5 or higher.
+///   storing the cluster's monotonic time in `session.uplink.ticks`.
 pub fn accept_uplink(
     session: &mut DeviceSession,
     skip_f_cnt_check: bool,
@@ -241,7 +238,7 @@ pub fn accept_uplink(
 /// mask again. One sign is an uplink on a channel that should be disabled. The ADRACKReq bit in an
 /// uplink also suggests that the device has re-enabled all channels. A frame counter reset also
 /// implies that all channels are enabled, because the device has restarted. Call this function
-/// before [`super::apply_mac_answers()`], and only if the cluster's feature level is 3 or higher.
+/// before [`super::apply_mac_answers()`].
 ///
 /// A device enables every channel if it has received no downlink for a long time. Source: LoRaWAN
 /// 1.0.4 §4.3.1.1.

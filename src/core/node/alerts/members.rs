@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use eventual_store::{Shortage, Status};
 use reports::{BackupStatus, MemberAlert, MemberDetails};
+use store::NodeId;
 use store::alerts::{AlertKey, AlertKind, AlertSubject};
-use store::{Feature, NodeId};
 
 use super::rules::Finding;
 use super::{Findings, View};
@@ -50,7 +50,7 @@ impl Findings {
             findings.add(about(view.node, AlertKind::NoMajority), &view.name, NO_MAJORITY.into());
             let loss = about(view.node, AlertKind::FramesDropped);
             let is_new = !view.recent_loss.is_empty() && view.state.alerts().get(&loss).is_none();
-            if is_new && view.state.supports(Feature::LossAlerts) {
+            if is_new {
                 findings.add(loss, &view.name, view.recent_loss.clone());
             }
         }

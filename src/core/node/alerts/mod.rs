@@ -94,6 +94,6 @@ pub struct View {
 impl View {
     /// Returns whether this node decides and sends the alerts of the cluster.
     pub fn leads(&self) -> bool {
-        self.leader == Some(self.node) && self.state.supports(store::Feature::Alerts)
+        self.leader == Some(self.node)
     }
 }

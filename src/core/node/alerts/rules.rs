@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant, Now, WallTime};
-use store::State;
 use store::alerts::{ALERT_STEPS_MAX, ALERTS_MAX, Alert, AlertChange, AlertKey, AlertStep, Alerts};
 
 use super::thresholds::Passed;
@@ -51,11 +50,6 @@ impl Findings {
     pub fn extend(&mut self, other: Self) {
         self.found.extend(other.found);
         self.values.extend(other.values);
-    }
-
-    /// Forgets the kinds that a member of an older version could not read in the log.
-    pub fn keep_to_level(&mut self, state: &State) {
-        self.found.retain(|key, _| state.supports(key.kind.feature()));
     }
 
     fn covers(&self, key: &AlertKey) -> bool {

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use clock::{Duration, Instant, Now};
 use gateway::semtech::Stat;
 use lorawan::{GatewayEui, Location, bounded_metadata};
+use store::Command;
 use store::model::{Gateway, GatewayReport};
-use store::{Command, Feature};
 
 use crate::context::Context;
 
@@ -50,8 +50,7 @@ impl ProposedReports {
 
     /// If the proposal is lost, a later report repeats it.
     pub(crate) fn propose(&mut self, cx: &mut Context, now: Now, id: GatewayEui, stat: &Stat) {
-        let can_propose = cx.quorum && cx.state.supports(Feature::GatewayReports);
-        let Some(gateway) = cx.state.gateway(id).filter(|_| can_propose) else { return };
+        let Some(gateway) = cx.state.gateway(id).filter(|_| cx.quorum) else { return };
         let Some(report) = self.news(now.instant, gateway, stat) else { return };
         let command = Command::ReportGateway(id, Box::new(report));
         cx.propose(command);

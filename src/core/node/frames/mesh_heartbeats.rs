@@ -6,7 +6,7 @@ use clock::{Duration, Instant};
 use gateway::MeshHeartbeat;
 use lorawan::{GatewayEui, RelayId};
 use store::relay_gateways::RelayGatewayCommand;
-use store::{Command, Feature, Id};
+use store::{Command, Id};
 
 use crate::context::Context;
 
@@ -37,7 +37,6 @@ impl ProposedHeartbeats {
         }
         let is_taken = cx.quorum
             && self.0.len() < PROPOSED_MAX
-            && cx.state.supports(Feature::RelayGateways)
             && cx.state.has_room_for_relay_gateway(tenant, relay_id);
         cx.metrics.uplinks.count(if is_taken {
             "mesh_heartbeat"

@@ -3,7 +3,6 @@
 
 use clock::{Duration, Instant, Now, WallTime};
 use reports::{BufferedUplinks, ClusterInfo};
-use store::Feature;
 
 use crate::context::{Context, Phase};
 use crate::membership::housekeeper::{Housekeeper, Housekeeping};
@@ -124,7 +123,7 @@ impl QuorumLoss {
         if cx.phase != Phase::Starting {
             return;
         }
-        if !cx.state.member(cx.node).is_some_and(store::Member::is_live) {
+        if !cx.state.may_serve() || !cx.state.member(cx.node).is_some_and(store::Member::is_live) {
             // The node might still be replaying its Raft log, so check again later.
             self.alone_at = Some(now.instant + ALONE_AFTER);
             return;
@@ -152,7 +151,7 @@ impl QuorumLoss {
     fn report_settled(&mut self, cx: &mut Context, housekeeper: &mut Housekeeper, now: Now) {
         let index = cx.state.applied_index();
         let reported = cx.state.member(cx.node).and_then(|member| member.settled);
-        if !cx.state.supports(Feature::LateUplinks) || reported >= Some(self.last_uplink) {
+        if reported >= Some(self.last_uplink) {
             return;
         }
         if cx.quorum && cx.mac.is_settled() {

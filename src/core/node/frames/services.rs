@@ -1,7 +1,6 @@
 //! Tells the operator what works on this node while it has no quorum, and what waits.
 
 use reports::ClusterInfo;
-use store::Feature;
 
 use crate::context::{Context, Phase};
 
@@ -77,10 +76,8 @@ fn why_no_joins(cx: &Context) -> Option<&'static str> {
         None
     } else if cx.state.is_in_memory(cx.node) {
         Some("this node has no disk")
-    } else if cx.state.supports(Feature::LocalJoins) {
-        Some("the cluster has given this node no JoinNonces")
     } else {
-        Some("the upgrade of the cluster is not finished")
+        Some("the cluster has given this node no JoinNonces")
     }
 }
 

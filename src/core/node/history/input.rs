@@ -10,7 +10,7 @@ use store::HistoryRegistry;
 /// One input of the history's task. They must be handled in their order.
 ///
 /// For one log entry or snapshot that order is `Layout`, `Registry`, `Deleted` or `Restored`, and
-/// `Applied`. None comes before the cluster has [`store::Feature::History`].
+/// `Applied`. None comes before the state has a layout.
 #[derive(Clone, Debug)]
 pub enum HistoryInput {
     /// The first layout since the node's start, or one that has changed.

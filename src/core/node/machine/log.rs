@@ -4,7 +4,7 @@ use broker::BrokerView;
 use clock::Now;
 use integration::event_json;
 use mac::{JoinReply, UplinkReply};
-use store::{Applied, ApplyError, Command, Entry, Feature, ProposalError, Reply, RequestId, State};
+use store::{Applied, ApplyError, Command, Entry, ProposalError, Reply, RequestId, State};
 
 use super::Node;
 use crate::context::Advance;
@@ -33,7 +33,6 @@ impl Node {
                     reply,
                     Reply::Uplink(UplinkReply::FCntTooLow { .. } | UplinkReply::Gone)
                 ) && !accept.late
-                    && self.cx.state.supports(Feature::LateUplinks)
                 {
                     self.cx.mac.handle_unmarked_refusal(accept, *request);
                 }

@@ -33,7 +33,7 @@ use planted_bugs::Bug;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use reports::{NodeInfo, WatchLine};
-use store::{MissingEvents, NodeId, State};
+use store::{Command, MissingEvents, NodeId, State};
 
 use crate::alerts::LocalAlerts;
 use crate::audit_notes::AuditNotes;
@@ -216,11 +216,11 @@ impl Node {
     pub fn poll_effect(&mut self) -> Option<Effect> {
         let mut effect = self.cx.effects.pop_front();
         if let Some(Effect::Propose(proposal)) = &mut effect {
-            proposal.command.keep_to_level(self.cx.state.feature_level());
-            let is_forgotten = planted_bugs::planted(Bug::CallerForgotten);
-            proposal
-                .caller
-                .take_if(|_| is_forgotten || !self.cx.state.supports(store::Feature::AuditLog));
+            if let Command::AcceptUplink(uplink) = &mut proposal.command {
+                // Only a buffered copy has this field.
+                uplink.dev_addr = None;
+            }
+            proposal.caller.take_if(|_| planted_bugs::planted(Bug::CallerForgotten));
             if let Some(caller) = &mut proposal.caller {
                 caller.origin.node.clone_from(&self.cx.identity.name);
             }
@@ -408,6 +408,7 @@ impl Node {
             self.pass_broker_effect(now.instant, effect);
         }
         self.liveness.poll_detector(&mut self.cx, &mut self.housekeeper, now);
+        self.housekeeper.continue_start(&mut self.cx);
         self.housekeeper.report_site(&mut self.cx);
         self.questions.end_overdue(&mut self.records, now);
         self.history.report_records(&mut self.cx, &mut self.records, now);

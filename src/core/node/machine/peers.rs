@@ -193,28 +193,14 @@ impl Node {
         if summaries::crosses_summary(&mut self.cx, now, from, &downlink) {
             return self.refuse_downlink_request(now, downlink, TxStatus::QueueFull);
         }
-        if !self.cx.mac.handle_peer_downlink(now, &downlink)
-            && let Some(status) = self.busy_status(downlink.timing)
-        {
-            return self.refuse_downlink_request(now, downlink, status);
+        // QUEUE_FULL tells the owner that its item has not left.
+        if !self.cx.mac.handle_peer_downlink(now, &downlink) {
+            return self.refuse_downlink_request(now, downlink, TxStatus::QueueFull);
         }
-        if second.is_some_and(|second| !self.cx.mac.handle_peer_downlink(now, &second))
-            && let Some(status) = self.busy_status(downlink.timing)
-        {
-            self.refuse_second(now, &mut downlink, status);
+        if second.is_some_and(|second| !self.cx.mac.handle_peer_downlink(now, &second)) {
+            self.refuse_second(now, &mut downlink, TxStatus::QueueFull);
         }
         self.send_locally(now, downlink);
-    }
-
-    /// Returns how to refuse a request for a busy gateway. QUEUE_FULL tells the owner that its item
-    /// has not left. An older version knows that only in class B, and would drop an `imme` item.
-    fn busy_status(&self, timing: DownlinkTiming) -> Option<TxStatus> {
-        match timing {
-            _ if self.cx.state.supports(store::Feature::BusyGateways) => Some(TxStatus::QueueFull),
-            DownlinkTiming::Gps(_) => Some(TxStatus::QueueFull),
-            DownlinkTiming::Delay { .. } => Some(TxStatus::CollisionPacket),
-            DownlinkTiming::Immediately => None,
-        }
     }
 
     fn handle_forwarded_uplink(&mut self, now: Now, from: NodeId, handed_over: ForwardedUplink) {

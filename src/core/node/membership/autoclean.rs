@@ -11,8 +11,7 @@ use clock::{Duration, Instant, Now};
 use cluster::autoclean::{self, Autoclean, Observation};
 use mac::NodeId;
 use planted_bugs::Bug;
-use store::limits::ELAPSED_MICROS_MAX_LEVEL_2;
-use store::{ClusterSettings, Feature, MemberStatus, State};
+use store::{ClusterSettings, MemberStatus, State};
 
 use crate::context::{Context, Phase};
 use crate::membership::housekeeper::{Housekeeper, Housekeeping};
@@ -72,12 +71,7 @@ impl LeaderChecks {
             return;
         }
         self.check_at = Some(now.instant + autoclean::CHECK_INTERVAL);
-        // The autoclean check marks long-absent members as `Cleaned`. Do not run it until the
-        // cluster has been upgraded to `Feature::Autoclean`. Older versions of Tern always
-        // remove a `Cleaned` member from the set of Raft voters.
-        if cx.state.supports(Feature::Autoclean) {
-            self.clean(cx, housekeeper, liveness, now.instant, usurps);
-        }
+        self.clean(cx, housekeeper, liveness, now.instant, usurps);
         self.reboot_healed(cx, liveness, now.instant);
         self.expire_sessions(cx, housekeeper, now.instant);
         let dead = dead_members(cx, liveness);
@@ -111,13 +105,7 @@ impl LeaderChecks {
         let index = cx.state.applied_index();
         self.idle.take_if(|(known, _)| *known != index);
         let idle = now.since(self.idle.get_or_insert((index, now)).1);
-        // In a cluster that is still compatible with Tern 0.1.0, each log entry advances the
-        // cluster's clock by at most one minute. While any session has an expiry pending, propose a
-        // no-op whenever the Raft log has been idle for 30 seconds. Otherwise the cluster's clock
-        // would fall behind real time.
-        let is_short = !cx.state.supports(Feature::LongTicks);
-        let step = if is_short { ELAPSED_MICROS_MAX_LEVEL_2 / 2 } else { u64::MAX };
-        let left = cx.state.next_session_end().map(|left| Duration::from_micros(left.min(step)));
+        let left = cx.state.next_session_end().map(Duration::from_micros);
         if housekeeper.is_idle() && left.is_some_and(|left| left <= idle) {
             housekeeper.start(cx, Housekeeping::Tick);
         }

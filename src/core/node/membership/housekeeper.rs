@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use clock::{Duration, Instant, Now, WallTime};
-use store::{Command, Feature, MemberStatus, NodeId, Proposal, Reply, RequestId};
+use store::limits::{FEATURE_LEVEL, PREVIOUS_LEVEL};
+use store::{Command, MemberStatus, NodeId, Proposal, Reply, RequestId};
 
 use crate::config::BootstrapConfig;
 use crate::context::{Context, Phase};
@@ -13,8 +14,6 @@ use crate::effect::Effect;
 /// Delay before the node retries one of its own housekeeping proposals, such as the announcement
 /// that it has booted.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// The highest cluster feature level that this version of Tern supports.
-const FEATURE_LEVEL: u32 = store::limits::FEATURE_LEVEL;
 
 /// A housekeeping proposal: one that the node makes on its own initiative, rather than on behalf of
 /// a device or a client.
@@ -22,6 +21,8 @@ const FEATURE_LEVEL: u32 = store::limits::FEATURE_LEVEL;
 pub(crate) enum Housekeeping {
     Bootstrap(Box<BootstrapConfig>),
     Boot,
+    /// Take old data to the lowest feature level at which a node serves.
+    Rise(Box<Command>),
     /// Skip ahead in the downlink frame counters. The node has booted from a copy of its data
     /// folder. The original node might have kept running after the copy was made, and used more
     /// downlink frame counters. The node cannot tell which counter values were used, so it skips
@@ -39,6 +40,19 @@ pub(crate) enum Housekeeping {
     Site,
 }
 
+/// How far the node's start has come in the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum StartStep {
+    /// The log has no entry for the node's current boot yet.
+    #[default]
+    Unreported,
+    /// It has that entry, but old data must still rise, or counters be skipped.
+    Booted,
+    /// Like `Booted`, and the operator was told which members hold up the rise.
+    Blocked,
+    Done,
+}
+
 /// Makes the node's own proposals, and repeats those that have failed.
 #[derive(Debug, Default)]
 pub(crate) struct Housekeeper {
@@ -46,8 +60,7 @@ pub(crate) struct Housekeeper {
     /// This field is set if the node booted from a copy of a data folder. The value is the time at
     /// which the copy was made, according to the cluster's replicated clock.
     copied_at: Option<WallTime>,
-    /// Whether the cluster has committed the log entry that records this node's current boot.
-    has_reported: bool,
+    step: StartStep,
     /// The site is proposed at most once in each boot, so that a refusal causes no loop.
     has_proposed_site: bool,
     pending: BTreeMap<RequestId, Housekeeping>,
@@ -60,8 +73,9 @@ impl Housekeeper {
         Self { bootstrap: bootstrap.map(Box::new), ..Self::default() }
     }
 
-    pub(crate) const fn has_reported(&self) -> bool {
-        self.has_reported
+    /// Returns whether the cluster has committed all that this node's start needs.
+    pub(crate) fn has_reported(&self) -> bool {
+        self.step == StartStep::Done
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -100,7 +114,7 @@ impl Housekeeper {
         // Announce this node's boot to the cluster even if a full disk is blocking normal
         // proposals. Boot announcements (`Boot` commands) are exempt from the restriction on
         // writing to a full disk.
-        if cx.leader.is_none() || self.has_reported || !self.pending.is_empty() {
+        if cx.leader.is_none() || self.step != StartStep::Unreported || !self.pending.is_empty() {
             return;
         }
         // If no cluster exists yet, this node proposes creating one. If another bootstrap node has
@@ -112,10 +126,47 @@ impl Housekeeper {
         self.start(cx, own);
     }
 
-    /// Proposes the node's site if the state has another. `Boot` cannot carry it, because an
-    /// upgrade is finished after the nodes have started.
+    /// Takes the next step after the node's boot is in the log. The last one begins the service.
+    pub(crate) fn continue_start(&mut self, cx: &mut Context) {
+        let is_waiting = self
+            .pending
+            .values()
+            .any(|own| matches!(own, Housekeeping::Rise(_) | Housekeeping::SkipFCnts(_)));
+        if matches!(self.step, StartStep::Unreported | StartStep::Done) || is_waiting {
+            return;
+        }
+        if !cx.state.may_serve() {
+            return self.rise(cx);
+        }
+        if let Some(copied_at) = self.copied_at.take() {
+            return self.start(cx, Housekeeping::SkipFCnts(copied_at));
+        }
+        self.step = StartStep::Done;
+        if cx.phase == Phase::Starting {
+            cx.serve();
+        }
+    }
+
+    fn rise(&mut self, cx: &mut Context) {
+        if let Some(command) = cx.state.rise(|node| cx.peers.is_connected(node)) {
+            return self.start(cx, Housekeeping::Rise(Box::new(command)));
+        }
+        if core::mem::replace(&mut self.step, StartStep::Blocked) != StartStep::Blocked {
+            let old =
+                cx.state.live_members().filter(|(_, member)| member.feature_level < PREVIOUS_LEVEL);
+            let old: Vec<&str> = old.map(|(_, member)| &*member.identity.name).collect();
+            tracing::warn!(
+                members = old.join(","),
+                "this node cannot serve, because the upgrade to the previous release is unfinished: \
+                 start these members with this version, or take them out with `tern cluster \
+                 remove` on a node that serves"
+            );
+        }
+    }
+
+    /// Proposes the node's site if the state has another.
     pub(crate) fn report_site(&mut self, cx: &mut Context) {
-        let may_propose = self.has_reported && cx.quorum && cx.state.supports(Feature::Sites);
+        let may_propose = self.has_reported() && cx.quorum;
         if may_propose && !self.has_proposed_site && cx.state.member_site(cx.node) != cx.rules.site
         {
             self.has_proposed_site = true;
@@ -149,9 +200,9 @@ impl Housekeeper {
                 feature_level: FEATURE_LEVEL,
                 identity: Some(cx.identity.clone()),
             },
+            Some(Housekeeping::Rise(command)) => Command::clone(command),
             Some(Housekeeping::SkipFCnts(copied_at)) => Command::SkipFCnts(*copied_at),
-            // As a no-op, set the feature level to the value that it already has. Every version of
-            // Tern understands this command.
+            // As a no-op, set the feature level to the value that it already has.
             Some(Housekeeping::Tick) => Command::RaiseFeatureLevel(cx.state.feature_level()),
             Some(Housekeeping::Settled(index)) => Command::Settled { node: cx.node, index: *index },
             Some(Housekeeping::Status(node, status)) => {
@@ -168,22 +219,25 @@ impl Housekeeper {
         match (self.pending.remove(&request), reply) {
             // The cluster now exists. It does not matter whether this node or another bootstrap
             // node created the cluster.
-            (Some(Housekeeping::Bootstrap(_) | Housekeeping::SkipFCnts(_)), _) => {
+            (Some(Housekeeping::Bootstrap(_) | Housekeeping::SkipFCnts(_)), _)
+                if self.step == StartStep::Unreported =>
+            {
                 self.start(cx, Housekeeping::Boot)
             }
             (Some(Housekeeping::Boot), Reply::Refused(refusal)) => {
                 cx.effects.push_back(Effect::Fatal(refusal.to_string()));
             }
             (Some(Housekeeping::Boot), _) => {
-                self.has_reported = true;
+                self.step = StartStep::Booted;
                 cx.mac.void_ranges();
-                if cx.phase == Phase::Starting {
-                    cx.serve();
-                }
+                self.continue_start(cx);
             }
             (
                 Some(
-                    Housekeeping::Tick
+                    Housekeeping::Bootstrap(_)
+                    | Housekeeping::Rise(_)
+                    | Housekeeping::SkipFCnts(_)
+                    | Housekeeping::Tick
                     | Housekeeping::Settled(_)
                     | Housekeeping::Status(..)
                     | Housekeeping::Site,
@@ -203,10 +257,11 @@ impl Housekeeper {
     /// folder might not know which downlink frame counters were already used. To avoid reusing a
     /// frame counter, the node first proposes a `SkipFCnts` command, and only then announces its
     /// boot. `SkipFCnts` advances the downlink frame counters. Proposing the same `SkipFCnts`
-    /// command twice is harmless, because the counters advance only the first time.
-    fn first_report(&self, cx: &Context) -> Housekeeping {
-        let can_skip = cx.state.supports(Feature::SkipFCnts);
-        self.copied_at.filter(|_| can_skip).map_or(Housekeeping::Boot, Housekeeping::SkipFCnts)
+    /// command twice is harmless, because the counters advance only the first time. Old data
+    /// must rise first, so [`Self::continue_start`] then proposes it.
+    fn first_report(&mut self, cx: &Context) -> Housekeeping {
+        let copied_at = self.copied_at.take_if(|_| cx.state.may_serve());
+        copied_at.map_or(Housekeeping::Boot, Housekeeping::SkipFCnts)
     }
 }
 

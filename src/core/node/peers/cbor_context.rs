@@ -1,7 +1,6 @@
 //! CBOR encoding for the `context` field of uplinks and downlinks. The field holds opaque bytes
 //! that only the code for the gateway's protocol interprets. If the `context` field is empty, it is
-//! omitted from the encoded message. Older versions of Tern have no `context` field, so omitting it
-//! produces exactly the encoding that they use.
+//! omitted from the encoded message.
 
 use bytes::Bytes;
 use lorawan::CONTEXT_LEN_MAX;

@@ -317,7 +317,7 @@ pub(crate) struct DownlinkRequest {
     #[n(10)]
     #[cbor(with = "super::cbor_context", has_nil)]
     context: Bytes,
-    /// Time since the answered uplink arrived, in microseconds. Older nodes skip this field.
+    /// Time since the answered uplink arrived, in microseconds.
     #[n(11)]
     uplink_age_us: Option<u64>,
     #[n(12)]
@@ -411,7 +411,7 @@ pub(crate) struct PathEntry {
     /// downlinks to the gateway.
     #[n(2)]
     pub(crate) pull_ms: Option<u64>,
-    /// Its connection, unless it sends datagrams. Older nodes skip this field.
+    /// Its connection, unless it sends datagrams.
     #[n(3)]
     pub(crate) link: Option<super::link::LinkEntry>,
 }

@@ -1,5 +1,4 @@
-//! Logins, second factors, invitations, users of an identity provider, and quotas. All of it needs
-//! [`crate::Feature::AccessControl`].
+//! Logins, second factors, invitations, users of an identity provider, and quotas.
 
 mod invitations;
 mod logins;
@@ -17,8 +16,9 @@ pub use self::model::{
 };
 pub use self::provider::ProviderUser;
 use crate::apply::ApplyResult;
+use crate::legacy::OldRule;
 use crate::model::{PasswordHash, User};
-use crate::{Feature, Id, Refusal, Reply, State};
+use crate::{Id, Refusal, Reply, State};
 
 /// A change of who may log in, and how.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -168,7 +168,7 @@ impl State {
     /// remove each other at the same moment would otherwise both succeed.
     pub(crate) fn check_other_admin(&self, old: &User) -> Result<(), Refusal> {
         let is_last = || !self.users().any(|one| one.id != old.id && one.is_local_admin());
-        if self.supports(Feature::AccessControl) && old.is_local_admin() && is_last() {
+        if !self.is_under(OldRule::LastAdminMayGo) && old.is_local_admin() && is_last() {
             return Err(Refusal::InUse(format!(
                 "{} is the last global administrator with a password: make another one first",
                 old.email

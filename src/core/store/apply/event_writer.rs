@@ -9,7 +9,7 @@ use mac::{EventKind, EventSource, event_id};
 use super::Applied;
 use crate::model::{Device, Tags};
 use crate::raft_log::codec;
-use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, State};
+use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, Notice, State, Text};
 
 /// A helper that appends records to the event log. An `EventWriter` value is used for one device
 /// while one Raft proposal is applied.
@@ -80,8 +80,14 @@ impl<'a> EventWriter<'a> {
 
     /// Appends a `log` event to the event log. The event ID is derived from the timestamp and the
     /// sequence number, so two `log` events with the same text still have different IDs.
-    pub(crate) fn log(&mut self, level: LogLevel, code: LogCode, text: &str, context: Tags) {
-        let description = text.to_owned();
+    pub(crate) fn log(
+        &mut self,
+        level: LogLevel,
+        code: LogCode,
+        text: impl Into<Text>,
+        context: Tags,
+    ) {
+        let description = self.state.stored_text(text);
         let (source, time) = (self.next_source(), self.state.time());
         self.write(&source, time, Event::Log { level, code, description, context });
     }
@@ -92,9 +98,7 @@ impl<'a> EventWriter<'a> {
     /// counters are skipped, the device might reject the next downlink because its frame counter is
     /// too far ahead.
     pub(super) fn warn_single_f_cnt_ranges(&mut self) {
-        let text = "Downlink frame-counters are granted one by one: too many were skipped since \
-                    the device was last known to receive one";
-        self.log(LogLevel::Warning, LogCode::FCntDown, text, Tags::new());
+        self.log(LogLevel::Warning, LogCode::FCntDown, Notice::SingleFCntRanges, Tags::new());
     }
 
     /// Returns the cluster's replicated wall-clock time, which is the latest timestamp that a
@@ -126,12 +130,12 @@ impl State {
     pub(crate) fn warn_of_device(
         &mut self,
         dev_eui: lorawan::DevEui,
-        text: &str,
+        notice: Notice,
         applied: &mut Applied,
     ) {
         let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
         let mut events = EventWriter::of(self, applied, &device);
-        events.log(LogLevel::Warning, LogCode::Unknown, text, Tags::new());
+        events.log(LogLevel::Warning, LogCode::Unknown, notice, Tags::new());
     }
 
     /// Returns a device's current names and tags, along with its application and tenant.

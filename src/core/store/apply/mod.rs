@@ -6,14 +6,10 @@
 //! timestamp, and the proposing node generates the random values. A rejected proposal leaves the
 //! state unchanged.
 //!
-//! Two kinds of text become part of the replicated state: the error message of a rejected proposal,
-//! and the description in a `log` event. Every node must therefore produce exactly the same
-//! wording. Nodes that store differently worded messages would have different state, so any
-//! rewording requires a new feature level. A log entry raises the feature level, so all nodes
-//! switch to the reworded message at the same point in the log.
-//!
-//! The same holds for all that is read outside the state and the entry: limits, region tables, the
-//! rules of `mac::transition` and the topic rules of `mqtt`. Tests pin them per released level.
+//! All nodes must compute the same, so whatever is read outside the state and the entry is fixed
+//! for a feature level: limits, region tables, the rules of `mac::transition` and the topic rules
+//! of `mqtt`. Tests pin them for each released level. Words are not among these: the state keeps
+//! the code of a [`Refusal`] or a [`crate::Notice`].
 
 mod broker;
 mod cluster;
@@ -33,10 +29,11 @@ use mac::{NodeId, RequestId};
 use planted_bugs::Bug;
 pub use registry::import::{ImportGuard, ImportedDevice, ImportedKeys};
 
-use crate::limits::{ELAPSED_MICROS_MAX, ELAPSED_MICROS_MAX_LEVEL_2, FEATURE_LEVEL};
+use crate::legacy::{self, OldRule};
+use crate::limits::{ELAPSED_MICROS_MAX, FEATURE_LEVEL};
 use crate::multicast::MulticastCommand;
-use crate::raft_log::properties::{Class, Properties};
-use crate::{Command, Entry, EventRecord, Feature, MqttMessage, Proposal, Refusal, Reply, State};
+use crate::raft_log::properties::Class;
+use crate::{Command, Entry, EventRecord, MqttMessage, Proposal, Refusal, Reply, State};
 
 /// The results of applying a Raft log entry.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -204,7 +201,8 @@ impl State {
             return Err(ApplyError::NotAbove { index, applied: self.core.applied });
         }
         for proposal in &entry.proposals {
-            if let Command::RaiseFeatureLevel(wanted) = proposal.command
+            if let Command::RaiseFeatureLevel(wanted) | Command::RaiseWithoutOldMembers(wanted) =
+                proposal.command
                 && wanted > FEATURE_LEVEL
             {
                 return Err(ApplyError::FeatureLevel { wanted });
@@ -213,8 +211,8 @@ impl State {
         let (mut applied, level) = (Applied::default(), self.core.feature_level);
         self.core.applied = index;
         self.core.now = self.core.now.max(entry.wall);
-        let is_long = self.supports(Feature::LongTicks);
-        let elapsed_max = if is_long { ELAPSED_MICROS_MAX } else { ELAPSED_MICROS_MAX_LEVEL_2 };
+        let is_short = self.is_under(OldRule::ShortTicks);
+        let elapsed_max = if is_short { legacy::ELAPSED_MICROS_MAX } else { ELAPSED_MICROS_MAX };
         let elapsed = entry.elapsed_micros.min(elapsed_max);
         self.core.ticks = self.core.ticks.saturating_add(elapsed);
         self.end_expired_sessions(&mut applied);
@@ -236,7 +234,7 @@ impl State {
     /// to the remaining commands go into a single cluster-wide list of limited length.
     fn apply_proposal(&mut self, proposal: &Proposal, applied: &mut Applied) -> Reply {
         let (request, command) = (proposal.request, &proposal.command);
-        let Properties { class, feature, .. } = command.properties();
+        let class = command.properties().class;
         let about_frame = class == Class::Frame;
         if !about_frame && let Some(reply) = self.recorded_reply(request) {
             return reply.clone();
@@ -245,7 +243,6 @@ impl State {
         let record = self.audit_record(proposal);
         let decision = self
             .check_not_dissolved(class)
-            .and_then(|()| feature.map_or(Ok(()), |feature| self.require(feature)))
             .and_then(|()| self.apply_command(request, command, applied));
         if let (Ok(_), Some(record)) = (&decision, record) {
             self.append_audit_record(record, applied);
@@ -291,6 +288,10 @@ impl State {
             C::SetMemberSite(node, site) => self.set_member_site(*node, *site, applied),
             C::SetMemberStatus { node, status } => self.set_member_status(*node, *status, applied),
             C::RaiseFeatureLevel(level) => self.raise_feature_level(*level),
+            C::RaiseWithoutOldMembers(level) => {
+                self.rise_to(*level);
+                Ok(Reply::Done)
+            }
             C::AcceptUplink(uplink) => Ok(self.accept_uplink(request, uplink, applied)),
             C::FinishDecodes(answers) => self.finish_decodes(answers, applied),
             C::ReportGateway(id, report) => self.report_gateway(*id, report),

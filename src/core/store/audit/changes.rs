@@ -1,6 +1,7 @@
 //! Says for each command whether it is a change that the audit log records, and describes it.
 //!
-//! The words become part of the replicated state, so rewording them needs a new feature level.
+//! Actions, kinds, fields and details are codes, by which people search the audit log. They are
+//! part of the replicated state, and are never reworded.
 
 use lorawan::DevEui;
 
@@ -204,6 +205,7 @@ impl State {
             | C::Boot { .. }
             | C::ReserveRanges(..)
             | C::RaiseFeatureLevel(_)
+            | C::RaiseWithoutOldMembers(_)
             | C::SetMemberSite(..)
             | C::SetMemberStatus { .. }
             | C::SetTimeBack(_)

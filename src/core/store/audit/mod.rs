@@ -20,7 +20,8 @@ use planted_bugs::Bug;
 
 pub use self::objects::Subject;
 use crate::apply::{Applied, ApplyResult, Dropped};
-use crate::{Command, Feature, Proposal, Reply, State};
+use crate::legacy::OldRule;
+use crate::{Command, Proposal, Reply, State};
 
 /// So many records stay in the state although the history has them.
 pub const RECORDS_KEPT: usize = 1_000;
@@ -117,7 +118,7 @@ impl State {
     /// Returns the record that a proposal leaves if it is applied now, and is not refused.
     pub fn audit_record(&self, proposal: &Proposal) -> Option<Record> {
         let Proposal { request, command, caller, .. } = proposal;
-        let change = self.supports(Feature::AuditLog).then(|| self.change_of(command))??;
+        let change = (!self.is_under(OldRule::NoAuditLog)).then(|| self.change_of(command))??;
         if planted_bugs::planted(Bug::BatchNotAudited) && !change.object.devices.is_empty() {
             return None;
         }

@@ -13,6 +13,7 @@ use std::borrow::Cow;
 use minicbor::{Decode, Encode};
 use mqtt::{Coverage, TopicFilter, coverage, filter_matches};
 
+use crate::legacy::OldRule;
 use crate::model::{MqttAccount, MqttScope};
 use crate::{ClientSession, Id, State};
 
@@ -178,7 +179,7 @@ impl State {
                 && filter_matches("application/+/device/+/event/#", topic)
         };
         let is_reserved = || {
-            !self.supports(crate::Feature::OtherEventTopics)
+            self.is_under(OldRule::AllEventTopicsReserved)
                 || topic.split('/').nth(5).is_none_or(|kind| EVENT_KINDS.contains(&kind))
         };
         if publishes && (topic.starts_with('$') || is_event() && is_reserved())

@@ -6,11 +6,12 @@ use core::ops::RangeInclusive;
 
 use minicbor::{Decode, Encode};
 
+use crate::State;
+use crate::legacy::{self, OldRule};
 use crate::limits::{
-    CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX, QUEUED_BYTES_MAX, QUEUED_MAX, RETAINED_BYTES_MAX,
-    RETAINED_MAX, SESSION_QUEUE_BYTES_MAX, SUBSCRIPTIONS_MAX, WILL_BYTES_MAX, WILLS_MAX,
+    CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX, QUEUED_BYTES_MAX, QUEUED_MAX, SESSION_QUEUE_BYTES_MAX,
+    WILL_BYTES_MAX, WILLS_MAX,
 };
-use crate::{Feature, State};
 
 /// One limit of the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -69,17 +70,13 @@ impl MqttLimit {
 
     /// The limit of a cluster in which nobody has set it. All nodes must agree on these values, so
     /// a change needs a new feature level.
-    pub const fn default_at(self, feature_level: u32) -> u64 {
-        let is_raised = Feature::MqttLimits.is_in(feature_level);
+    pub const fn default_value(self) -> u64 {
         match self {
-            Self::RetainedMessages if is_raised => 1_000_000,
-            Self::RetainedMessages => RETAINED_MAX as u64,
-            Self::RetainedBytes if is_raised => 1 << 30,
-            Self::RetainedBytes => RETAINED_BYTES_MAX,
+            Self::RetainedMessages => 1_000_000,
+            Self::RetainedBytes => 1 << 30,
             Self::Sessions => CLIENT_SESSIONS_MAX as u64,
-            Self::Subscriptions => (CLIENT_SESSIONS_MAX * SUBSCRIPTIONS_MAX) as u64,
-            Self::SessionSubscriptions if is_raised => 10_000,
-            Self::SessionSubscriptions => SUBSCRIPTIONS_MAX as u64,
+            Self::Subscriptions => 1_000_000,
+            Self::SessionSubscriptions => 10_000,
             Self::QueuedMessages => QUEUED_MAX,
             Self::QueuedBytes => QUEUED_BYTES_MAX,
             Self::SessionQueuedMessages => LONG_QUEUE_MAX as u64,
@@ -94,7 +91,8 @@ impl State {
     /// The value of a limit that is in force.
     pub fn mqtt_limit(&self, limit: MqttLimit) -> u64 {
         let set = self.core.settings.as_ref().and_then(|all| all.mqtt_limits.as_ref()?.get(&limit));
-        set.copied().unwrap_or_else(|| limit.default_at(self.core.feature_level))
+        let old = legacy::mqtt_limit(limit).filter(|_| self.is_under(OldRule::FixedMqttLimits));
+        set.copied().or(old).unwrap_or(limit.default_value())
     }
 
     /// [`Self::mqtt_limit`] for comparisons with the length of a collection.
@@ -111,6 +109,6 @@ impl State {
     /// The size to which a queue is cut after it has taken a message. A queue that was over its
     /// `limit` `before` gives up only the room that the new message needs.
     pub(crate) fn queue_ceiling<T: Ord>(&self, limit: T, before: T) -> T {
-        if self.supports(Feature::MqttLimits) { limit.max(before) } else { limit }
+        if self.is_under(OldRule::FixedMqttLimits) { limit } else { limit.max(before) }
     }
 }

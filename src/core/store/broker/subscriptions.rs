@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use imbl::OrdMap;
 use mqtt::{LOOKUP_BUDGET, TopicFilter, TopicName};
 
-use crate::{Feature, MqttSubscription, State};
+use crate::legacy::OldRule;
+use crate::{MqttSubscription, State};
 
 /// The sessions that subscribe to a topic, with the combined options of their subscriptions. The
 /// map key is the client identifier.
@@ -55,14 +56,14 @@ pub(crate) struct Subscriptions {
 
 impl State {
     /// Returns the persistent sessions that subscribe to `topic`. Each session occurs only once in
-    /// the result. With [`Feature::LookupBudget`], the search visits at most
+    /// the result. The search visits at most
     /// [`LOOKUP_BUDGET`] trie nodes.
     ///
     /// * `publisher`: the client that published the message. The publisher's own subscriptions with
     ///   `no_local` are ignored.
     pub(crate) fn sessions_wanting(&self, topic: &TopicName, publisher: &str) -> Matching {
-        let is_bounded = self.supports(Feature::LookupBudget);
-        let budget = if is_bounded { LOOKUP_BUDGET } else { usize::MAX };
+        let is_unbounded = self.is_under(OldRule::UnboundedLookup);
+        let budget = if is_unbounded { usize::MAX } else { LOOKUP_BUDGET };
         self.index.subscriptions.matching(topic, publisher, budget)
     }
 }
@@ -238,10 +239,10 @@ mod tests {
             add(&mut twin.index.subscriptions, other, other, 1);
         }
         let topic: TopicName = ["a"; 16].join("/").parse().unwrap();
-        state.core.feature_level = Feature::LookupBudget.level_before();
+        state.core.feature_level = OldRule::UnboundedLookup.last_level();
         assert_eq!(state.sessions_wanting(&topic, "").len(), 1_981, "no budget below the level");
-        state.core.feature_level = Feature::LookupBudget.level();
-        twin.core.feature_level = Feature::LookupBudget.level();
+        state.core.feature_level = crate::limits::FEATURE_LEVEL;
+        twin.core.feature_level = crate::limits::FEATURE_LEVEL;
         let found = state.sessions_wanting(&topic, "");
         assert_eq!(found.len(), 1_426);
         assert!(found.contains_key(topic.as_str()), "the filter without a wildcard is found");

@@ -10,7 +10,7 @@ use lorawan::{DevEui, GatewayEui};
 use minicbor::{Decode, Encode};
 
 use crate::apply::ApplyResult;
-use crate::{Feature, Id, NodeId, Refusal, Reply, State};
+use crate::{Id, NodeId, Refusal, Reply, State};
 
 /// Maximum number of open alerts.
 pub const ALERTS_MAX: usize = 5_000;
@@ -118,44 +118,6 @@ pub enum AlertKind {
     RoamingFailing = 30,
 }
 
-impl AlertKind {
-    /// Returns the feature without which an older member could not read this kind.
-    pub const fn feature(self) -> Feature {
-        match self {
-            Self::NoMajority
-            | Self::MemberDown
-            | Self::Disk
-            | Self::Clock
-            | Self::Certificate
-            | Self::HistoryCopies
-            | Self::GatewaySilent
-            | Self::DeviceSilent
-            | Self::BatteryLow
-            | Self::JoinsRefused
-            | Self::IntegrationBehind
-            | Self::Overloaded => Feature::Alerts,
-            Self::GatewayAirtime => Feature::AirtimeAlerts,
-            Self::IntegrationSetAside => Feature::SetAside,
-            Self::CodecFailing | Self::FramesDropped => Feature::LossAlerts,
-            Self::ValueOutOfRange => Feature::LatestValues,
-            Self::GatewayUnknown
-            | Self::GatewayNotConnected
-            | Self::DeviceWithoutKeys
-            | Self::DownlinksFailing
-            | Self::DataDropped
-            | Self::LinkDown
-            | Self::BackupFailed
-            | Self::SplitBrain
-            | Self::UplinksRefused => Feature::SetupAlerts,
-            Self::AuditBehind => Feature::AuditLog,
-            Self::QuotaReached => Feature::AccessControl,
-            Self::RoamingFailing => Feature::Roaming,
-            Self::RelayGatewaySilent => Feature::RelayGateways,
-            Self::RelayUnknownDevice => Feature::Relays,
-        }
-    }
-}
-
 /// What an alert is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum AlertSubject {
@@ -240,17 +202,6 @@ pub enum AlertStep {
     /// [`AlertKind::ValueOutOfRange`], whose feature it needs.
     #[n(3)]
     Detail(#[n(0)] AlertKey, #[n(1)] String, #[n(2)] bool),
-}
-
-impl AlertStep {
-    pub(crate) const fn kind(&self) -> AlertKind {
-        match self {
-            Self::Raise(Alert { key, .. })
-            | Self::Count(key, _)
-            | Self::Clear(key, _)
-            | Self::Detail(key, ..) => key.kind,
-        }
-    }
 }
 
 /// A way by which notifications leave the cluster.

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eventual_store::{CopyKind, Layout, TableId};
 use minicbor::{Decode, Encode};
 
-use crate::{Feature, NodeId, State};
+use crate::legacy::OldRule;
+use crate::{NodeId, State};
 
 /// The layout, and the choices from which it follows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -54,15 +55,15 @@ pub enum LayoutUpdate {
 
 impl State {
     fn history(&self) -> Option<&HistoryLayout> {
-        self.core.history.as_ref().filter(|_| self.supports(Feature::History))
+        self.core.history.as_ref().filter(|_| !self.is_under(OldRule::NoHistory))
     }
 
-    /// Returns the layout of the history. It has no members without [`Feature::History`].
+    /// Returns the layout of the history.
     pub fn history_layout(&self) -> Layout {
         self.history().map(|history| history.layout.clone()).unwrap_or_default()
     }
 
-    /// Returns the epoch of [`Self::history_layout`], which is 0 without [`Feature::History`].
+    /// Returns the epoch of [`Self::history_layout`].
     pub fn history_epoch(&self) -> u64 {
         self.history().map_or(0, |history| history.layout.epoch)
     }

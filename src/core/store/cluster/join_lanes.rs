@@ -6,7 +6,8 @@
 use lorawan::JoinNonce;
 use mac::{JoinLane, LOCAL_NONCE_WINDOW, NodeId};
 
-use crate::{Feature, Member, State};
+use crate::legacy::OldRule;
+use crate::{Member, State};
 
 /// All lanes but that of the log.
 const MEMBER_LANES: usize = JoinLane::COUNT as usize - 1;
@@ -33,7 +34,7 @@ impl State {
     pub(crate) fn assign_join_lanes(&mut self) {
         let with_disks = self.live_members().filter(|(_, member)| !member.is_in_memory());
         let members: Vec<NodeId> = with_disks.map(|(id, _)| id).collect();
-        if members.len() < 2 || !self.supports(Feature::LocalJoins) {
+        if members.len() < 2 || self.is_under(OldRule::NoLocalJoins) {
             return;
         }
         let mut lanes = self.core.join_lanes.take().unwrap_or_else(|| vec![None; MEMBER_LANES]);

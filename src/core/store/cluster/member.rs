@@ -105,10 +105,10 @@ pub struct Member {
     /// status is `Cleaned` (unreachable for too long) or `Revoked` (removed).
     #[n(7)]
     pub cleaned_at: Option<u64>,
-    /// Where the member keeps the log; `None` for its disk. Needs [`crate::Feature::RamMembers`].
+    /// Where the member keeps the log; `None` for its disk.
     #[n(8)]
     pub schema: Option<crate::SchemaCopy>,
-    /// The member's setting `node.site`. Needs [`crate::Feature::Sites`].
+    /// The member's setting `node.site`.
     #[n(9)]
     pub site: Option<crate::SiteName>,
 }
@@ -137,22 +137,22 @@ pub struct ClusterSettings {
     /// The strategy for choosing which member of a shared subscription group receives a message.
     #[n(2)]
     pub share_strategy: Option<crate::ShareStrategy>,
-    /// The limits of the broker that an operator has set. Needs [`crate::Feature::MqttLimits`].
+    /// The limits of the broker that an operator has set.
     #[n(3)]
     pub mqtt_limits: Option<BTreeMap<crate::MqttLimit, u64>>,
-    /// See [`crate::State::late_max_s`]. Needs [`crate::Feature::GatewayBacklogs`].
+    /// See [`crate::State::late_max_s`].
     #[n(4)]
     pub late_max_s: Option<u32>,
-    /// The default region, in place of each node's own. Needs [`crate::Feature::DefaultRegion`].
+    /// The default region, in place of each node's own.
     #[n(5)]
     pub region: Option<String>,
-    /// See [`crate::State::retention`]. Needs [`crate::Feature::EventRetention`].
+    /// See [`crate::State::retention`].
     #[n(6)]
     pub retention: Option<crate::Retention>,
-    /// See [`crate::State::cluster_prefixes`]. Needs [`crate::Feature::DevAddrPrefixes`].
+    /// See [`crate::State::cluster_prefixes`].
     #[n(7)]
     pub dev_addr_prefixes: Option<Vec<mac::DevAddrPrefix>>,
-    /// See [`crate::State::foreign_sources`]. Needs [`crate::Feature::ForeignGateways`].
+    /// See [`crate::State::foreign_sources`].
     #[n(8)]
     pub foreign_sources: Option<Vec<crate::ForeignSource>>,
 }

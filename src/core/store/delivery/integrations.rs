@@ -8,9 +8,10 @@ use mac::Sealed;
 use minicbor::{Decode, Encode};
 
 use crate::apply::{Applied, ApplyResult, Dropped, check_put};
+use crate::legacy::OldRule;
 use crate::redecode::{CodecSubject, Redecode};
 use crate::set_aside::{Changes, SetAside};
-use crate::{Feature, Id, NodeId, Put, Refusal, Reply, State};
+use crate::{Id, NodeId, Put, Refusal, Reply, State};
 
 /// Maximum number of integrations in a cluster. Each reads the whole event log.
 pub const INTEGRATIONS_MAX: usize = 256;
@@ -52,7 +53,7 @@ pub struct Integration {
     /// Which stored uplinks it decodes anew. That command ignores this, too.
     #[n(9)]
     pub redecode: Option<Box<Redecode>>,
-    /// The site whose nodes deliver to it also without a quorum. Needs [`Feature::Sites`].
+    /// The site whose nodes deliver to it also without a quorum.
     #[n(10)]
     pub site: Option<crate::SiteName>,
 }
@@ -137,12 +138,7 @@ pub enum DeliveryStep {
     Redecode(#[n(0)] CodecSubject, #[n(1)] WallTime),
 }
 
-impl DeliveryStep {
-    /// Returns whether it needs [`crate::Feature::SetAside`].
-    pub const fn is_about_set_aside(&self) -> bool {
-        matches!(self, Self::RecordWith(..) | Self::Resend(_) | Self::Discard(_))
-    }
-}
+impl DeliveryStep {}
 
 impl State {
     /// Finds an integration.
@@ -286,7 +282,7 @@ impl State {
     /// that reaches the target.
     fn end_claim(&self, progress: &mut Progress) {
         progress.fence += 1;
-        progress.owner.take_if(|_| !self.supports(Feature::SpreadDelivery));
+        progress.owner.take_if(|_| self.is_under(OldRule::OwnerEndsWithClaim));
     }
 }
 

@@ -13,8 +13,8 @@ use lorawan::{DevAddr, DevEui, GatewayEui, Modulation, RelayRx};
 use mac::{JoinServerContext, Reception};
 use minicbor::{Decode, Encode};
 
-use crate::Id;
 use crate::model::{Location, Tags};
+use crate::{Id, Text};
 
 /// How a relay has heard a frame of its end device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -102,7 +102,7 @@ pub struct EventRecord {
     /// The kind of the event, with its data.
     #[n(4)]
     pub event: Event,
-    /// `None` in `ack` and `txack` events, and in those from before [`crate::Feature::History`].
+    /// `None` in `ack` and `txack` events, and in those from before 0.3.0.
     #[n(5)]
     pub history: Option<EventHistory>,
 }
@@ -119,13 +119,19 @@ pub struct EventHistory {
     /// The serial number of each reception's gateway; `None` if it is not registered.
     #[n(2)]
     pub gateways: Vec<Option<u32>>,
-    /// The keys to graph first, if the device has more values than the history keeps. Needs
-    /// [`crate::Feature::LatestValues`].
+    /// The keys to graph first, if the device has more values than the history keeps.
     #[n(3)]
     pub graphed: Option<Vec<String>>,
 }
 
 impl EventRecord {
+    /// Replaces the code of a `log` event by its words, which every release can read.
+    pub fn spell_out(&mut self) {
+        if let Event::Log { description, .. } = &mut self.event {
+            description.spell_out();
+        }
+    }
+
     /// The MQTT topic on which the event is published to applications.
     pub fn topic(&self) -> String {
         let DeviceInfo { application_id, dev_eui, .. } = self.device.as_ref();
@@ -191,7 +197,7 @@ pub enum Event {
         code: LogCode,
         /// Description in English.
         #[n(2)]
-        description: String,
+        description: Text,
         /// Further details, as key-value pairs.
         #[n(3)]
         context: Tags,
@@ -252,9 +258,7 @@ pub struct UpEvent {
     #[n(10)]
     pub late: bool,
     /// The location of each gateway when the uplink was accepted, in the same order as
-    /// `receptions`. The location is `None` for an unregistered gateway. Uplink events include
-    /// gateway locations only if the cluster had [`crate::Feature::ExtendedMetadata`] when the
-    /// event was written.
+    /// `receptions`. The location is `None` for an unregistered gateway. Events of 0.1.0 have none.
     #[n(11)]
     pub locations: Option<Vec<Option<Location>>>,
     /// What the payload codec has decoded: a JSON object.

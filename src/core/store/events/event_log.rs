@@ -46,8 +46,8 @@ pub(crate) struct Clocks {
     /// The cluster's replicated wall-clock time.
     pub(crate) wall: WallTime,
     /// Microseconds since the cluster was bootstrapped. The current leader measures the elapsed
-    /// time with its own monotonic clock. This is `None` until the cluster has
-    /// [`crate::Feature::ClockJumps`].
+    /// time with its own monotonic clock. `None` under
+    /// [`crate::legacy::OldRule::EventsAgeByWallClock`].
     pub(crate) ticks: Option<u64>,
 }
 
@@ -81,12 +81,12 @@ struct Segment {
     /// The wall-clock time at which the last of these events was written.
     #[n(3)]
     last_at: WallTime,
-    /// The monotonic timestamp of the segment's first event, in microseconds. This is `None` until
-    /// the cluster has [`crate::Feature::ClockJumps`].
+    /// The monotonic timestamp of the segment's first event, in microseconds. `None` as long as
+    /// [`Clocks::ticks`] is.
     #[n(4)]
     opened_ticks: Option<u64>,
-    /// The monotonic timestamp of the segment's last event, in microseconds. This is `None` until
-    /// the cluster has [`crate::Feature::ClockJumps`].
+    /// The monotonic timestamp of the segment's last event, in microseconds. `None` as long as
+    /// [`Clocks::ticks`] is.
     #[n(5)]
     last_ticks: Option<u64>,
 }
@@ -211,8 +211,7 @@ impl EventLog {
     }
 
     /// Sets the monotonic timestamp to `ticks` for all events that do not have one yet. Call this
-    /// function when the cluster gets [`crate::Feature::ClockJumps`]. Until then, events have
-    /// only wall-clock timestamps.
+    /// function when [`crate::legacy::OldRule::EventsAgeByWallClock`] ends.
     ///
     /// * `ticks`: the current reading of the cluster's replicated monotonic clock. Events from
     ///   before the upgrade are treated as if they had been written at this time. Events expire at

@@ -14,8 +14,9 @@ use minicbor::{Decode, Encode};
 use planted_bugs::Bug;
 
 use crate::apply::{ApplyResult, EventWriter};
+use crate::legacy::OldRule;
 use crate::model::{Device, Tags};
-use crate::{Applied, Event, EventRecord, Feature, Id, LogCode, LogLevel, Reply, State};
+use crate::{Applied, Event, EventRecord, Id, LogCode, LogLevel, Notice, Reply, State, Text};
 
 /// Maximum number of events that wait, about 60 MB. Further ones are written without values.
 pub const HELD_MAX: usize = 100_000;
@@ -24,7 +25,6 @@ pub const HELD_MAX: usize = 100_000;
 const SHARE_OF_FREE: usize = 4;
 /// For so long after the last one, the failures of a codec count.
 const FAILURES_COUNT_FOR: Duration = Duration::from_hours(24);
-const NO_ROOM: &str = "not decoded, because too many uplinks wait for their codecs";
 
 /// The tenant, the device, and the place among that device's events.
 pub type HeldKey = (Id, DevEui, u64);
@@ -93,7 +93,7 @@ impl State {
         let last = self.held_events.range(keys_of_device(first)).next_back();
         let behind = last.map(|((_, _, place), _)| place + 1);
         event.awaits_codec &= !planted_bugs::planted(Bug::ValuesNotAwaited);
-        if !self.supports(Feature::HeldEvents) || !event.awaits_codec && behind.is_none() {
+        if self.is_under(OldRule::NoHeldEvents) || !event.awaits_codec && behind.is_none() {
             return self.write_up(event, applied);
         }
         if self.has_room_to_hold(first.0) {
@@ -102,7 +102,7 @@ impl State {
             return;
         }
         if event.awaits_codec {
-            event.decoded = Some(Decoded::Failed(NO_ROOM.to_owned()));
+            return self.write_undecoded(event.record, Notice::NoRoomToAwaitCodec.into(), applied);
         }
         self.write_up(event, applied);
     }
@@ -143,33 +143,38 @@ impl State {
         HeldEvent { mut record, decoded, .. }: HeldEvent,
         applied: &mut Applied,
     ) {
-        match &decoded {
+        match decoded {
             Some(Decoded::Object(object)) => {
-                if self.note_values(&record, object).is_some()
+                if self.note_values(&record, &object).is_some()
                     && let Some(facts) = &mut record.history
                 {
                     facts.graphed = self.graphed_keys(record.device.dev_eui);
                 }
+                if let Event::Up(up) = &mut record.event {
+                    up.object = Some(object);
+                }
             }
-            Some(Decoded::Failed(_)) => self.count_codec_failure(record.device.dev_eui),
+            Some(Decoded::Failed(why)) => {
+                return self.write_undecoded(record, Text::Words(why), applied);
+            }
             None => {}
         }
+        EventWriter::beside(self, applied, &record).append(record);
+    }
+
+    /// Writes an uplink without an object, behind a `log` event that says why.
+    fn write_undecoded(&mut self, record: EventRecord, why: Text, applied: &mut Applied) {
+        self.count_codec_failure(record.device.dev_eui);
+        let context = Tags::from([("deduplication_id".to_owned(), record.id.to_string())]);
         let mut events = EventWriter::beside(self, applied, &record);
-        match (decoded, &mut record.event) {
-            (Some(Decoded::Object(object)), Event::Up(up)) => up.object = Some(object),
-            (Some(Decoded::Failed(why)), _) => {
-                let context = Tags::from([("deduplication_id".to_owned(), record.id.to_string())]);
-                events.log(LogLevel::Error, LogCode::UplinkCodec, &why, context);
-            }
-            (Some(Decoded::Object(_)) | None, _) => {}
-        }
+        events.log(LogLevel::Error, LogCode::UplinkCodec, why, context);
         events.append(record);
     }
 
     fn count_codec_failure(&mut self, dev_eui: DevEui) {
         let before = self.device(dev_eui).map_or(0, |device| self.codec_failures(device));
         let after = CodecFailures { count: before.saturating_add(1), last_at: self.time() };
-        if self.supports(Feature::HeldEvents) {
+        if !self.is_under(OldRule::NoHeldEvents) {
             self.change_device(dev_eui, |device| device.codec_failures = Some(Box::new(after)));
         }
     }

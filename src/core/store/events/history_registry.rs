@@ -2,7 +2,7 @@
 //!
 //! Each registration draws a serial number. It is part of the keys of the history, so whoever
 //! registers a deleted EUI again sees nothing of its past. Registrations from before
-//! [`Feature::History`] have the number 0.
+//! 0.3.0 have the number 0.
 
 use std::sync::Arc;
 
@@ -12,8 +12,9 @@ use imbl::OrdMap;
 use lorawan::{DevAddr, DevEui, GatewayEui};
 use minicbor::{Decode, Encode};
 
+use crate::legacy::OldRule;
 use crate::model::{Application, Gateway};
-use crate::{Event, EventRecord, Feature, Id, State, UpEvent};
+use crate::{Event, EventRecord, Id, State, UpEvent};
 
 /// What has a serial number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -30,7 +31,7 @@ pub(crate) enum Registered {
 /// state would hold a second copy of every device.
 #[derive(Clone, Debug, Default)]
 pub struct HistoryRegistry {
-    /// `None` without [`Feature::History`].
+    /// `None` under [`OldRule::NoHistory`].
     last_serial: Option<u32>,
     serials: OrdMap<Registered, u32>,
     application_of: OrdMap<DevEui, Id>,
@@ -70,9 +71,9 @@ impl State {
         serial.or_else(|| self.gateways.contains_key(&gateway).then_some(0))
     }
 
-    /// Returns the highest serial number that was given out; `None` without [`Feature::History`].
+    /// Returns the highest serial number that was given out; `None` under [`OldRule::NoHistory`].
     pub(crate) fn last_serial(&self) -> Option<u32> {
-        self.supports(Feature::History).then(|| self.core.last_serial.unwrap_or(0))
+        (!self.is_under(OldRule::NoHistory)).then(|| self.core.last_serial.unwrap_or(0))
     }
 }
 

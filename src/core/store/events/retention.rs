@@ -7,7 +7,7 @@ use minicbor::{Decode, Encode};
 
 use super::event_log::micros;
 use crate::limits::EVENT_SEGMENT_BYTES;
-use crate::{Feature, Refusal, State};
+use crate::{Refusal, State};
 
 const DAY: Duration = Duration::from_hours(24);
 /// A shorter time says too little about the rate of events.
@@ -67,7 +67,6 @@ impl State {
 
     /// Changes the bounds, unless that deletes events for which an integration waits.
     pub(crate) fn set_retention(&mut self, retention: Retention) -> Result<(), Refusal> {
-        self.require(Feature::EventRetention)?;
         let (Retention { bytes, age_s }, before) = (retention, self.retention());
         if !Retention::BYTES.contains(&bytes) || !Retention::AGE_S.contains(&age_s) {
             return Err(Refusal::Invalid("the event log cannot have these bounds".into()));

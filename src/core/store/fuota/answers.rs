@@ -1,7 +1,5 @@
 //! Decides what an answer, or the lack of one, means for a device.
 
-use core::fmt::Display;
-
 use clock::{Duration, WallTime};
 use lorawan::app_layer::fragmentation::{self, SetupError, Status};
 use lorawan::app_layer::multicast_setup::{self, SessionError};
@@ -10,6 +8,7 @@ use mac::SessionEpoch;
 use super::model::{DeploymentDevice, Settings, StatusRequest};
 use super::run::{DeviceState, Run};
 use super::timetable::LEAD;
+use crate::{Notice, Request};
 
 /// How often in a round a step is repeated because of the device's answer.
 const REFUSALS_MAX: u8 = 5;
@@ -18,14 +17,14 @@ const CLOCK_ERROR_MAX: Duration = LEAD.saturating_sub(Duration::from_secs(2));
 
 impl DeploymentDevice {
     /// The request that the device is to answer.
-    pub(super) const fn request_name(&self) -> Option<&'static str> {
+    pub(super) const fn request(&self) -> Option<Request> {
         use DeviceState as S;
         match self.exchange.state {
-            _ if self.exchange.needs_clock => Some("ForceDeviceResyncReq"),
-            S::McGroupSetup => Some("McGroupSetupReq"),
-            S::FragSessionSetup => Some("FragSessionSetupReq"),
-            S::McSession => Some("the session request"),
-            S::FragStatus => Some("FragSessionStatusReq"),
+            _ if self.exchange.needs_clock => Some(Request::ForceDeviceResync),
+            S::McGroupSetup => Some(Request::McGroupSetup),
+            S::FragSessionSetup => Some(Request::FragSessionSetup),
+            S::McSession => Some(Request::McSession),
+            S::FragStatus => Some(Request::FragSessionStatus),
             S::Pending | S::Ready | S::Receiving | S::Incomplete | S::Completed | S::Failed => None,
         }
     }
@@ -44,8 +43,8 @@ impl DeploymentDevice {
         (exchange.attempts, exchange.asked_at, exchange.item) = (0, None, None);
     }
 
-    pub(super) fn fail(&mut self, why: String) {
-        self.error = why;
+    pub(super) fn fail(&mut self, why: Notice) {
+        self.error = why.into();
         self.enter(DeviceState::Failed);
     }
 
@@ -108,10 +107,6 @@ impl DeploymentDevice {
         }
     }
 
-    fn refuse(&mut self, why: impl Display) {
-        self.fail(format!("the device refuses {}: {why}", self.request_name().unwrap_or_default()));
-    }
-
     /// Counts a refusal that another try may overcome, and returns whether to make one.
     const fn may_repeat(&mut self) -> bool {
         self.exchange.refusals += 1;
@@ -133,7 +128,7 @@ impl DeploymentDevice {
         match answer {
             A::GroupSetup { id_error } if self.awaits(DeviceState::McGroupSetup) => {
                 if id_error {
-                    return self.refuse("it has no room for a multicast group");
+                    return self.fail(Notice::GroupRefused);
                 }
                 (self.mc_group_setup_completed_at, self.exchange.epoch) = (Some(at), epoch);
                 self.exchange.has_answered = true;
@@ -167,9 +162,9 @@ impl DeploymentDevice {
                 self.continue_setup()
             }
             Err(SessionError::GroupUndefined) if self.may_repeat() => self.repeat_setup(run),
-            Ok(_) if can_sync => self.fail("the device's clock stays wrong".into()),
-            Ok(_) => self.fail("the device's clock is wrong, and its profile has no TS003".into()),
-            Err(error) => self.refuse(error),
+            Ok(_) if can_sync => self.fail(Notice::ClockStaysWrong),
+            Ok(_) => self.fail(Notice::ClockWrongWithoutSync),
+            Err(error) => self.fail(Notice::SessionRefused(error)),
         }
         self.exchange.needs_clock = can_sync && self.exchange.state.is_setup();
     }
@@ -194,7 +189,7 @@ impl DeploymentDevice {
                     self.continue_setup();
                     return 4_u16.pow(self.exchange.refusals.into());
                 }
-                Some(error) => self.refuse(error),
+                Some(error) => self.fail(Notice::SetupRefused(error)),
             },
             A::Status(status) if self.awaits(DeviceState::FragStatus) => {
                 self.handle_status(run, status, at)
@@ -205,8 +200,7 @@ impl DeploymentDevice {
     }
 
     fn handle_status(&mut self, run: &Run, status: Status, at: WallTime) {
-        let (all, received, key) =
-            (run.target.fragments, status.received, run.target.root_key_name());
+        let (all, received) = (run.target.fragments, status.received);
         let missing = u16::from(status.missing).max(all.saturating_sub(received));
         // LoRaMac-node reports the fragments that it lost, even when it has restored them, and
         // SWL2001 one if it lost none. They stop counting then, which shows after a repair round.
@@ -220,20 +214,17 @@ impl DeploymentDevice {
             u32::from(run.round.content.parity_before) + u32::from(run.round.content.parity);
         let sent_max = (u32::from(all) + parity) * (u32::from(run.round.number) + 1);
         if received == 0 && self.exchange.was_empty {
-            self.fail(format!(
-                "the device has twice had no fragment: it restarts, hears none of the gateways, \
-                 or has another {key}"
-            ));
+            self.fail(Notice::NoFragmentTwice { is_1_1: run.target.is_1_1 });
         } else if received == 0 {
             self.exchange.was_empty = true;
             self.forget_setup();
         } else if u32::from(received) > sent_max {
-            self.fail(format!("the device reports {received} fragments, more than were sent"));
+            self.fail(Notice::MoreFragmentsThanSent(received));
         } else if status.memory_error && missing > 0 {
             // LoRaMac-node keeps this bit from an earlier session.
-            self.fail("the device has lost more fragments than it has memory to restore".into());
+            self.fail(Notice::NoMemoryToRestore);
         } else if status.mic_error {
-            self.fail("the device has put together an image with a wrong MIC".into());
+            self.fail(Notice::WrongImageMic);
         } else if missing == 0 || has_stopped {
             self.complete(at);
         } else {
@@ -253,12 +244,13 @@ impl DeploymentDevice {
         epoch: Option<SessionEpoch>,
         is_queued: bool,
     ) {
-        let (state, name) = (self.exchange.state, self.request_name().unwrap_or_default());
+        let Some(request) = self.request() else { return };
+        let state = self.exchange.state;
         let sent = self.exchange.attempts.saturating_sub(is_queued.into());
         let repairs = settings.status_request != StatusRequest::NoRequest;
         let is_under_way = self.exchange.has_answered && sent <= settings.unicast_max_retry_count;
         if let Some(room) = self.exchange.room {
-            self.fail(format!("{name} is too long: at its data rate the device gets {room} bytes"));
+            self.fail(Notice::RequestTooLong(request, room));
         } else if repairs && sent > 0 && self.awaits(DeviceState::McSession) {
             // Perhaps only the answer was lost. The status will tell.
             self.enter(DeviceState::Ready);
@@ -267,11 +259,11 @@ impl DeploymentDevice {
         } else if repairs && state.is_setup() && is_under_way {
             self.enter(DeviceState::Incomplete);
         } else if sent > 0 {
-            self.fail(format!("no answer to {name} (attempts: {sent})"));
+            self.fail(Notice::RequestUnanswered(request, sent));
         } else if is_queued {
-            self.fail(format!("no gateway could send {name} in time"));
+            self.fail(Notice::RequestUnsent(request));
         } else {
-            self.fail(format!("the device sent no uplink in time for {name}"));
+            self.fail(Notice::NoUplinkInTime(request));
         }
     }
 }

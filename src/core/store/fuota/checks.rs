@@ -109,7 +109,7 @@ impl TargetProfile {
     }
 
     pub(super) const fn root_key_name(&self) -> &'static str {
-        if self.is_1_1 { "AppKey" } else { "GenAppKey" }
+        crate::notice::root_key_name(self.is_1_1)
     }
 }
 

@@ -11,7 +11,7 @@ use super::model::{Deployment, DeploymentDevice, Settings};
 use super::timetable::Planner;
 use crate::apply::ApplyResult;
 use crate::limits::MULTICAST_GATEWAYS_MAX;
-use crate::{Applied, Id, Refusal, Reply, State};
+use crate::{Applied, Id, Notice, Refusal, Reply, State};
 
 impl State {
     pub(crate) fn apply_fuota(
@@ -142,7 +142,7 @@ impl State {
     }
 
     fn remove_fuota(&mut self, id: Id, applied: &mut Applied) {
-        self.abort_fuota(id, "deleted", applied);
+        self.abort_fuota(id, &Notice::UpdateDeleted, applied);
         for dev_eui in self.fuota_devices(id).map(|one| one.dev_eui).collect::<Vec<_>>() {
             self.fuota_devices.remove(&(id, dev_eui));
         }
@@ -174,7 +174,7 @@ impl State {
     /// Stops what ran when the state was saved: the devices may have newer firmware by now.
     pub(crate) fn renew_fuota(&mut self, applied: &mut Applied) {
         for id in self.fuota_ids(Deployment::is_running) {
-            self.abort_fuota(id, "stopped, because the cluster was restored or recovered", applied);
+            self.abort_fuota(id, &Notice::UpdateRestored, applied);
         }
     }
 }

@@ -5,7 +5,7 @@ use clock::WallTime;
 
 use super::model::{Job, JobKind};
 use super::run::{DeviceState, Round};
-use crate::{Id, State};
+use crate::{Id, Notice, State, Text};
 
 impl JobKind {
     /// The state of a device whose answer the job waits for.
@@ -41,8 +41,8 @@ impl State {
                 max_retry_count: kind.awaits().map_or(0, |_| retries),
                 attempt_count: kind.awaits().is_none().into(),
                 scheduler_run_after: ends_at,
-                warning: String::new(),
-                error: String::new(),
+                warning: Text::default(),
+                error: Text::default(),
             }));
         });
     }
@@ -60,10 +60,11 @@ impl State {
         self.change_fuota(id, |deployment| deployment.jobs.last_mut().map(change));
     }
 
-    /// Gives the last job a warning if there are `count` of `what`.
-    pub(super) fn warn_in_job(&mut self, id: Id, what: &str, count: usize) {
+    /// Gives the last job a warning with `count`, unless that is zero.
+    pub(super) fn warn_in_job(&mut self, id: Id, notice: fn(usize) -> Notice, count: usize) {
         if count > 0 {
-            self.change_last_job(id, |job| job.warning = format!("{what}: {count}"));
+            let warning = self.stored_text(notice(count));
+            self.change_last_job(id, |job| job.warning = warning);
         }
     }
 

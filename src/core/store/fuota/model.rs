@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 
 use super::run::{Exchange, Run};
 use crate::Id;
+use crate::Text;
 use crate::model::Tags;
 
 /// One firmware image for some devices of one profile.
@@ -151,7 +152,7 @@ pub struct DeploymentDevice {
     pub frag_status_completed_at: Option<WallTime>,
     /// Why it has failed; empty if it has not.
     #[n(7)]
-    pub error: String,
+    pub error: Text,
     /// NbFragReceived of its last status.
     #[n(8)]
     pub fragments_received: Option<u16>,
@@ -186,10 +187,10 @@ pub struct Job {
     pub scheduler_run_after: WallTime,
     /// What went wrong for some devices; empty if nothing did.
     #[n(6)]
-    pub warning: String,
+    pub warning: Text,
     /// Why the deployment could not go on; empty if it could.
     #[n(7)]
-    pub error: String,
+    pub error: Text,
 }
 
 /// The steps of a deployment, in their order.

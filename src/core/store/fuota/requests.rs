@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use super::model::{Deployment, DeploymentDevice};
 use super::run::{DeviceState, Run};
 use crate::model::{ItemState, QueueItem};
-use crate::{Applied, Change, Id, State};
+use crate::{Applied, Change, Id, Notice, State};
 
 /// Returns FPort and payload of the request that a device is to answer.
 fn encode(deployment: &Deployment, run: &Run, device: &DeploymentDevice) -> Option<(u8, Vec<u8>)> {
@@ -91,7 +91,7 @@ impl State {
         if exchange.state == DeviceState::FragStatus {
             wait += deployment.status_delay();
         }
-        device.request_name().is_some()
+        device.request().is_some()
             && exchange.keys.is_some()
             && now >= exchange.not_before
             && exchange.asked_at.is_none_or(|(_, last)| now.since(last) >= wait)
@@ -124,7 +124,7 @@ impl State {
                 exchange.room = None;
                 exchange.asked_at.get_or_insert((now, now)).1 = now;
             }
-            Err(refusal) => device.fail(format!("a request cannot be queued: {refusal}")),
+            Err(refusal) => device.fail(Notice::RequestNotQueued(refusal)),
         });
     }
 
@@ -172,10 +172,12 @@ impl State {
         applied: &mut Applied,
         change: impl FnOnce(&mut DeploymentDevice),
     ) {
+        let level = self.feature_level();
         let device = self.fuota_devices.get_mut(&(deployment.id, dev_eui));
         let Some(device) = device.filter(|one| !one.exchange.state.is_final()) else { return };
         let item = device.exchange.item;
         change(device);
+        device.error.keep_to_level(level);
         let state = device.exchange.state;
         if device.exchange.item != item {
             self.withdraw_request(dev_eui, item, applied);

@@ -3,7 +3,7 @@
 use super::model::{Deployment, DeploymentDevice, JobKind, StatusRequest};
 use super::run::{Content, DeviceState, Phase, Run, Window};
 use super::timetable::{Plan, Planner};
-use crate::{Applied, Id, Refusal, State};
+use crate::{Applied, Id, Notice, Refusal, State};
 
 const REPAIR_ROUNDS_MAX: u8 = 3;
 /// A repair sends twice what the worst device lacks, and so many more: not every parity fragment
@@ -105,7 +105,7 @@ impl State {
 
     /// Ends the wait for the answers that are still missing.
     fn give_up_requests(&mut self, deployment: &Deployment, applied: &mut Applied) {
-        let asked = self.fuota_devices(deployment.id).filter(|one| one.request_name().is_some());
+        let asked = self.fuota_devices(deployment.id).filter(|one| one.request().is_some());
         for dev_eui in asked.map(|one| one.dev_eui).collect::<Vec<_>>() {
             self.give_up_request(deployment, dev_eui, applied);
         }
@@ -116,7 +116,7 @@ impl State {
         self.give_up_requests(deployment, applied);
         let late =
             self.fuota_devices(id).filter(|one| one.mc_session_completed_at.is_none()).count();
-        self.warn_in_job(id, "devices that have not confirmed the session", late);
+        self.warn_in_job(id, Notice::SessionUnconfirmedBy, late);
         if !self.any_fuota_device(id, |state| state == DeviceState::Ready) {
             return self.end_round(deployment, run, applied);
         }
@@ -143,11 +143,10 @@ impl State {
         if let Some((_, why)) = error {
             self.change_last_job(id, |job| job.warning = why);
         }
-        self.warn_in_job(id, "fragments that were left when the session ended", unsent.into());
+        self.warn_in_job(id, Notice::FragmentsLeft, unsent.into());
         if deployment.settings.status_request == StatusRequest::NoRequest {
             if queue.sent < run.target.fragments.into() {
-                let why = "too few fragments went out to all devices, and no status is requested";
-                return self.abort_fuota(id, why, applied);
+                return self.abort_fuota(id, &Notice::TooFewFragmentsSent, applied);
             }
             self.change_open_devices(deployment, applied, |device| device.complete(now));
             return self.finish_fuota(id, run, applied);
@@ -167,7 +166,7 @@ impl State {
         self.give_up_requests(deployment, applied);
         let count =
             self.count_fuota_devices(deployment.id, |state| state == DeviceState::Incomplete);
-        self.warn_in_job(deployment.id, "devices that lack fragments", count);
+        self.warn_in_job(deployment.id, Notice::DevicesIncomplete, count);
         self.end_round(deployment, run, applied);
     }
 
@@ -175,11 +174,10 @@ impl State {
         let id = deployment.id;
         if run.round.number >= REPAIR_ROUNDS_MAX {
             self.change_open_devices(deployment, applied, |device| {
-                let what = match device.fragments_missing {
-                    Some(count) => format!("still lacks {count} of the fragments"),
-                    None => "has not finished its set-up".to_owned(),
-                };
-                device.fail(format!("after {REPAIR_ROUNDS_MAX} repair rounds the device {what}"));
+                device.fail(match device.fragments_missing {
+                    Some(count) => Notice::LacksFragmentsAfter(REPAIR_ROUNDS_MAX, count),
+                    None => Notice::NotSetUpAfter(REPAIR_ROUNDS_MAX),
+                });
             });
         }
         if !self.any_fuota_device(id, |state| !state.is_final()) {
@@ -224,11 +222,12 @@ impl State {
     }
 
     /// Ends a deployment if it runs. The devices without the image get `why` as their error.
-    pub(super) fn abort_fuota(&mut self, id: Id, why: &str, applied: &mut Applied) {
+    pub(super) fn abort_fuota(&mut self, id: Id, why: &Notice, applied: &mut Applied) {
         let Some(deployment) = self.fuota_deployment(id).cloned() else { return };
         let Some(run) = deployment.run.as_ref().filter(|_| deployment.is_running()) else { return };
-        self.change_last_job(id, |job| job.error = why.to_owned());
-        self.change_open_devices(&deployment, applied, |device| device.fail(why.to_owned()));
+        let error = self.stored_text(why.clone());
+        self.change_last_job(id, |job| job.error = error);
+        self.change_open_devices(&deployment, applied, |device| device.fail(why.clone()));
         self.finish_fuota(id, run, applied);
     }
 
@@ -240,7 +239,7 @@ impl State {
         }
         self.begin_jobs(id, &[JobKind::Complete], now);
         let failed = self.count_fuota_devices(id, |state| state == DeviceState::Failed);
-        self.warn_in_job(id, "devices that have failed", failed);
+        self.warn_in_job(id, Notice::DevicesFailed, failed);
         self.enter_phase(id, Phase::Completed);
         self.change_run(id, |run| run.group = None);
         self.change_fuota(id, |deployment| deployment.completed_at = Some(now));

@@ -10,7 +10,7 @@ use super::command::Step;
 use super::model::{Deployment, JobKind};
 use super::run::{GroupKeys, Phase, Run, SetupKeys};
 use crate::multicast::{MulticastGroup, MulticastItem, QueueState};
-use crate::{Applied, Id, Put, Refusal, State};
+use crate::{Applied, Id, Notice, Put, Refusal, State};
 
 impl State {
     pub(super) fn step_fuota(
@@ -28,7 +28,7 @@ impl State {
         let run = run.ok_or_else(|| Refusal::InUse("this step is not due".into()))?;
         self.change_run(id, |run| run.revision += 1);
         if let Err(refusal) = self.make_step(&deployment, run, step, applied) {
-            self.abort_fuota(id, &format!("the multicast group has failed: {refusal}"), applied);
+            self.abort_fuota(id, &Notice::GroupFailed(refusal), applied);
         }
         Ok(())
     }
@@ -131,7 +131,7 @@ impl State {
         self.raise_session_cnt(dev_eui, 1);
         self.change_fuota_device(deployment, dev_eui, applied, |device| match keys {
             Some(_) => device.exchange.keys = keys,
-            None => device.fail(format!("the device has no {}", run.target.root_key_name())),
+            None => device.fail(Notice::NoRootKey { is_1_1: run.target.is_1_1 }),
         });
     }
 

@@ -12,6 +12,7 @@ use mac::DeviceClass;
 
 use super::model::{Deployment, StatusRequest};
 use super::run::{Content, Estimate, Round, TargetProfile, Window};
+use crate::legacy::OldRule;
 use crate::model::Device;
 use crate::{Id, Refusal, State};
 
@@ -194,9 +195,9 @@ impl<'a> Planner<'a> {
         let channel = &self.target.channel;
         let frequency_hz = channel.frequency_at(DevAddr::default(), 0)?;
         let region = channel.region_table()?;
-        let limit = match self.state.supports(crate::Feature::Ru864Timetables) {
-            true => region.duty_cycle(frequency_hz),
-            false => region.released_duty_cycle(frequency_hz),
+        let limit = match self.state.is_under(OldRule::SubBandTimetables) {
+            true => region.released_duty_cycle(frequency_hz),
+            false => region.duty_cycle(frequency_hz),
         };
         limit.filter(|_| !is_exempt).map(|limit| limit.permille)
     }

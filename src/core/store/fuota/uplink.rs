@@ -6,7 +6,8 @@ use mac::AcceptUplink;
 
 use super::model::Deployment;
 use super::run::Run;
-use crate::{Applied, Feature, State};
+use crate::legacy::OldRule;
+use crate::{Applied, Notice, State};
 
 /// An uplink so soon after a request does not show that the request was lost.
 const ANSWER_WAIT: Duration = Duration::from_secs(8);
@@ -15,7 +16,7 @@ impl State {
     pub(crate) fn app_layer_uplink(&mut self, uplink: &AcceptUplink, applied: &mut Applied) {
         let dev_eui = uplink.dev_eui;
         let asks_time = self.handle_clock_sync(uplink, applied).unwrap_or_else(|why| {
-            self.warn_of_device(dev_eui, &format!("clock synchronisation: {why}"), applied);
+            self.warn_of_device(dev_eui, why, applied);
             false
         });
         let Some(deployment) = self.running_fuota_of(dev_eui).cloned() else { return };
@@ -31,7 +32,7 @@ impl State {
             }
         });
         if let Err(why) = self.handle_answers(&deployment, run, uplink, applied) {
-            self.warn_of_device(dev_eui, &format!("firmware update: {why}"), applied);
+            self.warn_of_device(dev_eui, Notice::UpdateUnreadable(why), applied);
         }
         let device = self.fuota_devices.get(&(id, dev_eui)).filter(|_| !uplink.late);
         if device.is_some_and(|one| self.is_request_due(&deployment, one, self.time(), ANSWER_WAIT))
@@ -48,23 +49,26 @@ impl State {
         &mut self,
         uplink: &AcceptUplink,
         applied: &mut Applied,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, Notice> {
         let profile =
             self.device(uplink.dev_eui).and_then(|one| self.device_profile(one.device_profile_id));
         let f_port = profile.and_then(|one| one.app_layer?.ts003).map(|package| package.f_port);
         let Some(f_port) = f_port.filter(|_| f_port == uplink.f_port && !uplink.late) else {
             return Ok(false);
         };
-        let Some(request) = clock_sync::parse(&uplink.data).map_err(|why| why.to_string())?.pop()
+        let Some(request) =
+            clock_sync::parse(&uplink.data).map_err(Notice::ClockSyncUnreadable)?.pop()
         else {
             return Ok(false);
         };
         // A device asks until it is answered, and would keep a wrong time for long.
-        if uplink.received_at < mac::CLOCK_SET_AFTER && self.supports(Feature::UnsetClock) {
-            return Err("the server's clock is not set".to_owned());
+        if uplink.received_at < mac::CLOCK_SET_AFTER
+            && !self.is_under(OldRule::AnswersWithUnsetClock)
+        {
+            return Err(Notice::ClockSyncUnsetClock);
         }
         self.answer_app_time_req(uplink, f_port, request, applied)
-            .map_err(|why| why.to_string())?;
+            .map_err(Notice::ClockSyncNotQueued)?;
         Ok(true)
     }
 

@@ -90,7 +90,7 @@ pub struct ApiKey {
     /// When the key was created.
     #[n(6)]
     pub created_at: WallTime,
-    /// Who has made it. This field and those below need [`crate::Feature::AccessControl`].
+    /// Who has made it.
     #[n(7)]
     pub maker: Option<crate::access::Maker>,
     /// When it expires.
@@ -116,8 +116,7 @@ pub enum MqttScope {
     /// The topics of one application.
     #[n(2)]
     Application(#[n(0)] Id),
-    /// The account can access only the topics that its rules explicitly allow. This variant
-    /// requires [`crate::Feature::ClusteredBroker`].
+    /// The account can access only the topics that its rules explicitly allow.
     #[n(3)]
     Nothing,
 }
@@ -143,15 +142,13 @@ pub struct MqttAccount {
     pub created_at: WallTime,
     /// Rules that allow or deny access to specific topics. If one of these rules matches a topic,
     /// that rule overrides the account's `scope` field. The value is `None` if the account has no
-    /// rules. Access rules require [`crate::Feature::ClusteredBroker`].
+    /// rules.
     #[n(5)]
     pub rules: Option<Vec<crate::MqttRule>>,
-    /// When the account was last changed; `None` if it has not been changed since the cluster has
-    /// [`crate::Feature::ConditionalUpdates`].
+    /// When the account was last changed; `None` if never, or only by 0.1.0 or 0.2.0.
     #[n(6)]
     pub updated_at: Option<WallTime>,
-    /// `Some(true)` if its events have only the fields that ChirpStack's have. Needs
-    /// [`crate::Feature::StrictMqttAccounts`].
+    /// `Some(true)` if its events have only the fields that ChirpStack's have.
     #[n(7)]
     pub is_strict: Option<bool>,
 }

@@ -31,7 +31,7 @@ pub struct Application {
     /// When the application was last changed.
     #[n(6)]
     pub updated_at: WallTime,
-    /// The ranges of its devices' values. Needs [`crate::Feature::LatestValues`].
+    /// The ranges of its devices' values.
     #[n(7)]
     pub thresholds: Option<Vec<super::Threshold>>,
 }

@@ -91,17 +91,17 @@ pub struct Device {
     /// The device's last few past sessions, oldest first; `None` if there are none.
     #[n(23)]
     pub ended_sessions: Option<Vec<EndedSession>>,
-    /// The gateways of the last uplink. Needs [`crate::Feature::Multicast`].
+    /// The gateways of the last uplink.
     #[n(24)]
     pub heard_by: Option<Vec<mac::HeardBy>>,
     /// Sessions that were pending when another join-request came, oldest first; `None` if there are
-    /// none. Needs [`crate::Feature::ReplacedSessions`].
+    /// none.
     #[n(25)]
     pub replaced_sessions: Option<Vec<DeviceSession>>,
-    /// The latest failures of its codec. Needs [`crate::Feature::HeldEvents`].
+    /// The latest failures of its codec.
     #[n(26)]
     pub codec_failures: Option<Box<crate::held_events::CodecFailures>>,
-    /// Kept only with `skip_f_cnt_check`. Needs [`crate::Feature::RecentUplinks`].
+    /// Kept only with `skip_f_cnt_check`.
     #[n(27)]
     pub recent_uplinks: Option<Box<super::RecentUplinks>>,
     /// `None` until a node has answered a join without a quorum.
@@ -110,13 +110,13 @@ pub struct Device {
     /// `None` unless the device has had local downlinks.
     #[n(29)]
     pub local_queues: Option<Box<super::LocalQueues>>,
-    /// `None` until an uplink is decoded. Needs [`crate::Feature::LatestValues`].
+    /// `None` until an uplink is decoded.
     #[n(30)]
     pub values: Option<Box<super::LatestValues>>,
-    /// `None` until a join server has accepted a join. Needs [`crate::Feature::JoinServers`].
+    /// `None` until a join server has accepted a join.
     #[n(31)]
     pub outside_nonces: Option<Box<super::OutsideNonces>>,
-    /// The end devices of a relay; `None` if it has none. Needs [`crate::Feature::Relays`].
+    /// The end devices of a relay; `None` if it has none.
     #[n(32)]
     pub relay_devices: Option<Box<crate::relays::RelayDevices>>,
 }
@@ -138,13 +138,13 @@ pub struct DeviceKeys {
     /// JoinEUI, so the vector usually has a single element.
     #[n(3)]
     pub dev_nonces: Vec<UsedNonces>,
-    /// The root of the multicast keys in LoRaWAN 1.0.x. Needs [`crate::Feature::Fuota`].
+    /// The root of the multicast keys in LoRaWAN 1.0.x.
     #[n(4)]
     pub gen_app_key: Option<Box<Sealed>>,
     /// Of the last accepted rejoin-request of type 1.
     #[n(5)]
     pub rj_count1: Option<u16>,
-    /// When the keys were last replaced. Needs [`crate::Feature::LoRaWan1_1`].
+    /// When the keys were last replaced.
     #[n(6)]
     pub updated_at: Option<WallTime>,
 }

@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 
 use crate::model::Device;
 
-/// So many ended sessions of a device keep their keys. Below feature level 11, no more are known.
+/// So many ended sessions of a device keep their keys.
 pub(crate) const ENDED_MAX: usize = 4;
 /// So many ended sessions of a device wait for the uplinks that a member may have buffered.
 const AWAITED_MAX: usize = 512;
@@ -35,7 +35,7 @@ pub struct EndedSession {
     #[n(4)]
     pub ended: u64,
     /// The session itself, with the cluster's monotonic time of its end in seconds. It is kept to
-    /// verify what a gateway brings late. Needs [`crate::Feature::GatewayBacklogs`].
+    /// verify what a gateway brings late.
     #[n(5)]
     pub kept: Option<Box<(DeviceSession, u32)>>,
 }
@@ -89,7 +89,7 @@ impl Device {
     /// * `horizon`: the log progress reported by `State::gap_horizon`. This method also forgets
     ///   each older session whose buffered uplinks have all been committed. If `horizon` is `None`,
     ///   this method does nothing. Pass `None` if the cluster does not support delayed uplinks yet
-    ///   (without `Feature::LateUplinks`).
+    ///   (under `OldRule::NoGaps`).
     pub(crate) fn remember_ended(
         &mut self,
         ended: Option<EndedSession>,

@@ -63,20 +63,19 @@ pub struct Gateway {
     /// When the gateway was last changed.
     #[n(12)]
     pub updated_at: WallTime,
-    /// The plan that the gateway is set up for. Needs [`crate::Feature::ChannelPlans`].
+    /// The plan that the gateway is set up for.
     #[n(13)]
     pub channel_plan: Option<GatewayPlan>,
-    /// `Some(false)` exempts it from the duty cycle. Needs [`crate::Feature::ChannelPlans`].
+    /// `Some(false)` exempts it from the duty cycle.
     #[n(14)]
     pub enforce_duty_cycle: Option<bool>,
     /// `None` if anybody may speak for it. Only [`crate::Command::SetGatewayCredentials`] sets it.
     #[n(15)]
     pub credentials: Option<Box<super::GatewayCredentials>>,
-    /// `Some(true)` if the position that it reports is ignored. Needs
-    /// [`crate::Feature::GatewayReports`].
+    /// `Some(true)` if the position that it reports is ignored.
     #[n(16)]
     pub is_location_locked: Option<bool>,
-    /// The site whose nodes own the devices that it hears. Needs [`crate::Feature::Sites`].
+    /// The site whose nodes own the devices that it hears.
     #[n(17)]
     pub site: Option<crate::SiteName>,
 }

@@ -49,23 +49,22 @@ pub struct DeviceProfile {
     /// When the profile was last changed.
     #[n(10)]
     pub updated_at: WallTime,
-    /// Settings that Tern stores but does not use. This field is `None` until the cluster has
-    /// [`crate::Feature::ExtendedMetadata`].
+    /// Settings that Tern stores but does not use. `None` in a profile that 0.1.0 has saved.
     #[n(11)]
     pub unused: Option<UnusedSettings>,
-    /// The payload codec. Needs [`crate::Feature::Codecs`].
+    /// The payload codec.
     #[n(12)]
     pub codec: Option<PayloadCodec>,
-    /// The devices' packages. Needs [`crate::Feature::Fuota`].
+    /// The devices' packages.
     #[n(13)]
     pub app_layer: Option<AppLayerParams>,
     /// `Some(true)` if a node without a quorum takes and sends downlinks.
     #[n(14)]
     pub local_downlinks: Option<bool>,
-    /// The measurements by their keys. Needs [`crate::Feature::LatestValues`].
+    /// The measurements by their keys.
     #[n(15)]
     pub measurements: Option<BTreeMap<String, Measurement>>,
-    /// Needs [`crate::Feature::SavedDownlinks`].
+    /// The downlinks that users have saved for its devices.
     #[n(16)]
     pub saved_downlinks: Option<Vec<SavedDownlink>>,
 }
@@ -146,10 +145,10 @@ pub struct UnusedSettings {
     #[n(3)]
     pub allow_roaming: bool,
     /// The name and the kind of each measurement by its key, in a profile that was last saved
-    /// without [`crate::Feature::LatestValues`].
+    /// by a release before 0.4.0.
     #[n(4)]
     pub measurements: BTreeMap<String, (String, String)>,
-    /// The model that the profile is for. Needs [`crate::Feature::DeviceModels`].
+    /// The model that the profile is for.
     #[n(5)]
     pub model: Option<Box<DeviceModel>>,
 }

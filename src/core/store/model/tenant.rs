@@ -43,11 +43,10 @@ pub struct Tenant {
     /// When the tenant was last changed.
     #[n(10)]
     pub updated_at: WallTime,
-    /// What it may use. Needs [`crate::Feature::AccessControl`].
+    /// What it may use.
     #[n(11)]
     pub quotas: Option<crate::access::Quotas>,
-    /// The addresses of its devices, in place of the cluster's. Needs
-    /// [`crate::Feature::DevAddrPrefixes`].
+    /// The addresses of its devices, in place of the cluster's.
     #[n(12)]
     pub dev_addr_prefixes: Option<Vec<mac::DevAddrPrefix>>,
 }
@@ -72,7 +71,7 @@ pub struct TenantUser {
     #[n(4)]
     pub updated_at: WallTime,
     /// The only applications that the user reaches, unless it administers the tenant or its
-    /// devices. Needs [`crate::Feature::AccessControl`].
+    /// devices.
     #[n(5)]
     pub grants: Option<crate::access::Grants>,
     /// `Some(true)` if the rights follow the user's groups at an identity provider.

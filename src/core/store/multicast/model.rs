@@ -9,7 +9,7 @@ use mac::Sealed;
 use mac::multicast::{KeyFingerprint, MulticastChannel};
 use minicbor::{Decode, Encode};
 
-use crate::{Id, Put, State};
+use crate::{Id, Put, State, Text};
 
 /// Devices that share an address and session keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -87,7 +87,7 @@ pub struct QueueState {
     pub last_sent_at: Option<WallTime>,
     /// When and why an item last missed members.
     #[n(8)]
-    pub last_error: Option<(WallTime, String)>,
+    pub last_error: Option<(WallTime, Text)>,
 }
 
 /// A downlink that is queued for a group.

@@ -6,7 +6,7 @@ use mac::multicast::TURN_BEGINS_WITHIN;
 use super::model::{ItemEnd, MulticastGroup, MulticastItem, NextStep, Step};
 use crate::apply::ApplyResult;
 use crate::limits::{MULTICAST_ITEMS_MAX, MULTICAST_QUEUE_MAX};
-use crate::{Applied, Dropped, Id, Refusal, Reply, State};
+use crate::{Applied, Dropped, Id, Notice, Refusal, Reply, State, Text};
 
 impl State {
     /// The longest payload of a group, in bytes. One member with a dwell time limits all.
@@ -106,7 +106,7 @@ impl State {
     }
 
     fn end_multicast_item(&mut self, id: Id, f_cnt: u32, end: &ItemEnd, applied: &mut Applied) {
-        let now = self.time();
+        let (now, level) = (self.time(), self.feature_level());
         self.multicast_items.remove(&(id, f_cnt));
         self.change_multicast_group(id, |MulticastGroup { queue, name, .. }| {
             let went_out = !core::mem::take(&mut queue.sent_by).is_empty();
@@ -116,7 +116,9 @@ impl State {
                 ItemEnd::Sent => queue.sent += 1,
                 ItemEnd::Missed(why) => {
                     *(if went_out { &mut queue.partly_sent } else { &mut queue.dropped }) += 1;
-                    queue.last_error = Some((now, format!("FCnt {f_cnt}: {why}")));
+                    let mut error = Text::from(Notice::MulticastMissed(f_cnt, why.clone()));
+                    error.keep_to_level(level);
+                    queue.last_error = Some((now, error));
                     applied.dropped.push(Dropped::MulticastItem { group: name.clone() });
                 }
             }

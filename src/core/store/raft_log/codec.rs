@@ -3,9 +3,9 @@
 //!
 //! The decoder is strict: it re-encodes each decoded value, and rejects the input unless the result
 //! is byte-for-byte identical. If a node cannot decode a Raft log entry, it exits with the message
-//! "upgrade this node" rather than skipping the entry. Any new field must be an `Option` that is
-//! omitted from the encoding when it is `None`. If a new field were always encoded, old entries
-//! would gain bytes when re-encoded and would fail the byte-for-byte check.
+//! "upgrade this node" rather than skipping the entry. A new field must therefore be left out while
+//! it has its default, or old entries would gain bytes. It keeps its plain type: see
+//! [`mac::cbor_default`].
 
 use core::convert::Infallible;
 

@@ -18,8 +18,7 @@ use crate::{
 };
 
 /// A change to the replicated state, proposed by a node and committed through the Raft log. The
-/// CBOR variant numbers of removed commands are never reused. `Command::properties` names the
-/// [`crate::Feature`] that each command needs.
+/// CBOR variant numbers of removed commands are never reused.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Command {
     /// Create the cluster. This command is in the first entry of the log.
@@ -47,7 +46,7 @@ pub enum Command {
         #[cbor(default)]
         initial_members: Vec<(NodeId, NodeIdentity)>,
         /// The highest feature level (version of the log format and rules) that every initial
-        /// member supports. `None` means [`crate::limits::RELEASED_LEVEL`].
+        /// member supports. `None` in the log of 0.1.0.
         #[n(6)]
         feature_level: Option<u32>,
     },
@@ -184,7 +183,7 @@ pub enum Command {
         /// The AppKey of LoRaWAN 1.1.
         #[n(3)]
         app_key: Option<Sealed>,
-        /// The root of the multicast keys in LoRaWAN 1.0.x. Needs [`crate::Feature::Fuota`].
+        /// The root of the multicast keys in LoRaWAN 1.0.x.
         #[n(4)]
         gen_app_key: Option<Sealed>,
     },
@@ -607,4 +606,8 @@ pub enum Command {
     /// Change the roaming partners.
     #[n(140)]
     Roaming(#[n(0)] Box<crate::roaming::RoamingCommand>),
+    /// Raise the feature level to at least this one, whatever the members are recorded to know.
+    /// See [`crate::State::rise`].
+    #[n(141)]
+    RaiseWithoutOldMembers(#[n(0)] u32),
 }

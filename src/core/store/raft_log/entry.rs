@@ -32,7 +32,7 @@ pub struct Proposal {
     /// The command to apply.
     #[n(1)]
     pub command: Command,
-    /// Who has asked for it; `None` for the cluster itself. Needs [`crate::Feature::AuditLog`].
+    /// Who has asked for it; `None` for the cluster itself.
     #[n(2)]
     pub caller: Option<Box<crate::audit::Caller>>,
 }

@@ -3,7 +3,6 @@
 pub(super) mod codec;
 pub(super) mod command;
 pub(super) mod entry;
-mod keep_to_level;
 pub(super) mod properties;
 pub(super) mod proposal_error;
 mod replies;

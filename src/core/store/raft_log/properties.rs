@@ -2,12 +2,10 @@
 
 use core::slice;
 
-use planted_bugs::Bug;
-
 use super::work::Work;
 use crate::audit::AuditCommand;
 use crate::integrations::DeliveryStep;
-use crate::{Command, Feature, MemberStatus, State, Update};
+use crate::{Command, MemberStatus};
 
 /// When a command is accepted, and where its reply is cached for retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,61 +24,52 @@ pub(crate) enum Class {
 
 pub(crate) struct Properties<'a> {
     pub(crate) class: Class,
-    /// `None` if every release knows the command.
-    pub(crate) feature: Option<Feature>,
     pub(crate) work: Work<'a>,
 }
 
 impl Command {
     pub(crate) fn properties(&self) -> Properties<'_> {
         use Class::{Boot, Frame, Maintenance, Write};
-        use Feature as F;
         use Work::{EndSessions, Items, Publish, PublishWill, Single};
-        let (class, feature, work) = match self {
-            Self::AcceptJoin(join) if join.outside.is_some() => {
-                (Frame, Some(F::JoinServers), Single)
-            }
+        let (class, work) = match self {
             Self::AcceptUplink(_)
             | Self::AcceptJoin(_)
+            | Self::AcceptLocalJoin(_)
             | Self::PlanDownlink(_)
-            | Self::RecordTxAck(_) => (Frame, None, Single),
-            Self::AcceptLocalJoin(_) => (Frame, Some(F::LocalJoins), Single),
-            Self::AcceptLocalQueue(one) => {
-                (Frame, Some(F::LocalDownlinks), Items(one.items.len() + one.messages.len()))
+            | Self::RecordTxAck(_) => (Frame, Single),
+            Self::AcceptLocalQueue(queue) => {
+                (Frame, Items(queue.items.len() + queue.messages.len()))
             }
-            Self::ReserveRanges(_, all) => (Frame, Some(F::LocalDownlinks), Items(all.len())),
+            Self::ReserveRanges(_, devices) => (Frame, Items(devices.len())),
 
-            Self::Bootstrap { .. } | Self::RaiseFeatureLevel(_) => (Write, None, Single),
-            Self::Boot { .. } => (Boot, None, Single),
-            Self::AdmitMember { .. } => (Maintenance, None, Single),
-            Self::AdmitRamMember { .. } | Self::SetSchemaCopy { .. } => {
-                (Maintenance, Some(F::RamMembers), Single)
-            }
-            Self::SetMemberSite(..) => (Maintenance, Some(F::Sites), Single),
-            Self::SetMemberStatus { status, .. } => (status.class(), None, Single),
-            Self::SetTimeBack(_) => (Write, Some(F::ClockJumps), Single),
-            Self::SetTimeForward(_) => (Maintenance, Some(F::ClockSteps), Single),
-            Self::SkipFCnts(_) => (Maintenance, Some(F::SkipFCnts), Single),
-            Self::Settled { .. } => (Write, Some(F::LateUplinks), Single),
-            Self::SetClusterSettings(_) => (Write, Some(F::ClusterSettings), Single),
-            Self::RecordAlerts(steps) => {
-                let features = steps.iter().map(|step| step.kind().feature());
-                (Write, features.chain([F::Alerts]).max_by_key(|one| one.level()), Single)
-            }
-            Self::RecordAlertDelivery(..) => (Write, Some(F::Alerts), Single),
-            Self::SetAlertRecipients(..) | Self::RecordTenantDelivery(..) => {
-                (Write, Some(F::TenantRecipients), Single)
-            }
-            Self::SetBackupSchedule(_) => (Maintenance, Some(F::BackupSchedule), Single),
-            Self::Dissolve { .. } => (Write, Some(F::Dissolve), Single),
-            Self::SetReplicationFactor(_) | Self::SetCopy { .. } => {
-                (Maintenance, Some(F::History), Single)
-            }
-            Self::UpdateLayout(_) => (Write, Some(F::History), Single),
-            Self::MergeDevices(_) | Self::MergeEvents { .. } => (Write, Some(F::Merge), Single),
+            Self::Boot { .. } => (Boot, Single),
+            Self::SetMemberStatus { status, .. } => (status.class(), Single),
+            Self::AdmitMember { .. }
+            | Self::AdmitRamMember { .. }
+            | Self::SetSchemaCopy { .. }
+            | Self::SetMemberSite(..)
+            | Self::SetTimeForward(_)
+            | Self::SkipFCnts(_)
+            | Self::SetBackupSchedule(_)
+            | Self::SetReplicationFactor(_)
+            | Self::SetCopy { .. } => (Maintenance, Single),
+            Self::Bootstrap { .. }
+            | Self::RaiseFeatureLevel(_)
+            | Self::RaiseWithoutOldMembers(_)
+            | Self::SetTimeBack(_)
+            | Self::Settled { .. }
+            | Self::SetClusterSettings(_)
+            | Self::RecordAlerts(_)
+            | Self::RecordAlertDelivery(..)
+            | Self::SetAlertRecipients(..)
+            | Self::RecordTenantDelivery(..)
+            | Self::Dissolve { .. }
+            | Self::UpdateLayout(_)
+            | Self::MergeDevices(_)
+            | Self::MergeEvents { .. } => (Write, Single),
 
-            Self::SetDeviceKeys { gen_app_key: Some(_), .. } => (Write, Some(F::Fuota), Single),
-            Self::PutTenant(_)
+            Self::StepDelivery(_, DeliveryStep::Redecode(..))
+            | Self::PutTenant(_)
             | Self::SetTenantUser { .. }
             | Self::PutUser(_)
             | Self::SetPassword { .. }
@@ -89,13 +78,26 @@ impl Command {
             | Self::PutApplication(_)
             | Self::PutDeviceProfile(_)
             | Self::PutGateway(_)
+            | Self::ReportGateway(..)
             | Self::PutDevice(_)
+            | Self::ImportDevices(_)
+            | Self::MoveDevices { .. }
             | Self::SetDeviceKeys { .. }
             | Self::DeleteDeviceKeys(_)
             | Self::FlushDevNonces(_)
             | Self::Activate { .. }
             | Self::Deactivate(_)
-            | Self::Enqueue { .. } => (Write, None, Single),
+            | Self::ForceRejoin(..)
+            | Self::Enqueue { .. }
+            | Self::PutChannelPlan(_)
+            | Self::PutJoinServer(_)
+            | Self::AddRelayDevice(..)
+            | Self::Roaming(_)
+            | Self::RelayGateway(_)
+            | Self::PutIntegration(_)
+            | Self::Fuota(_)
+            | Self::PutWithEqualName(_)
+            | Self::UpdateIfUnchanged { .. } => (Write, Single),
             Self::DeleteTenant(_)
             | Self::DeleteUser(_)
             | Self::DeleteApiKey(_)
@@ -103,67 +105,46 @@ impl Command {
             | Self::DeleteApplication(_)
             | Self::DeleteDeviceProfile(_)
             | Self::DeleteGateway(_)
+            | Self::SetGatewayCredentials(..)
             | Self::DeleteDevice(_)
+            | Self::DeleteDevices { .. }
+            | Self::DeleteDeviceBatch(_)
             | Self::FlushQueue(_)
-            | Self::CancelItem { .. } => (Maintenance, None, Single),
-            Self::PutChannelPlan(_) => (Write, Some(F::ChannelPlans), Single),
-            Self::DeleteChannelPlan(_) => (Maintenance, Some(F::ChannelPlans), Single),
-            Self::PutJoinServer(_) => (Write, Some(F::JoinServers), Single),
-            Self::DeleteJoinServer(_) => (Maintenance, Some(F::JoinServers), Single),
-            Self::AddRelayDevice(..) => (Write, Some(F::Relays), Single),
-            Self::RemoveRelayDevice(..) => (Maintenance, Some(F::Relays), Single),
-            Self::Roaming(_) => (Write, Some(F::Roaming), Single),
-            Self::RelayGateway(_) => (Write, Some(F::RelayGateways), Single),
-            Self::PutIntegration(_) => (Write, Some(F::Integrations), Single),
-            Self::SetGatewayCredentials(..) => (Maintenance, Some(F::GatewayCredentials), Single),
+            | Self::CancelItem { .. }
+            | Self::DeleteChannelPlan(_)
+            | Self::DeleteJoinServer(_)
+            | Self::RemoveRelayDevice(..)
+            | Self::DeleteIntegration(_)
+            | Self::StepDelivery(..)
+            | Self::Access(_)
+            | Self::LogOut { .. } => (Maintenance, Single),
             Self::Multicast(command) => {
-                (if command.makes_room() { Maintenance } else { Write }, Some(F::Multicast), Single)
+                (if command.makes_room() { Maintenance } else { Write }, Single)
             }
-            Self::Fuota(_) => (Write, Some(F::Fuota), Single),
-            Self::ForceRejoin(..) => (Write, Some(F::LoRaWan1_1), Single),
-            Self::FinishDecodes(answers) => (Write, Some(F::HeldEvents), Items(answers.len())),
-            Self::ReportGateway(..) => (Write, Some(F::GatewayReports), Single),
-            Self::StepDelivery(_, DeliveryStep::Redecode(..)) => (Write, Some(F::Redecode), Single),
-            Self::PutWithEqualName(_) => (Write, Some(F::EqualNames), Single),
-            Self::StepDelivery(_, step) if step.is_about_set_aside() => {
-                (Maintenance, Some(F::SetAside), Single)
-            }
-            Self::DeleteIntegration(_) | Self::StepDelivery(..) => {
-                (Maintenance, Some(F::Integrations), Single)
-            }
-            Self::Access(_) => (Maintenance, Some(F::AccessControl), Single),
+            Self::FinishDecodes(answers) => (Write, Items(answers.len())),
             Self::Audit(command) => match command.as_ref() {
-                AuditCommand::Add(records) => (Write, Some(F::AuditLog), Items(records.len())),
+                AuditCommand::Add(records) => (Write, Items(records.len())),
                 AuditCommand::Trim(_)
                 | AuditCommand::SetTarget(_)
-                | AuditCommand::NoteDelivery(..) => (Write, Some(F::AuditLog), Single),
+                | AuditCommand::NoteDelivery(..) => (Write, Single),
             },
-            Self::LogOut { .. } => (Maintenance, Some(F::Logouts), Single),
-            Self::ImportDevices(_) => (Write, Some(F::BulkDevices), Single),
-            Self::DeleteDevices { .. } => (Maintenance, Some(F::BulkDevices), Single),
-            Self::UpdateIfUnchanged { update, .. } => (Write, Some(update.feature()), Single),
-            Self::MoveDevices { .. } => (Write, Some(F::DeviceBatches), Single),
-            Self::DeleteDeviceBatch(_) => (Maintenance, Some(F::DeviceBatches), Single),
 
             Self::OpenClientSession { client_id, clean_start: ends, .. }
             | Self::CloseClientSession { client_id, end: ends, .. } => {
-                (Write, None, if *ends { EndSessions(slice::from_ref(client_id)) } else { Single })
+                (Write, if *ends { EndSessions(slice::from_ref(client_id)) } else { Single })
             }
-            Self::EndClientSessions(names) => {
-                (Maintenance, Some(F::SessionBatches), EndSessions(names))
-            }
-            Self::Subscribe { add, remove, .. } => (Write, None, Items(add.len() + remove.len())),
-            Self::AckMessages { taken, .. } => (Write, None, Items(taken.len())),
-            Self::PublishMessage(message) => (Write, None, Publish(message)),
-            Self::PublishQos2(one) => (Write, Some(F::ReplicatedQos2), Publish(&one.message)),
-            Self::AckQos2 { acks, .. } => (Write, Some(F::ReplicatedQos2), Items(acks.len())),
-            Self::SetWill { .. } => (Write, Some(F::ClusteredBroker), Single),
+            Self::EndClientSessions(names) => (Maintenance, EndSessions(names)),
+            Self::Subscribe { add, remove, .. } => (Write, Items(add.len() + remove.len())),
+            Self::AckMessages { taken, .. } => (Write, Items(taken.len())),
+            Self::PublishMessage(message) => (Write, Publish(message)),
+            Self::PublishQos2(publish) => (Write, Publish(&publish.message)),
+            Self::AckQos2 { acks, .. } => (Write, Items(acks.len())),
+            Self::SetWill { .. } => (Write, Single),
             Self::EndWill { client_id, publish, .. } => {
-                let work = if *publish { PublishWill(client_id) } else { Single };
-                (Write, Some(F::ClusteredBroker), work)
+                (Write, if *publish { PublishWill(client_id) } else { Single })
             }
         };
-        Properties { class, feature, work }
+        Properties { class, work }
     }
 
     /// Returns whether it can take a right from a user or an API key.
@@ -199,28 +180,6 @@ impl MemberStatus {
             // A flapping link could write so many of these that they use up the last disk space.
             Self::Joining | Self::Healing | Self::Down | Self::Cleaned => Class::Write,
         }
-    }
-}
-
-impl State {
-    /// Returns whether the cluster's feature level allows `command`. A node must not propose it
-    /// otherwise: an older node stops at a command that it cannot read, and cannot serve a region
-    /// that it does not know.
-    pub fn may_propose(&self, command: &Command) -> bool {
-        if let Command::PutDeviceProfile(put) = command
-            && self.lacks_region(&put.value)
-        {
-            return false;
-        }
-        if let Command::UpdateIfUnchanged { update, .. } = command
-            && let Update::DeviceProfile(put) = update.as_ref()
-            && self.lacks_region(&put.value)
-        {
-            return false;
-        }
-        command.properties().feature.is_none_or(|feature| self.supports(feature))
-            || (matches!(command, Command::LogOut { .. })
-                && planted_bugs::planted(Bug::LogoutBeforeLevel))
     }
 }
 

@@ -3,14 +3,15 @@
 //!
 //! Each device has its own cache for replies that concern its radio frames (uplinks, join-requests
 //! and downlinks). Replies that do not concern a radio frame are cached in a single list of limited
-//! length.
+//! length. Of a refusal, only the code is kept. The proposer has its words from the first attempt,
+//! unless it has skipped that entry by a snapshot.
 
 use std::sync::Arc;
 
 use mac::RequestId;
 
 use crate::limits::REPLIES_MAX;
-use crate::{Reply, State};
+use crate::{Feature, Reply, State};
 
 impl State {
     /// Returns the cached reply to `request`, unless it has been evicted. This method does not find
@@ -22,9 +23,15 @@ impl State {
     }
 
     pub(crate) fn record_reply(&mut self, request: RequestId, reply: &Reply) {
+        let mut reply = reply.clone();
+        if let Reply::Refused(refusal) = &mut reply
+            && self.supports(Feature::Codes)
+        {
+            *refusal = refusal.without_words();
+        }
         self.core.last_reply += 1;
         let number = self.core.last_reply;
-        self.replies.insert(number, (request, Arc::new(reply.clone())));
+        self.replies.insert(number, (request, Arc::new(reply)));
         self.index.replies.insert(request, number);
         while self.replies.len() > REPLIES_MAX {
             let Some((number, (request, _))) = self.replies.get_min().cloned() else { return };

@@ -46,23 +46,26 @@ pub enum Reply {
 }
 
 /// The reason why the state machine rejected a command.
+///
+/// The variant is its code. The words are made for the caller, and are not part of the state: see
+/// [`Refusal::without_words`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum Refusal {
     /// The object does not exist.
     #[n(0)]
-    #[error("{0} does not exist")]
+    #[error("{} does not exist", or_else(.0, "an object that this needs"))]
     NotFound(#[n(0)] String),
     /// The object already exists, or another object has the same name.
     #[n(1)]
-    #[error("{0} exists already")]
+    #[error("{} exists already", or_else(.0, "such an object"))]
     AlreadyExists(#[n(0)] String),
     /// The object is still in use, or another change is in progress.
     #[n(2)]
-    #[error("{0}")]
+    #[error("{}", or_else(.0, "it is in use, or has changed meanwhile"))]
     InUse(#[n(0)] String),
     /// A limit on the number or size of objects was reached.
     #[n(3)]
-    #[error("{0}")]
+    #[error("{}", or_else(.0, "a limit is reached"))]
     LimitReached(#[n(0)] String),
     /// The MQTT connection that sent this command no longer owns the persistent session, for
     /// example because the client has reconnected.
@@ -72,6 +75,25 @@ pub enum Refusal {
     /// The command's values are invalid, or they conflict with each other or with the current
     /// state.
     #[n(5)]
-    #[error("{0}")]
+    #[error("{}", or_else(.0, "its values are not valid"))]
     Invalid(#[n(0)] String),
+}
+
+impl Refusal {
+    /// Returns the code alone, as the state keeps it. It reads as a general sentence.
+    #[must_use]
+    pub const fn without_words(&self) -> Self {
+        match self {
+            Self::NotFound(_) => Self::NotFound(String::new()),
+            Self::AlreadyExists(_) => Self::AlreadyExists(String::new()),
+            Self::InUse(_) => Self::InUse(String::new()),
+            Self::LimitReached(_) => Self::LimitReached(String::new()),
+            Self::Fenced => Self::Fenced,
+            Self::Invalid(_) => Self::Invalid(String::new()),
+        }
+    }
+}
+
+const fn or_else<'a>(words: &'a str, general: &'a str) -> &'a str {
+    if words.is_empty() { general } else { words }
 }

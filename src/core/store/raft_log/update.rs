@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use crate::fuota::{FuotaCommand, Settings};
 use crate::model::{Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, User};
 use crate::multicast::{MulticastCommand, MulticastGroup};
-use crate::{Command, Feature, Id, Put, Refusal, State};
+use crate::{Command, Id, Put, Refusal, State};
 
 /// The new value of an object that people edit.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
@@ -82,27 +82,6 @@ impl RootKeys {
 }
 
 impl Update {
-    /// The feature that lets `apply` check the version of this object.
-    #[must_use]
-    pub const fn feature(&self) -> Feature {
-        match self {
-            Self::DeviceKeys(..) => Feature::LoRaWan1_1,
-            Self::MulticastGroup(_) => Feature::Multicast,
-            Self::Deployment(..) => Feature::Fuota,
-            Self::JoinServer(_) => Feature::JoinServers,
-            Self::Partner(_) => Feature::Roaming,
-            Self::Tenant(_)
-            | Self::User(_)
-            | Self::Application(_)
-            | Self::DeviceProfile(_)
-            | Self::Device(_)
-            | Self::Gateway(_)
-            | Self::MqttAccount(_)
-            | Self::ChannelPlan(_)
-            | Self::Integration(_) => Feature::ConditionalUpdates,
-        }
-    }
-
     /// Returns the command that makes this change: only to the version `if_updated_at`, or to any
     /// version if that is `None`.
     pub fn into_command(self, if_updated_at: Option<WallTime>) -> Command {

@@ -7,7 +7,7 @@ use mqtt::TopicName;
 
 use crate::limits::ENTRY_STEPS;
 use crate::model::MqttAccount;
-use crate::{ClientSession, Command, Feature, MqttMessage, State};
+use crate::{ClientSession, Command, MqttMessage, State};
 
 /// Sessions in one batch. Their names must fit into one log entry.
 const NAMES_MAX: usize = 500;
@@ -60,9 +60,6 @@ impl State {
     /// that would end them all at once. The last batch is left to that command.
     pub fn session_batches(&self, chosen: impl Fn(&MqttAccount) -> bool) -> Vec<Command> {
         let (mut batches, mut names, mut steps) = (Vec::new(), Vec::new(), 0);
-        if !self.supports(Feature::SessionBatches) {
-            return batches;
-        }
         let accounts = self.mqtt_accounts().filter(|account| chosen(account));
         for session in accounts.flat_map(|account| self.sessions_of(&account.name)) {
             if steps >= ENTRY_STEPS || names.len() >= NAMES_MAX {

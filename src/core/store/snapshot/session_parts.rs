@@ -1,6 +1,6 @@
-//! The subscriptions and queues of persistent sessions in a snapshot. With
-//! [`Feature::MqttLimits`], each subscription and each queue entry is a record of its own. In one
-//! record, a large session would exceed the size of a chunk that a node can send and read.
+//! The subscriptions and queues of persistent sessions in a snapshot. Each subscription and each
+//! queue entry is a record of its own. In one record, a large session would exceed the size of a
+//! chunk that a node can send and read.
 
 use core::ops::Bound;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use minicbor::{Decode, Encode};
 
 use super::{Chunk, record, section};
 use crate::broker::client_session::{ClientSession, SessionRecord};
-use crate::{Feature, MqttSubscription, QueueEntry, State};
+use crate::legacy::OldRule;
+use crate::{MqttSubscription, QueueEntry, State};
 
 #[derive(Encode, Decode)]
 pub(super) enum Part {
@@ -31,7 +32,7 @@ pub(super) struct Position {
 }
 
 const fn has_parts(state: &State) -> bool {
-    state.supports(Feature::MqttLimits)
+    !state.is_under(OldRule::FixedMqttLimits)
 }
 
 /// The record of a session, without what is written as parts.

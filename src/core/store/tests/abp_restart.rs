@@ -3,7 +3,6 @@
 use mac::PlanReply;
 
 use super::*;
-use crate::limits::FEATURE_LEVEL;
 
 /// NewChannelAns, RXParamSetupAns and RXTimingSetupAns, all positive.
 const ANSWERS: [u8; 5] = [0x07, 0x03, 0x05, 0x07, 0x08];
@@ -96,7 +95,7 @@ fn an_uplink_that_was_held_up_shows_no_restart_between_two_copies() {
 
 #[test]
 fn below_its_feature_level_a_restart_changes_and_stores_nothing() {
-    let (mut log, _) = moved(Feature::AbpRestart.level_before());
+    let (mut log, _) = moved(OldRule::RestartKeepsMacState.last_level());
     assert_eq!(log.session().boot_windows, None);
     log.hears(0, &[]);
     assert_eq!(state(&log), (5, 3, 1));

@@ -59,19 +59,6 @@ fn alerts_and_their_changes_are_bounded() {
 }
 
 #[test]
-fn an_alert_about_air_time_waits_for_its_feature_level() {
-    let (mut log, feature) = (Log::bootstrapped(), Feature::AirtimeAlerts);
-    let key = AlertKey { kind: AlertKind::GatewayAirtime, ..alert(1).key };
-    let raise = Command::RecordAlerts(vec![AlertStep::Raise(Alert { key, ..alert(1) })]);
-    log.state.core.feature_level = feature.level_before();
-    assert!(!log.state.may_propose(&raise));
-    log.done(Command::RecordAlerts(vec![AlertStep::Raise(alert(2))]));
-    log.state.core.feature_level = feature.level();
-    log.done(raise);
-    assert!(log.state.alerts().get(&key).is_some());
-}
-
-#[test]
 fn a_tenant_waits_only_for_its_own_changes_since_it_has_recipients() {
     let mut log = Log::bootstrapped();
     let raise = |log: &mut Log, number, tenant| {

@@ -3,7 +3,6 @@
 use mac::{AdrSettings, ChannelPlan, GatewayAccess, PlanName, RadioSettings};
 
 use super::*;
-use crate::limits::FEATURE_LEVEL;
 use crate::model::{Gateway, GatewayPlan};
 
 pub(super) fn put_plan(rx1_delay_s: u8) -> Command {

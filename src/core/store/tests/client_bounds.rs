@@ -1,6 +1,5 @@
 //! Tests the per-session limits of persistent MQTT sessions, and the MQTT 5 properties that a
-//! session stores. Both features require the cluster to be upgraded to feature level
-//! `Feature::SessionLimits`. Until then, MQTT sessions behave as in older versions of Tern.
+//! session stores.
 
 use super::clients::*;
 use super::*;
@@ -63,7 +62,7 @@ fn the_session_for_which_most_waits_gives_way_first() {
 #[test]
 fn below_the_level_of_these_bounds_the_common_one_refuses() {
     let mut log = with_accounts();
-    log.state.core.feature_level = Feature::SessionLimits.level_before();
+    log.state.core.feature_level = OldRule::NoSessionLimits.last_level();
     offline(&mut log, "away", "#");
     for _ in 0..63 {
         log.done(large("t"));
@@ -74,9 +73,7 @@ fn below_the_level_of_these_bounds_the_common_one_refuses() {
 
 #[test]
 fn a_queue_entry_has_the_mqtt_5_options_of_its_subscriptions() {
-    for (level, kept) in
-        [(Feature::SessionLimits.level(), true), (Feature::SessionLimits.level_before(), false)]
-    {
+    for (level, kept) in [(FEATURE_LEVEL, true), (OldRule::NoSessionLimits.last_level(), false)] {
         let mut log = with_accounts();
         log.state.core.feature_level = level;
         let (_, fence) = opened(&mut log, open("c", "all", false, FOREVER, 1));
@@ -111,19 +108,14 @@ fn a_queue_entry_has_the_mqtt_5_options_of_its_subscriptions() {
 
 #[test]
 fn a_client_may_change_how_long_its_session_lives_as_it_leaves() {
-    for (level, expiry_s) in
-        [(Feature::SessionLimits.level(), 60), (Feature::SessionLimits.level_before(), 3_600)]
-    {
-        let mut log = with_accounts();
-        log.state.core.feature_level = level;
-        let (_, fence) = opened(&mut log, open("c", "all", false, 3_600, 1));
-        let (client_id, expiry) = ("c".to_owned(), Some(60));
-        log.done(Command::CloseClientSession { client_id, fence, end: false, expiry_s: expiry });
-        log.pass(expiry_s - 1);
-        assert!(log.state.client_session("c").is_some());
-        log.pass(1);
-        assert!(log.state.client_session("c").is_none());
-    }
+    let mut log = with_accounts();
+    let (_, fence) = opened(&mut log, open("c", "all", false, 3_600, 1));
+    let (client_id, expiry) = ("c".to_owned(), Some(60));
+    log.done(Command::CloseClientSession { client_id, fence, end: false, expiry_s: expiry });
+    log.pass(59);
+    assert!(log.state.client_session("c").is_some());
+    log.pass(1);
+    assert!(log.state.client_session("c").is_none());
 }
 
 #[test]

@@ -3,8 +3,7 @@
 use super::*;
 use crate::limits::{FEATURE_LEVEL, SESSION_QUEUE_MAX};
 use crate::{
-    Change, ClusterSettings, MemberStatus, MessageRef, MqttMessage, MqttSubscription, NodeIdentity,
-    QueueEntry,
+    Change, MemberStatus, MessageRef, MqttMessage, MqttSubscription, NodeIdentity, QueueEntry,
 };
 
 pub(super) const FOREVER: u32 = u32::MAX;
@@ -190,7 +189,7 @@ fn the_clients_of_a_member_that_was_given_up_stay_connected_to_it() {
 #[test]
 fn below_its_feature_level_a_member_that_was_given_up_changes_nothing_else() {
     let mut log = with_accounts();
-    log.state.core.feature_level = Feature::Autoclean.level_before();
+    log.state.core.feature_level = OldRule::CleanedMemberKeepsAll.last_level();
     let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
     let admit = Command::AdmitMember { identity, feature_level: FEATURE_LEVEL, replaces: None };
     let (Reply::Admitted(node), _) = log.propose(admit) else { panic!("not admitted") };
@@ -200,8 +199,6 @@ fn below_its_feature_level_a_member_that_was_given_up_changes_nothing_else() {
     assert_eq!(log.state.client_session("c").cloned(), before);
     log.done(Command::SetMemberStatus { node, status: MemberStatus::Revoked });
     assert_eq!(log.state.member(node).unwrap().cleaned_at, None);
-    let settings = Command::SetClusterSettings(ClusterSettings::default());
-    assert!(matches!(log.refused(settings), Refusal::Invalid(_)));
 }
 
 #[test]
@@ -290,7 +287,7 @@ fn a_message_is_stored_once_and_goes_with_its_last_place() {
 #[test]
 fn a_full_queue_loses_its_oldest_and_counts_it() {
     let mut log = with_accounts();
-    log.state.core.feature_level = Feature::LongQueues.level_before();
+    log.state.core.feature_level = OldRule::ShortQueues.last_level();
     let (_, fence) = opened(&mut log, open("c", "all", false, FOREVER, 1));
     log.done(subscribe("c", fence, "#", 1));
     for _ in 0..SESSION_QUEUE_MAX + 3 {
@@ -300,7 +297,7 @@ fn a_full_queue_loses_its_oldest_and_counts_it() {
     assert_eq!((session.queue.len(), session.dropped), (SESSION_QUEUE_MAX, 3));
     assert_eq!(session.queue.get_min().unwrap().0, 4);
     assert_eq!(log.state.messages.len(), SESSION_QUEUE_MAX);
-    log.state.core.feature_level = Feature::LongQueues.level();
+    log.state.core.feature_level = FEATURE_LEVEL;
     log.done(Command::PublishMessage(message("t", b"x", 1, false)));
     assert_eq!(log.state.client_session("c").unwrap().queue.len(), SESSION_QUEUE_MAX + 1);
     assert_eq!(log.state.index.queue_bytes.entries(), SESSION_QUEUE_MAX as u64 + 1);

@@ -14,35 +14,6 @@ pub(super) fn entry(command: Command) -> Entry {
 }
 
 #[test]
-fn a_cluster_with_older_nodes_gets_no_field_that_they_do_not_know() {
-    let received = mac::Reception {
-        missing: Some(mac::MissingMetadata { rssi: true, ..mac::MissingMetadata::default() }),
-        ..reception(1)
-    };
-    let plain = mac::Reception { missing: None, ..received.clone() };
-    let uplinks = [(received, true), (plain, false)].map(|(received, f_cnt_reset)| {
-        accept(AcceptUplink { receptions: vec![received], f_cnt_reset, ..uplink(8) })
-    });
-    let closings = [Some(7), None].map(|expiry_s| Command::CloseClientSession {
-        client_id: "c".into(),
-        fence: 1,
-        end: false,
-        expiry_s,
-    });
-    let profiles = [Some(crate::model::UnusedSettings::default()), None].map(|unused| {
-        let profile = profile(PROFILE, Some(TENANT), "profile");
-        Command::PutDeviceProfile(create(DeviceProfile { unused, ..profile }))
-    });
-    for [newer, older] in [uplinks, closings, profiles] {
-        let mut stripped = newer.clone();
-        stripped.keep_to_level(crate::levels::RESTORED_LEVEL);
-        assert_eq!(stripped, newer);
-        stripped.keep_to_level(crate::limits::RELEASED_LEVEL);
-        assert_eq!(stripped, older);
-    }
-}
-
-#[test]
 fn what_is_written_is_read() {
     for command in samples() {
         let entry = entry(command);

@@ -23,8 +23,10 @@ pub(super) fn samples() -> Vec<Command> {
     let recorded = log.propose(accept(uplink(8))).1.events;
     let events = recorded.iter().map(|one| EventRecord { history: None, ..one.clone() }).collect();
     let merged: Vec<_> = log.state.devices_to_merge().collect();
-    let mut merged_at_level_10 = Command::MergeDevices(merged.clone());
-    merged_at_level_10.keep_to_level(10);
+    let mut without_dialogue = merged.clone();
+    for session in without_dialogue.iter_mut().filter_map(|device| device.session.as_mut()) {
+        session.dialogue = None;
+    }
     let down = MqttMessage {
         topic: "a/b".into(),
         payload: Bytes::from_static(b"x"),
@@ -119,7 +121,7 @@ pub(super) fn samples() -> Vec<Command> {
         Command::DeleteDevices { application_id: APPLICATION, dev_euis: vec![DEVICE] },
         Command::Settled { node: NODE, index: 7 },
         Command::SetClusterSettings(ClusterSettings { min_members: Some(2), ..Default::default() }),
-        merged_at_level_10,
+        Command::MergeDevices(without_dialogue),
         Command::MergeDevices(merged),
         Command::MergeEvents { merges: 1, events },
         Command::MergeEvents { merges: 1, events: recorded },
@@ -201,6 +203,7 @@ pub(super) fn samples() -> Vec<Command> {
         Command::AddRelayDevice(DevEui::from_be_bytes([1; 8]), DevEui::from_be_bytes([2; 8])),
         Command::RemoveRelayDevice(DevEui::from_be_bytes([1; 8]), DevEui::from_be_bytes([2; 8])),
         crate::roaming::RoamingCommand::Delete(lorawan::NetId::from_be_bytes([1, 2, 3])).into(),
+        Command::RaiseWithoutOldMembers(11),
     ]
 }
 
@@ -462,6 +465,8 @@ const BYTES: &[&str] = &[
     "82188b82480101010101010101480202020202020202",
     // Roaming
     "82188c8182018143010203",
+    // RaiseWithoutOldMembers
+    "82188d810b",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

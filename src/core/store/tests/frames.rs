@@ -206,7 +206,7 @@ fn the_same_bytes_after_a_reset_are_another_reading_once_no_repeat_can_come() {
 #[test]
 fn below_its_feature_level_the_same_bytes_stay_a_repeat() {
     let mut log = Log::with_device();
-    log.state.core.feature_level = Feature::FCntResetDetection.level_before();
+    log.state.core.feature_level = OldRule::NoFrameTicks.last_level();
     let forgetful = Device { skip_f_cnt_check: true, ..device(DEVICE) };
     log.done(Command::PutDevice(Box::new(change(forgetful))));
     log.done(activate(ADDRESS, 5));
@@ -217,7 +217,7 @@ fn below_its_feature_level_the_same_bytes_stay_a_repeat() {
     assert!(matches!(verdict(&log.propose(after_reset()).0), UplinkReply::Duplicate { .. }));
     // The stored uplink was accepted at feature level 2, which does not record monotonic
     // timestamps. The state machine falls back to the wall clock to work out how old the uplink is.
-    log.state.core.feature_level = Feature::FCntResetDetection.level();
+    log.state.core.feature_level = FEATURE_LEVEL;
     assert!(matches!(verdict(&log.propose(after_reset()).0), UplinkReply::Accepted { .. }));
 }
 
@@ -291,7 +291,7 @@ fn a_downlink_that_no_gateway_sent_is_reported() {
     let applied = log.done(tx_ack(f_cnt_down, 1, Some(TxStatus::TxFreq)));
     assert_eq!(kinds(&applied), ["log", "ack"]);
     let Event::Log { code, description, .. } = &applied.events[0].event else { panic!() };
-    assert_eq!((*code, description.as_str()), (LogCode::DownlinkGateway, "TX_FREQ"));
+    assert_eq!((*code, &*description.to_string()), (LogCode::DownlinkGateway, "TX_FREQ"));
     assert_eq!(log.device().queue, []);
     let repeated = log.done(tx_ack(f_cnt_down, 1, Some(TxStatus::TxFreq)));
     assert_eq!(repeated.events, []);
@@ -314,7 +314,7 @@ fn what_does_not_fit_or_has_expired_is_dropped_with_a_word() {
     };
     assert_eq!((*level, *code), (LogLevel::Error, LogCode::DownlinkPayloadSize));
     let wanted = "Device queue-item discarded because it exceeds the max. payload size";
-    assert_eq!((description.as_str(), *second), (wanted, LogCode::Expired));
+    assert_eq!((&*description.to_string(), *second), (wanted, LogCode::Expired));
     assert_eq!(applied.changes, [Change::DeviceQueue(DEVICE)]);
 }
 
@@ -450,8 +450,9 @@ fn an_activation_may_empty_the_queue_and_ends_what_was_in_flight() {
 
 #[test]
 fn a_join_empties_the_queue_before_it_is_reported_so_that_an_answer_to_it_stays() {
-    let feature = Feature::FlushAtJoin;
-    for (level, left) in [(feature.level_before(), vec![]), (feature.level(), vec![id(2)])] {
+    for (level, left) in
+        [(OldRule::FlushAtFirstUplink.last_level(), vec![]), (FEATURE_LEVEL, vec![id(2)])]
+    {
         let mut log = Log::with_session();
         log.state.core.feature_level = level;
         let emptying = DeviceProfile {

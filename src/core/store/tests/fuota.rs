@@ -47,7 +47,7 @@ struct Update {
 impl Update {
     fn created(version: u8) -> Self {
         let mut log = Log::with_session();
-        log.done(Command::RaiseFeatureLevel(crate::limits::FEATURE_LEVEL));
+        log.done(Command::RaiseFeatureLevel(FEATURE_LEVEL));
         let [ts003, ts004, ts005] =
             [CLOCK, FRAGMENTS, MULTICAST].map(|f_port| Some(Package { version, f_port }));
         let mut profile = profile(PROFILE, Some(TENANT), "profile");
@@ -224,7 +224,7 @@ fn repairs_send_new_parity_and_come_to_an_end() {
     assert!(update.round([1, 0, 21, 0, 1]).into_iter().eq(46..=59));
     update.round([1, 0, 21, 0, 1]);
     assert_eq!(
-        update.device().error,
+        update.device().error.to_string(),
         "after 3 repair rounds the device still lacks 1 of the fragments"
     );
     assert!(!update.log.device().tags.contains_key("firmware"));
@@ -235,7 +235,7 @@ fn a_device_that_restarts_gets_everything_once_more() {
     let mut update = Update::started(1);
     update.round([1, 0, 0, 0, 0]);
     assert!(update.round([1, 0, 0, 0, 0]).into_iter().eq((1..=20).chain(26..=42)));
-    assert!(update.device().error.contains("twice had no fragment"));
+    assert!(update.device().error.to_string().contains("twice had no fragment"));
 }
 
 #[test]
@@ -253,7 +253,10 @@ fn a_decoder_that_has_stopped_counting_has_the_image() {
 fn a_count_above_what_was_sent_is_no_success() {
     let mut update = Update::started(1);
     update.round([1, 0, 3, 0, 0]);
-    assert_eq!(update.device().error, "the device reports 768 fragments, more than were sent");
+    assert_eq!(
+        update.device().error.to_string(),
+        "the device reports 768 fragments, more than were sent"
+    );
 }
 
 #[test]
@@ -274,17 +277,22 @@ fn a_replayed_counter_and_a_wrong_clock_are_put_right() {
 fn a_device_that_does_not_take_part_ends_with_the_reason() {
     let mut silent = Update::started(1);
     assert!(silent.run_until(Phase::Completed).is_empty());
-    assert_eq!(silent.device().error, "the device sent no uplink in time for McGroupSetupReq");
+    assert_eq!(
+        silent.device().error.to_string(),
+        "the device sent no uplink in time for McGroupSetupReq"
+    );
     let mut deaf = Update::started(1);
     for is_asked in [true, true, false] {
         deaf.log.now += 60;
         assert_eq!(deaf.send(MULTICAST, &[0xFF]).is_empty(), !is_asked);
     }
-    assert_eq!(deaf.device().error, "no answer to McGroupSetupReq (attempts: 2)");
+    assert_eq!(deaf.device().error.to_string(), "no answer to McGroupSetupReq (attempts: 2)");
     let mut small = Update::started(1);
     small.accept_group();
     small.send(FRAGMENTS, &[2, 2]);
-    assert!(small.device().error.contains("refuses FragSessionSetupReq: it has no memory"));
+    assert!(
+        small.device().error.to_string().contains("refuses FragSessionSetupReq: it has no memory")
+    );
 }
 
 #[test]
@@ -347,9 +355,7 @@ fn the_time_is_answered_ahead_of_the_queue() {
 
 #[test]
 fn a_clock_that_is_not_set_corrects_no_device() {
-    for (level, answers) in
-        [(Feature::UnsetClock.level(), 0), (Feature::UnsetClock.level_before(), 1)]
-    {
+    for (level, answers) in [(FEATURE_LEVEL, 0), (OldRule::AnswersWithUnsetClock.last_level(), 1)] {
         let mut update = Update::created(1);
         update.log.state.core.feature_level = level;
         update.log.propose(accept(AcceptUplink {
@@ -437,7 +443,7 @@ fn a_request_that_fits_no_window_is_named_as_the_cause() {
     let mut update = Update { max_payload: 11, ..Update::started(1) };
     update.send(1, &[]);
     update.run_until(Phase::Completed);
-    assert!(update.device().error.starts_with("McGroupSetupReq is too long"));
+    assert!(update.device().error.to_string().starts_with("McGroupSetupReq is too long"));
 }
 
 #[test]

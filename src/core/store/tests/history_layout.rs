@@ -6,7 +6,6 @@ use history::tables::{self, FRAMES, NOTES};
 
 use super::snapshots::restore;
 use super::*;
-use crate::limits::FEATURE_LEVEL;
 use crate::{LayoutUpdate, MemberStatus, NodeIdentity, Renewal};
 
 impl Log {
@@ -53,7 +52,7 @@ pub(super) fn before_the_upgrade() -> Log {
         admin: user(ADMIN, "admin"),
         tenant: tenant(TENANT, "one"),
         initial_members: Vec::new(),
-        feature_level: Some(Feature::History.level_before()),
+        feature_level: Some(OldRule::NoHistory.last_level()),
     });
     log.done(Command::Boot { node: NODE, boot: 1, feature_level: FEATURE_LEVEL, identity: None });
     log
@@ -64,10 +63,6 @@ fn the_history_begins_when_the_upgrade_is_finished() {
     let mut log = before_the_upgrade();
     let second = log.grown(2);
     assert_eq!(log.layout(), Layout::default());
-    for command in [Command::SetReplicationFactor(1), set_copy(NODE, &[FRAMES], CopyKind::Ram)] {
-        assert!(!log.state.may_propose(&command));
-        assert!(log.refused(command).to_string().contains("upgrade finish"));
-    }
     log.done(Command::RaiseFeatureLevel(FEATURE_LEVEL));
     let members = [NODE, second].map(|node| (node.0, eventual_store::Member::default())).into();
     assert_eq!(log.layout(), Layout { epoch: 1, factor: 2, members });

@@ -6,7 +6,6 @@ use super::history_layout::before_the_upgrade;
 use super::registry::gateway;
 use super::snapshots::restore;
 use super::*;
-use crate::limits::FEATURE_LEVEL;
 use crate::{EventRecord, ImportedDevice, Renewal, decode_event_record, encode_event_record};
 
 const OTHER_TENANT: Id = Id([11; 16]);

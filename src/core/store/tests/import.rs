@@ -33,13 +33,35 @@ fn moved() -> ImportedDevice {
     ImportedDevice { session: Some(session), queue, ..with_keys(change(renamed)) }
 }
 
+/// The commands that have the same effect as the import.
+fn one_command_each(imported: ImportedDevice) -> Vec<Command> {
+    let dev_eui = imported.put.value.dev_eui;
+    let mut commands = vec![Command::PutDevice(Box::new(imported.put))];
+    if let Some(ImportedKeys { nwk_key, app_key, gen_app_key, .. }) = imported.keys {
+        commands.push(Command::SetDeviceKeys {
+            dev_eui,
+            must_exist: None,
+            nwk_key,
+            app_key,
+            gen_app_key,
+        });
+    }
+    commands.extend(imported.session.map(|session| Command::Activate { dev_eui, session }));
+    if !imported.queue.is_empty() {
+        commands.push(Command::FlushQueue(dev_eui));
+    }
+    let enqueue = |item| Command::Enqueue { dev_eui, item };
+    commands.extend(imported.queue.into_iter().map(enqueue));
+    commands
+}
+
 #[test]
 fn many_at_once_are_what_they_are_one_by_one() {
     let mut one_by_one = Log::with_session();
     one_by_one.done(enqueue(item(7, false, 3)));
     let mut at_once = one_by_one.clone();
     let devices = vec![born(1), moved(), born(2)];
-    for command in devices.iter().flat_map(|one| one.clone().commands(!one.queue.is_empty())) {
+    for command in devices.iter().cloned().flat_map(one_command_each) {
         one_by_one.done(command);
     }
     let applied = at_once.done(Command::ImportDevices(devices));
@@ -113,13 +135,6 @@ fn the_limit_of_a_tenant_counts_those_that_come_together() {
 }
 
 #[test]
-fn an_older_log_does_not_know_it() {
-    let mut log = Log::with_device();
-    log.state.core.feature_level = Feature::BulkDevices.level_before();
-    log.refused(Command::ImportDevices(vec![born(1)]));
-}
-
-#[test]
 fn an_import_is_refused_if_its_device_has_changed_since_the_check() {
     let guarded = |log: &Log| {
         let guard = Some(ImportGuard::of(log.device()));
@@ -134,9 +149,6 @@ fn an_import_is_refused_if_its_device_has_changed_since_the_check() {
         assert!(matches!(log.refused(import), Refusal::InUse(_)), "{between:?}");
         log.done(guarded(&log));
     }
-    let mut older = Log::with_session();
-    older.state.core.feature_level = Feature::ImportGuard.level_before();
-    assert!(matches!(older.refused(guarded(&older)), Refusal::Invalid(_)));
 }
 
 #[test]
@@ -144,9 +156,7 @@ fn an_older_log_does_not_know_the_version_of_an_imported_device() {
     let mut log = Log::with_session();
     let updated_at = Some(log.device().updated_at);
     let import = Command::ImportDevices(vec![ImportedDevice { updated_at, ..moved() }]);
-    log.clone().done(import.clone());
-    log.state.core.feature_level = Feature::ConditionalUpdates.level_before();
-    assert!(matches!(log.refused(import), Refusal::Invalid(_)));
+    log.done(import);
 }
 
 #[test]

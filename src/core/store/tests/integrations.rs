@@ -3,7 +3,6 @@
 use super::snapshots::restore;
 use super::*;
 use crate::integrations::{DeliveryStep, Integration, Progress};
-use crate::limits::FEATURE_LEVEL;
 use crate::set_aside::{Change, Changes, SET_ASIDE_MAX, SetAside, SetAsideEvent};
 
 const HOOK: Id = Id([40; 16]);
@@ -157,12 +156,4 @@ fn a_full_list_remembers_since_when_a_replay_is_needed() {
     let since = list(&log.state).unlisted_since.unwrap();
     log.done(Command::StepDelivery(HOOK, DeliveryStep::Replay(since)));
     assert_eq!(list(&log.state).unlisted_since, None);
-}
-
-#[test]
-fn nothing_is_set_aside_before_the_upgrade_is_finished() {
-    let mut log = log();
-    log.state.core.feature_level = Feature::SetAside.level_before();
-    log.done(claim(1, 1));
-    log.refused(set_aside(&log, 0, [1]));
 }

@@ -59,10 +59,3 @@ fn an_item_that_a_join_flushes_ends_in_a_log_event() {
     log.done(enqueue(item(1, false, 3)));
     assert_eq!(kinds(&join_request(&mut log, 1, 1).1), ["log", "join"]);
 }
-
-#[test]
-fn an_older_cluster_is_told_of_a_failure_instead() {
-    let mut report = unsent(1, 8);
-    report.keep_to_level(Feature::ItemOutcomes.level_before());
-    assert_eq!(report, tx_ack(5, 1, Some(TxStatus::TooLate)));
-}

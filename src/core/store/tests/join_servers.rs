@@ -64,7 +64,10 @@ fn plaintext_is_not_sent_in_a_session_whose_app_s_key_is_the_applications() {
     log.propose(accept(uplink(0)));
     let (_, applied) = log.propose(Command::PlanDownlink(plan_request(1)));
     let Event::Log { description, .. } = &applied.events[0].event else { panic!("{applied:?}") };
-    assert!(description.contains("only the application has the AppSKey"), "{description}");
+    assert!(
+        description.to_string().contains("only the application has the AppSKey"),
+        "{description}"
+    );
     assert!(log.device().queue.is_empty());
 }
 

@@ -4,7 +4,6 @@
 use mac::{AcceptUplink, SessionEpoch, UplinkReply};
 
 use super::*;
-use crate::limits::FEATURE_LEVEL;
 use crate::{ClusterSettings, Event, MemberStatus, NodeIdentity};
 
 fn late(f_cnt: u32) -> AcceptUplink {
@@ -234,16 +233,12 @@ fn below_its_feature_level_the_log_takes_no_late_frame() {
         admin: user(ADMIN, "admin"),
         tenant: tenant(TENANT, "one"),
         initial_members: Vec::new(),
-        feature_level: Some(Feature::LateUplinks.level_before()),
+        feature_level: Some(OldRule::NoGaps.last_level()),
     });
     log.done(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));
     log.done(Command::PutDeviceProfile(create(profile(PROFILE, Some(TENANT), "profile"))));
     log.done(Command::PutDevice(Box::new(create(device(DEVICE)))));
     log.done(activate(ADDRESS, 5));
-    let mut command = accept(late(9));
-    command.keep_to_level(Feature::LateUplinks.level_before());
-    assert_eq!(command, accept(uplink(9)));
     assert!(log.takes(uplink(12)) && !log.takes(uplink(9)));
-    assert!(matches!(log.refused(Command::Settled { node: NODE, index: 1 }), Refusal::Invalid(_)));
     assert_eq!((log.session().gaps.clone(), log.device().ended_sessions.clone()), (None, None));
 }

@@ -3,7 +3,6 @@
 use mac::{JoinLane, JoinReply, LOCAL_NONCE_WINDOW, UplinkReply};
 
 use super::*;
-use crate::limits::FEATURE_LEVEL;
 use crate::model::LocalJoin;
 use crate::{Event, MemberStatus};
 

@@ -180,11 +180,3 @@ fn a_downlink_that_the_other_cluster_has_delivered_leaves_the_queue() {
     old.done(events(0, &[EventRecord { event, ..record }]));
     assert!(old.device().queue.iter().map(|item| item.id).eq([id(2)]));
 }
-
-#[test]
-fn nothing_is_merged_before_the_upgrade_is_finished() {
-    let (mut old, new) = forked(false);
-    old.state.core.feature_level = Feature::Merge.level_before();
-    old.refused(devices_of(&new));
-    old.refused(events(0, &[]));
-}

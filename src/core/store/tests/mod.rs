@@ -9,6 +9,7 @@ mod client_bounds;
 mod clients;
 mod clock_steps;
 mod codec;
+mod codes;
 mod command_bytes;
 mod dissolve;
 mod f_cnt_ranges;
@@ -55,11 +56,13 @@ use mac::{
     RequestId, Sealed, SessionEpoch,
 };
 
+use crate::legacy::OldRule;
+use crate::limits::FEATURE_LEVEL;
 use crate::model::{
     Application, Device, DeviceProfile, ItemState, MqttAccount, MqttScope, PasswordHash, QueueItem,
     Tenant, User,
 };
-use crate::{Applied, Command, Entry, Feature, Id, Proposal, Put, Refusal, Reply, State};
+use crate::{Applied, Command, Entry, Id, Proposal, Put, Refusal, Reply, State};
 
 const NODE: NodeId = NodeId(1);
 const TENANT: Id = Id([1; 16]);
@@ -128,7 +131,7 @@ impl Log {
             admin: user(ADMIN, "admin"),
             tenant: tenant(TENANT, "one"),
             initial_members: Vec::new(),
-            feature_level: Some(crate::limits::FEATURE_LEVEL),
+            feature_level: Some(FEATURE_LEVEL),
         });
         log
     }

@@ -242,7 +242,7 @@ fn entries(steps: &[Step]) -> Vec<Entry> {
         admin: user(ADMIN, "admin"),
         tenant: tenant(TENANT, "one"),
         initial_members: Vec::new(),
-        feature_level: Some(crate::limits::FEATURE_LEVEL),
+        feature_level: Some(FEATURE_LEVEL),
     };
     let begin = [
         found,
@@ -292,7 +292,11 @@ impl Seen {
 
     fn check(&mut self, entry: &Entry, applied: &Applied, state: &State) {
         for (proposal, (request, reply)) in entry.proposals.iter().zip(&applied.replies) {
-            let before = self.requests.insert(*request, reply.clone());
+            let mut kept = reply.clone();
+            if let Reply::Refused(refusal) = &mut kept {
+                *refusal = refusal.without_words();
+            }
+            let before = self.requests.insert(*request, kept);
             let again = before.is_some();
             assert_eq!(before.as_ref().unwrap_or(reply), reply, "a retry gets the first answer");
             assert!(!again || applied.events.is_empty(), "a retry writes nothing");

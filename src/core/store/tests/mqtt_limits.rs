@@ -25,10 +25,9 @@ fn the_limits_rise_and_become_settings_with_their_feature_level() {
         [MqttLimit::RetainedMessages, MqttLimit::SessionSubscriptions]
             .map(|limit| log.state.mqtt_limit(limit))
     };
-    log.state.core.feature_level = Feature::MqttLimits.level_before();
+    log.state.core.feature_level = OldRule::FixedMqttLimits.last_level();
     assert_eq!(both(&log), [20_000, 100]);
-    assert!(matches!(log.refused(limit(MqttLimit::Wills, 5)), Refusal::Invalid(_)));
-    log.state.core.feature_level = Feature::MqttLimits.level();
+    log.state.core.feature_level = FEATURE_LEVEL;
     assert_eq!(both(&log), [1_000_000, 10_000]);
     assert!(log.state.mqtt_limit(MqttLimit::RetainedBytes) > 1_000_000 * 1_000);
     log.done(limit(MqttLimit::RetainedMessages, 7));

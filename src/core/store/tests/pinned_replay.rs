@@ -4,6 +4,7 @@
 
 mod level_10;
 mod level_11;
+mod old_proposer;
 
 use lorawan::{Region, TxStatus};
 use mac::{PlanReply, RecordTxAck};
@@ -78,13 +79,10 @@ impl Replay {
         self.propose_for(None, command)
     }
 
-    fn propose_for(&mut self, caller: Option<Caller>, mut command: Command) -> Option<Reply> {
+    fn propose_for(&mut self, caller: Option<Caller>, command: Command) -> Option<Reply> {
         let seconds = if self.one_in(200) { 90_000 } else { u32::from(self.draw(20)) };
         let log = &mut self.log;
-        if !log.state.may_propose(&command) {
-            return None;
-        }
-        command.keep_to_level(log.state.feature_level());
+        let command = old_proposer::as_proposed_at(log.state.feature_level(), command)?;
         (log.index, log.now) = (log.index + 1, log.now + i64::from(seconds));
         let proposals =
             vec![Proposal { request: log.request(), command, caller: caller.map(Box::new) }];

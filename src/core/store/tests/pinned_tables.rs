@@ -1,42 +1,39 @@
 //! Pins the region tables and the limits that `apply` reads. If one of them changed, an old and a
 //! new node would compute different states from the same log during an upgrade. A change therefore
-//! needs a [`Feature`], with the old value in force until the upgrade is finished.
+//! needs a [`crate::Feature`], with the old value in force until the upgrade is finished.
 
 use lorawan::{ChMaskCntl, ChannelBlock, ClassB, DataRate, REGIONS, Region, SubBand};
-use mac::JoinReply;
 use sha2::{Digest as _, Sha256};
 
-use super::*;
-use crate::levels::{LEVEL_V0_2, LEVEL_V0_3, switched_off};
-use crate::limits::{self, FEATURE_LEVEL};
+use crate::{MqttLimit, legacy, limits};
 
-/// Each region with its feature level and the digest of its table, and then the earlier tables.
-/// A new region gets [`FEATURE_LEVEL`], which no release may have yet.
-const TABLES: &[(&str, u32, &str)] = &[
-    ("EU868", 2, "84d9bf47d930dd76"),
-    ("US915", 2, "8e3555c0f98f6174"),
-    ("AU915", 10, "ff1f03ba44aa0716"),
-    ("AS923", 10, "b0499ff9b50bbcb2"),
-    ("AS923_2", 10, "0a1be5c1ed40fee6"),
-    ("AS923_3", 10, "2c80a6f3cbed5bf7"),
-    ("AS923_4", 10, "71eff84179bfcb97"),
-    ("IN865", 10, "797aa6babd9f877f"),
-    ("KR920", 10, "3c7098d5e54e39b7"),
-    ("RU864", 10, "2c199a5639d65f2d"),
-    ("EU433", 10, "c6b43f142d71dfc8"),
-    ("CN779", 10, "506c1bf6b4140f06"),
-    ("CN470", 10, "6874d8cf8a715c22"),
-    ("ISM2400", 10, "7e25bc3b87b1a649"),
-    ("EU868", 2, "84845d9220983cdc"),
-    ("US915", 2, "8d834291609a8c08"),
-    ("AU915", 10, "6848a4bff85662d1"),
-    ("AU915", 10, "a68e0d825af48181"),
-    ("AS923", 10, "883e64e0d600e99b"),
-    ("AS923", 10, "99dbb9310960b017"),
-    ("AS923", 10, "15e795be732e8032"),
-    ("IN865", 10, "8251c1f1d52f2494"),
-    ("KR920", 10, "66a84f4e1126948e"),
-    ("CN470", 10, "eebcc76a68592a86"),
+/// Each region with the digest of its table, and then the earlier tables. A region that is added
+/// here needs a [`crate::Feature`], too.
+const TABLES: &[(&str, &str)] = &[
+    ("EU868", "84d9bf47d930dd76"),
+    ("US915", "8e3555c0f98f6174"),
+    ("AU915", "ff1f03ba44aa0716"),
+    ("AS923", "b0499ff9b50bbcb2"),
+    ("AS923_2", "0a1be5c1ed40fee6"),
+    ("AS923_3", "2c80a6f3cbed5bf7"),
+    ("AS923_4", "71eff84179bfcb97"),
+    ("IN865", "797aa6babd9f877f"),
+    ("KR920", "3c7098d5e54e39b7"),
+    ("RU864", "2c199a5639d65f2d"),
+    ("EU433", "c6b43f142d71dfc8"),
+    ("CN779", "506c1bf6b4140f06"),
+    ("CN470", "6874d8cf8a715c22"),
+    ("ISM2400", "7e25bc3b87b1a649"),
+    ("EU868", "84845d9220983cdc"),
+    ("US915", "8d834291609a8c08"),
+    ("AU915", "6848a4bff85662d1"),
+    ("AU915", "a68e0d825af48181"),
+    ("AS923", "883e64e0d600e99b"),
+    ("AS923", "99dbb9310960b017"),
+    ("AS923", "15e795be732e8032"),
+    ("IN865", "8251c1f1d52f2494"),
+    ("KR920", "66a84f4e1126948e"),
+    ("CN470", "eebcc76a68592a86"),
 ];
 
 /// Digests the values of a table, and none of the names in the code. The patterns have no `..`, so
@@ -44,7 +41,6 @@ const TABLES: &[(&str, u32, &str)] = &[
 fn digest(region: &Region) -> String {
     let Region {
         name: _,
-        feature_level: _,
         band_hz,
         uplink,
         downlink,
@@ -104,41 +100,8 @@ fn the_region_tables_stay_as_they_are() {
     let all: Vec<_> = REGIONS.into_iter().chain(lorawan::EARLIER_TABLES.map(|one| one.0)).collect();
     let digests: Vec<_> = all.iter().copied().map(digest).collect();
     let tables = all.iter().zip(&digests);
-    let tables = tables.map(|(region, digest)| (region.name, region.feature_level, &**digest));
+    let tables = tables.map(|(region, digest)| (region.name, &**digest));
     assert_eq!(tables.collect::<Vec<_>>(), TABLES);
-}
-
-#[test]
-fn no_region_is_added_to_a_released_level() {
-    let at = |level| REGIONS.iter().filter(|region| region.exists_at(level)).count();
-    assert_eq!([LEVEL_V0_2, LEVEL_V0_3, FEATURE_LEVEL].map(at), [2, 14, REGIONS.len()]);
-}
-
-#[test]
-fn a_region_of_a_later_level_is_applied_like_an_unknown_one() {
-    let level = lorawan::EU868.feature_level;
-    let run = |region: &str, level: u32| {
-        let mut log = Log::with_session();
-        log.state.core.feature_level = level;
-        let mac = MacProfile { region: region.into(), rx1_delay_s: 5, ..mac_profile() };
-        let profile = DeviceProfile { mac, ..profile(PROFILE, Some(TENANT), "profile") };
-        let put = Command::PutDeviceProfile(change(profile));
-        let may_propose = log.state.may_propose(&put);
-        log.done(put);
-        log.done(frames::keys());
-        log.propose(accept(uplink(8)));
-        let plan = log.propose(Command::PlanDownlink(plan_request(1))).0;
-        let join = frames::join_request(&mut log, 1, 1).0;
-        (may_propose, (plan, join, log.device().clone()))
-    };
-    let (may_propose, early) = run("EU868", level - 1);
-    assert!(!may_propose);
-    assert_eq!(early, run("unknown", level - 1).1);
-    assert!(switched_off(level - 1).any(|text| text == "the region EU868"));
-
-    let (may_propose, (plan, join, _)) = run("EU868", level);
-    assert!(may_propose && matches!(join, JoinReply::Accepted { .. }));
-    assert!(plan != early.0 && join != early.1);
 }
 
 /// The pinned replay is too short to reach these.
@@ -151,7 +114,7 @@ fn the_limits_stay_as_they_are() {
     pinned! {
         ENTRY_BYTES_MAX => 8 << 20,
         ELAPSED_MICROS_MAX => 24 * 3_600 * 1_000_000,
-        ELAPSED_MICROS_MAX_LEVEL_2 => 60_000_000,
+        legacy::ELAPSED_MICROS_MAX => 60_000_000,
         REPLIES_MAX => 16_384,
         MEMBERS_MAX => 9,
         crate::RAM_MEMBERS_MAX => 16,
@@ -188,14 +151,18 @@ fn the_limits_stay_as_they_are() {
         MQTT_RULES_MAX => 100,
         CLEANED_GRACE_MICROS => 7 * 24 * 3_600 * 1_000_000,
         CLIENT_SESSIONS_MAX => 10_000,
-        SUBSCRIPTIONS_MAX => 100,
         SESSION_QUEUE_MAX => 1_000,
         LONG_QUEUE_MAX => 100_000,
         QUEUED_MAX => 1_000_000,
         SESSION_QUEUE_BYTES_MAX => 16 << 20,
         QUEUED_BYTES_MAX => 64 << 20,
-        RETAINED_MAX => 20_000,
-        RETAINED_BYTES_MAX => 64 << 20,
+        MqttLimit::RetainedMessages.default_value() => 1_000_000,
+        MqttLimit::RetainedBytes.default_value() => 1 << 30,
+        MqttLimit::Subscriptions.default_value() => 1_000_000,
+        MqttLimit::SessionSubscriptions.default_value() => 10_000,
+        legacy::mqtt_limit(MqttLimit::RetainedMessages) => Some(20_000),
+        legacy::mqtt_limit(MqttLimit::RetainedBytes) => Some(64 << 20),
+        legacy::mqtt_limit(MqttLimit::SessionSubscriptions) => Some(100),
         mqtt::MAX_TOPIC_BYTES => 4_096,
         mqtt::MAX_NAME_LEVELS => 128,
         mqtt::MAX_FILTER_LEVELS => 16,

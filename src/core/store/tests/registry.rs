@@ -4,6 +4,7 @@
 use lorawan::{DevEui, GatewayEui};
 
 use super::*;
+use crate::limits::PREVIOUS_LEVEL;
 use crate::model::{ApiKey, Gateway, Location, TenantUser};
 use crate::{Change, Event, OwnerFilter};
 
@@ -64,13 +65,13 @@ fn a_cluster_is_bootstrapped_once() {
         admin: user(id(5), "other"),
         tenant: tenant(id(6), "other"),
         initial_members: Vec::new(),
-        feature_level: Some(crate::limits::FEATURE_LEVEL),
+        feature_level: Some(FEATURE_LEVEL),
     };
     let refusal = log.refused(again);
     assert_eq!(refusal.to_string(), format!("cluster {} exists already", id(9)));
     assert_eq!(log.state.cluster().unwrap().name, "test");
     assert_eq!(log.state.user_named("admin").unwrap().id, ADMIN);
-    assert_eq!(log.state.feature_level(), crate::limits::FEATURE_LEVEL);
+    assert_eq!(log.state.feature_level(), FEATURE_LEVEL);
 }
 
 #[test]
@@ -317,7 +318,7 @@ fn time_never_goes_back_and_counts_leader_ticks() {
 fn what_a_newer_log_demands_stops_the_node() {
     let mut log = Log::bootstrapped();
     let before = log.state.state_hash();
-    let level = crate::limits::FEATURE_LEVEL + 1;
+    let level = FEATURE_LEVEL + 1;
     let request = log.request();
     let proposals = vec![Proposal::new(request, Command::RaiseFeatureLevel(level))];
     let entry = Entry { wall: wall(0), elapsed_micros: 0, proposals };
@@ -330,7 +331,7 @@ fn what_a_newer_log_demands_stops_the_node() {
 
 #[test]
 fn the_feature_level_rises_to_what_every_node_knows() {
-    let (next, known) = (crate::limits::FEATURE_LEVEL, crate::limits::RELEASED_LEVEL);
+    let (next, known) = (FEATURE_LEVEL, crate::legacy::LEVEL_V0_1);
     let mut log = Log::default();
     // Create the cluster the way Tern 0.1.0 did, without specifying a feature level.
     log.done(Command::Bootstrap {
@@ -370,7 +371,46 @@ fn an_uplink_says_where_its_registered_gateways_stand() {
         let Event::Up(up) = &events[0].event else { panic!("{events:?}") };
         up.locations.clone()
     };
-    let feature = Feature::ExtendedMetadata;
-    assert_eq!(seen(feature.level()), Some(vec![Some(location), None]));
-    assert_eq!(seen(feature.level_before()), None, "older nodes write the same row");
+    assert_eq!(seen(FEATURE_LEVEL), Some(vec![Some(location), None]));
+    assert_eq!(
+        seen(OldRule::NoEventLocations.last_level()),
+        None,
+        "older nodes write the same row"
+    );
+}
+
+fn boot(log: &mut Log, node: u64, boot: u64, feature_level: u32) {
+    log.done(Command::Boot { node: NodeId(node), boot, feature_level, identity: None });
+}
+
+#[test]
+fn old_data_rises_without_a_dead_member_unless_the_previous_release_runs() {
+    let mut log = history_layout::before_the_upgrade();
+    boot(&mut log, 2, 1, PREVIOUS_LEVEL);
+    assert!(!log.state.may_serve());
+    assert!(!log.state.may_propose(&Command::SkipFCnts(wall(0))));
+    assert_eq!(log.state.rise(|_| true), Some(Command::RaiseFeatureLevel(PREVIOUS_LEVEL)));
+
+    boot(&mut log, 3, 1, crate::legacy::LEVEL_V0_2);
+    assert_eq!(log.state.rise(|node| node == NodeId(2)), None, "that node would stop");
+    boot(&mut log, 2, 2, FEATURE_LEVEL);
+    let rise = log.state.rise(|node| node == NodeId(2)).unwrap();
+    assert!(log.state.may_propose(&rise));
+    log.done(rise.clone());
+    assert_eq!(log.state.feature_level(), PREVIOUS_LEVEL);
+    assert!(log.state.may_serve() && log.state.join_lane(NodeId(3)).is_some());
+
+    log.refused(Command::RaiseFeatureLevel(FEATURE_LEVEL));
+    boot(&mut log, 3, 2, FEATURE_LEVEL);
+    log.done(Command::RaiseFeatureLevel(FEATURE_LEVEL));
+    log.done(rise);
+    assert_eq!(log.state.feature_level(), FEATURE_LEVEL, "a late rise lowers nothing");
+}
+
+#[test]
+fn a_restore_of_old_data_ends_where_a_node_serves() {
+    let mut state = history_layout::before_the_upgrade().state;
+    state.renew(&crate::Renewal::default()).unwrap();
+    assert_eq!(state.feature_level(), PREVIOUS_LEVEL);
+    assert_eq!(state.history_layout().members.len(), 1);
 }

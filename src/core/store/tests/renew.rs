@@ -150,12 +150,7 @@ fn the_new_cluster_has_one_node_and_names_its_parent() {
     assert!(new.state.user_named("admin").is_some() && new.state.mqtt_account("all").is_some());
     // After the restore, the node sends its first `Boot` command. The new cluster must recognise
     // the node as a member.
-    let boot = Command::Boot {
-        node,
-        boot: 1,
-        feature_level: crate::limits::FEATURE_LEVEL,
-        identity: None,
-    };
+    let boot = Command::Boot { node, boot: 1, feature_level: FEATURE_LEVEL, identity: None };
     new.done(boot);
     assert!(new.state.snapshot().all(|chunk| chunk.len() < 2 * CHUNK_BYTES));
     assert!(State::new().renew(&Renewal::default()).is_none(), "an empty state has no cluster");

@@ -4,7 +4,7 @@ use super::integrations::put_hook;
 use super::snapshots::restore;
 use super::*;
 use crate::limits::{EVENT_SEGMENT_BYTES, FEATURE_LEVEL};
-use crate::{ClusterSettings, Feature, Retention};
+use crate::{ClusterSettings, Retention};
 
 const DAY_S: u64 = 86_400;
 
@@ -62,13 +62,10 @@ fn bounds_that_delete_what_an_integration_awaits_are_refused() {
 }
 
 #[test]
-fn bounds_need_their_range_and_their_feature_level_and_outlast_a_snapshot() {
+fn bounds_need_their_range_and_outlast_a_snapshot() {
     let mut log = log();
     log.refused(set(1 << 20, DAY_S));
     log.refused(set(1 << 30, 91 * DAY_S));
-    log.state.core.feature_level = Feature::EventRetention.level_before();
-    log.refused(set(2 << 30, DAY_S));
-    log.state.core.feature_level = FEATURE_LEVEL;
     log.done(set(2 << 30, DAY_S));
     let restored = restore(&log.state);
     assert_eq!(restored.retention(), Retention { bytes: 2 << 30, age_s: DAY_S });

@@ -3,7 +3,6 @@
 //! possible to rewind that time.
 
 use super::*;
-use crate::limits::FEATURE_LEVEL;
 
 const YEARS_S: i64 = 5 * 365 * 24 * 3_600;
 
@@ -23,8 +22,8 @@ fn first_event_after_a_jump(level: u32) -> u64 {
 
 #[test]
 fn one_entry_from_the_future_makes_no_event_too_old() {
-    assert_eq!(first_event_after_a_jump(Feature::ClockJumps.level()), 1);
-    let released = first_event_after_a_jump(Feature::ClockJumps.level_before());
+    assert_eq!(first_event_after_a_jump(FEATURE_LEVEL), 1);
+    let released = first_event_after_a_jump(OldRule::EventsAgeByWallClock.last_level());
     assert_eq!(released, 2, "nodes of the released version drop the same rows");
 }
 
@@ -43,7 +42,7 @@ fn a_jump_raises_no_alert_that_an_event_will_be_dropped() {
 #[test]
 fn events_from_before_the_upgrade_stay_for_a_week_of_leader_ticks() {
     let mut log = Log::with_session();
-    log.state.core.feature_level = Feature::ClockJumps.level_before();
+    log.state.core.feature_level = OldRule::EventsAgeByWallClock.last_level();
     log.propose(accept(uplink(8)));
     log.now = YEARS_S;
     log.done(Command::RaiseFeatureLevel(FEATURE_LEVEL));
@@ -67,8 +66,6 @@ fn state_time_goes_back_when_an_entry_says_so() {
     assert_eq!(log.state.now(), wall(11));
     log.done(Command::SetTimeBack(wall(20)));
     assert_eq!(log.state.now(), wall(11), "the command never sets the time forward");
-    log.state.core.feature_level = Feature::ClockJumps.level_before();
-    assert!(matches!(log.refused(Command::SetTimeBack(wall(5))), Refusal::Invalid(_)));
 }
 
 #[test]

@@ -88,19 +88,14 @@ fn each_kind_of_object_has_a_version() {
 }
 
 #[test]
-fn below_their_level_versions_are_the_time_and_the_commands_are_refused() {
+fn below_their_level_versions_are_the_time() {
     let mut log = Log::with_device();
-    log.state.core.feature_level = Feature::ConditionalUpdates.level_before();
+    log.state.core.feature_level = OldRule::NoObjectVersions.last_level();
     log.done(rename("a", None));
     assert_eq!(log.device().updated_at, wall(0));
     log.done(Command::PutMqttAccount(create(account("a", MqttScope::All))));
     log.done(Command::PutMqttAccount(change(account("a", MqttScope::All))));
     assert_eq!(log.state.mqtt_account("a").unwrap().updated_at, None);
-    let delete = Command::DeleteDeviceBatch(vec![(DEVICE, APPLICATION)]);
-    for command in [rename("b", Some(wall(0))), delete, move_both(Some(APPLICATION), None)] {
-        assert!(!log.state.may_propose(&command));
-        assert!(matches!(log.refused(command), Refusal::Invalid(_)));
-    }
 }
 
 /// A cluster with an activated device, another device, and a second application `id(20)`.

@@ -4,6 +4,8 @@
 //! Source: TS004, as in Lora-net/LoRaMac-node, `LmhpFragmentation.c`, and Lora-net/SWL2001,
 //! `lorawan_fragmentation_package_v2.0.0.c`.
 
+use minicbor::{Decode, Encode};
+
 use super::fec::{self, FRAGMENTS_MAX};
 use super::multicast_setup::MC_GROUP_ID;
 use super::package::{CommandError, PackageVersion, Reader, first_flag, read_all};
@@ -129,21 +131,27 @@ pub struct Status {
 }
 
 /// Why a device refuses a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+#[cbor(index_only)]
 pub enum SetupError {
     /// FragAlgoUnsupported.
+    #[n(0)]
     #[error("it does not support the error correction")]
     Algorithm,
     /// NotEnoughMemory.
+    #[n(1)]
     #[error("it has no memory for this number or size of fragments")]
     Memory,
     /// FragIndexUnsupported.
+    #[n(2)]
     #[error("it does not support the session index")]
     Index,
     /// WrongDescriptor.
+    #[n(3)]
     #[error("it does not accept the descriptor")]
     Descriptor,
     /// SessionCntReplay, from version 2 on.
+    #[n(4)]
     #[error("it has seen a higher SessionCnt")]
     Replay,
 }

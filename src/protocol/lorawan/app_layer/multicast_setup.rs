@@ -3,6 +3,8 @@
 //! Source: TS005, as in Lora-net/LoRaMac-node, `LmhpRemoteMcastSetup.c`, and Lora-net/SWL2001,
 //! `lorawan_remote_multicast_setup_package_v2.0.0.c`.
 
+use minicbor::{Decode, Encode};
+
 use super::package::{CommandError, first_flag, read_all};
 use super::root_key::RootKey;
 use crate::crypto::decrypt_blocks;
@@ -82,18 +84,23 @@ pub enum Answer {
 }
 
 /// Why a device refuses a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+#[cbor(index_only)]
 pub enum SessionError {
     /// DRError.
+    #[n(0)]
     #[error("it cannot use the data rate")]
     DataRate,
     /// FreqError.
+    #[n(1)]
     #[error("it cannot use the frequency")]
     Frequency,
     /// McGroupUndefined. LoRaMac-node also reports a missed start this way.
+    #[n(2)]
     #[error("it does not know the group, or its clock is ahead")]
     GroupUndefined,
     /// StartMissed, from version 2 on.
+    #[n(3)]
     #[error("its clock is past the start")]
     StartMissed,
 }

@@ -1,5 +1,7 @@
 //! What the packages share: their versions, and payloads that are a row of commands.
 
+use minicbor::{Decode, Encode};
+
 /// The version of a package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PackageVersion {
@@ -10,12 +12,14 @@ pub enum PackageVersion {
 }
 
 /// Why a payload is not a row of a package's commands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum CommandError {
     /// The package has no command with this CID.
+    #[n(0)]
     #[error("command {0:#04x} is unknown")]
-    Unknown(u8),
+    Unknown(#[n(0)] u8),
     /// The payload ends within a command.
+    #[n(1)]
     #[error("the last command is cut short")]
     Truncated,
 }

@@ -102,7 +102,6 @@ pub(super) const RX1_DR_RP001: [&[u8]; 16] = by_dr(
 
 const TABLE: Region = Region {
     name: "AS923",
-    feature_level: 10,
     band_hz: [915_000_000, 928_000_000],
     uplink: &[default_channels(923_200_000)],
     first_wide_channel: 2,

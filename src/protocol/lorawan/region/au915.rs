@@ -45,7 +45,6 @@ pub(super) static FROM_SF10: Region = Region {
 
 const TABLE: Region = Region {
     name: "AU915",
-    feature_level: 10,
     band_hz: [915_000_000, 928_000_000],
     uplink: &uplink(5, 7),
     data_rates: by_dr(

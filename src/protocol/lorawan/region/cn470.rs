@@ -25,7 +25,6 @@ const BEACON_HZ: [u32; 8] = [
 
 const TABLE: Region = Region {
     name: "CN470",
-    feature_level: 10,
     band_hz: [470_000_000, 510_000_000],
     uplink: &[ChannelBlock {
         first_hz: 470_300_000,

@@ -7,7 +7,6 @@ use super::{ChannelBlock, ClassB, Region};
 /// The region CN779.
 pub static CN779: Region = Region {
     name: "CN779",
-    feature_level: 10,
     band_hz: [779_000_000, 787_000_000],
     uplink: &[ChannelBlock {
         first_hz: 779_500_000,

@@ -7,7 +7,6 @@ use super::{ChannelBlock, ClassB, Region};
 /// The region EU433.
 pub static EU433: Region = Region {
     name: "EU433",
-    feature_level: 10,
     band_hz: [433_050_000, 434_790_000],
     uplink: &[ChannelBlock {
         first_hz: 433_175_000,

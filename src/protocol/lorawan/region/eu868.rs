@@ -15,7 +15,6 @@ pub(super) static SIX_POWERS: Region = Region { tx_power_steps_db: &[0, 2, 4, 6,
 /// The other regions with a dynamic channel plan state how they differ from this table.
 pub(super) const TABLE: Region = Region {
     name: "EU868",
-    feature_level: 2,
     band_hz: [863_000_000, 870_000_000],
     uplink: &[ChannelBlock {
         first_hz: 868_100_000,

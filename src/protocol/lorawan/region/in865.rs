@@ -18,7 +18,6 @@ const fn without_dr6<T: Copy>(mut by_dr: [T; 16], none: T) -> [T; 16] {
 
 const TABLE: Region = Region {
     name: "IN865",
-    feature_level: 10,
     band_hz: [865_000_000, 867_000_000],
     uplink: &[
         ChannelBlock { first_hz: 865_062_500, step_hz: 0, count: 1, min_dr: 0, max_dr: 5 },

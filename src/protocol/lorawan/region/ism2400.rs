@@ -7,7 +7,6 @@ use super::{ChannelBlock, ClassB, Region};
 /// The region ISM2400.
 pub static ISM2400: Region = Region {
     name: "ISM2400",
-    feature_level: 10,
     band_hz: [2_400_000_000, 2_500_000_000],
     uplink: &[
         ChannelBlock { first_hz: 2_403_000_000, step_hz: 0, count: 1, min_dr: 0, max_dr: 7 },

@@ -15,7 +15,6 @@ pub(super) static FROM_20_DBM: Region =
 
 const TABLE: Region = Region {
     name: "KR920",
-    feature_level: 10,
     band_hz: [920_800_000, 923_400_000],
     uplink: &[ChannelBlock {
         first_hz: 922_100_000,

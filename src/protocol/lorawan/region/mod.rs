@@ -220,10 +220,6 @@ pub struct ClassB {
 pub struct Region {
     /// The common name of the region, as it appears in the configuration and in the API.
     pub name: &'static str,
-    /// The cluster's feature level from which the region exists. The replicated state is computed
-    /// from this table, so all nodes must begin to use it at the same log entry. For the same
-    /// reason, a table that was released never changes.
-    pub feature_level: u32,
     /// Lower and upper edge of the region's band, in hertz.
     pub band_hz: [u32; 2],
     /// Channels that every device has, in the order of their indices. In a fixed channel plan, the
@@ -287,11 +283,6 @@ impl Region {
                 find(name.replace('-', "_").to_uppercase().replace("AS923_1", "AS923").as_str())
             })
             .ok_or_else(|| UnknownRegion(name.chars().take(32).collect()))
-    }
-
-    /// Returns whether a cluster at feature level `level` has this region.
-    pub const fn exists_at(&self, level: u32) -> bool {
-        level >= self.feature_level
     }
 
     /// Returns whether the channel plan is fixed: its channels can be enabled and disabled, but not

@@ -11,7 +11,6 @@ use crate::DutyCycle;
 /// The region RU864.
 pub static RU864: Region = Region {
     name: "RU864",
-    feature_level: 10,
     band_hz: [864_000_000, 870_000_000],
     uplink: &[ChannelBlock {
         first_hz: 868_900_000,

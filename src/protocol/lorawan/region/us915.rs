@@ -31,7 +31,6 @@ pub(super) const ELEVEN_STEPS_DB: &[u8] = &[0, 2, 4, 6, 8, 10, 12, 14, 16, 18, 2
 
 pub(super) const TABLE: Region = Region {
     name: "US915",
-    feature_level: 2,
     band_hz: [902_000_000, 928_000_000],
     uplink: &[
         ChannelBlock { first_hz: 902_300_000, step_hz: 200_000, count: 64, min_dr: 0, max_dr: 3 },

@@ -23,7 +23,6 @@ pub(super) fn of_frame(
         UplinkError::UnknownGateway { gateway: frame.gateway_id.unwrap_or_default() },
         UplinkError::Mic { dev_addr, dev_eui: None },
         UplinkError::Disabled { dev_eui },
-        UplinkError::Version { dev_eui },
         UplinkError::KeysUnavailable { dev_eui },
         UplinkError::FCntTooLow { dev_eui, f_cnt: 0, last: 0 },
         UplinkError::FCntGap { dev_eui, f_cnt: 0, last: 0 },

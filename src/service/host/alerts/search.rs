@@ -76,7 +76,6 @@ impl Leader {
             };
             findings = Runtime::spawn_blocking(search).await.ok()?;
         }
-        findings.keep_to_level(&view.state);
         let steps = self.rules.decide(view.now, &view.state.alerts(), &findings);
         for part in steps.chunks(ALERT_STEPS_MAX) {
             // A leader that was cut off meanwhile would report the others as down.

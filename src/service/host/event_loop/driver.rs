@@ -11,7 +11,7 @@ use broker::StreamId;
 use bytes::Bytes;
 use integration::backend_post::Post;
 use node::{Effect, Input, Node, Token};
-use store::{Command, Id, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
+use store::{Command, Id, ProposalError, Reply, RequestId, SnapshotBuilder, SnapshotReader, State};
 
 use crate::env::disk::Disk;
 use crate::env::mailbox::{ItemInbox, Mailbox};
@@ -318,7 +318,12 @@ impl EventLoop {
         }
     }
 
+    /// A command that the feature level does not allow yet fails as if there were no quorum.
     fn propose(&self, proposal: store::Proposal) {
+        if !self.node.state().may_propose(&proposal.command) {
+            let (request, why) = (proposal.request, ProposalError::NoQuorum);
+            return self.local.push(Local::Input(Input::ProposalFailed { request, why }));
+        }
         let steps = self.node.state().steps_of(&proposal.command);
         self.proposer.push(ProposerMessage::Propose(Box::new(proposal), steps));
     }
@@ -337,7 +342,7 @@ impl EventLoop {
 
     fn follow_state(&mut self) {
         // A cluster below this level may go back to a version that cannot read the file.
-        if self.node.state().feature_level() >= store::limits::PREVIOUS_LEVEL {
+        if self.node.state().may_serve() {
             self.disk.database().allow_wal();
         }
         self.announce_holdings();

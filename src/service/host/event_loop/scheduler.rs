@@ -192,6 +192,9 @@ impl EventLoop {
             match local {
                 Local::Input(input) => self.handle(input),
                 Local::ReadEvents(token, from, limit) => self.read_events(token, from, limit),
+                // Its caller hears that nothing was committed.
+                Local::Commit(proposal, _) if !self.node.state().may_propose(&proposal.command) => {
+                }
                 Local::Commit(proposal, to) => {
                     self.commit_replies.insert(proposal.request, to);
                     self.proposer.push(ProposerMessage::Propose(proposal, 1));

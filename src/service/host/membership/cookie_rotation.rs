@@ -19,7 +19,6 @@ use store::MemberStatus;
 use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::peer::Peers;
-use crate::peer::acceptor::UNKNOWN_REQUEST;
 use crate::peer::message::{Rejection, Request, Response};
 use crate::peer::rpc::MemberContext;
 
@@ -33,8 +32,6 @@ const STEP_AGAIN: Duration = Duration::from_millis(50);
 enum StepError {
     #[error("it does not answer")]
     Away,
-    #[error("its version of Tern is too old")]
-    TooOld,
     #[error("{0}")]
     Refused(String),
 }
@@ -57,9 +54,6 @@ async fn send(
         match link.request(&request, STEP_MAX).await {
             Ok(Response::Cookie(report)) => return Ok(report),
             Ok(Response::No(Rejection::Refused(why))) => return Err(StepError::Refused(why)),
-            Ok(Response::No(Rejection::Because(why))) if why == UNKNOWN_REQUEST => {
-                return Err(StepError::TooOld);
-            }
             Ok(_) | Err(_) if peers.now() >= until => return Err(StepError::Away),
             Ok(_) | Err(_) => Runtime::sleep(STEP_AGAIN).await,
         }
@@ -83,7 +77,6 @@ async fn collect_statuses(
         let timeout = if is_down { Duration::ZERO } else { STEP_MAX };
         let seen = match send((context, peers), id, Step::Status, timeout).await {
             Ok(report) => StatusResponse::Reports(report),
-            Err(StepError::TooOld) => StatusResponse::TooOld,
             Err(StepError::Away | StepError::Refused(_)) => StatusResponse::Away,
         };
         (id, Participant { name, votes: voters.contains(&id), seen })
@@ -115,7 +108,7 @@ pub(crate) async fn rotate(
     let names = |is_meant: fn(&Report) -> bool| {
         let meant = |one: &&Participant| match &one.seen {
             StatusResponse::Reports(report) => is_meant(report),
-            StatusResponse::TooOld | StatusResponse::Away => false,
+            StatusResponse::Away => false,
         };
         participants.iter().filter(meant).map(|one| one.name.clone()).collect()
     };

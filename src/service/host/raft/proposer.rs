@@ -13,11 +13,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
 use node::Input;
-use store::{Command, Entry, Proposal, ProposalError, RequestId};
+use store::{Command, Entry, Proposal, ProposalError, RequestId, State};
 
 use crate::env::mailbox::{Inbox, Mailbox};
 use crate::env::runtime::{
-    AsyncRuntime as _, OnceTx, OneshotSender, Runtime, Select3, WatchReceiver, detach,
+    AsyncRuntime as _, OnceTx, OneshotSender, Runtime, Select3, WatchReceiver, detach, once,
 };
 use crate::env::world::World;
 use crate::event_loop::message::{ForwardError, Local, ProposerMessage};
@@ -398,6 +398,7 @@ impl Proposer {
         clock.advance(now.instant, status.term);
         if let Some(mut step) = clock.watch.step(now)
             && status.leader == Some(status.id)
+            && self.may_propose(Command::SetTimeForward(step)).await
         {
             step.led_micros += clock.passed_micros();
             let request = RequestId(self.world.seed().first_chunk().copied().unwrap_or_default());
@@ -406,6 +407,14 @@ impl Proposer {
             tracing::info!(from = %step.from, to = %step.to, is_logged, "the clock has stepped");
         }
         now
+    }
+
+    async fn may_propose(&self, command: Command) -> bool {
+        let (sender, response) = once();
+        self.local.push(Local::WithState(Box::new(move |state: &State| {
+            sender.send(state.may_propose(&command)).ok();
+        })));
+        response.await.unwrap_or(false)
     }
 
     /// Appends one entry to this node's Raft log. The entry contains the proposals and the current

@@ -158,8 +158,7 @@ impl Mac {
         let Request { dev_eui, rejoin, .. } = Request::of(flow)?;
         let profile = devices.join(dev_eui).ok_or(UplinkError::Gone { dev_eui })?.profile;
         let region = region_of(dev_eui, profile)?;
-        let mac_version =
-            session_version(profile.mac_version, has_app_key && devices.supports_1_1());
+        let mac_version = session_version(profile.mac_version, has_app_key);
         let windows = offered_windows(devices, flow, rejoin, (profile, region));
         let extra_channels_hz = extra_channels(profile, region, rejoin);
         // Below LoRaWAN 1.0.3, a CFList has no channel masks. They follow in a LinkADRReq.

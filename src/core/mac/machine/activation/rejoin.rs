@@ -27,9 +27,6 @@ pub(crate) fn verify_rejoin(
     };
     let unknown = UplinkError::UnknownDevEui { dev_eui, join_eui: named.unwrap_or_default() };
     let view = devices.join(dev_eui).ok_or(unknown)?;
-    if !devices.supports_1_1() {
-        return Err(UplinkError::Version { dev_eui });
-    }
     let join_eui = named.or(view.join_eui).or(view.last_join_eui).unwrap_or_default();
     if devices.has_join_server(dev_eui, join_eui) {
         return Err(UplinkError::JoinServer { dev_eui, failure: JoinServerFailure::Rejoin.into() });

@@ -57,9 +57,7 @@ impl Mac {
         });
         let late = match (verified, proven) {
             // The cluster tells by content and time whether it has this frame.
-            (Ok(one), Some(_)) if one.may_reset && devices.supports_recent_uplinks() => {
-                Some(one.clone())
-            }
+            (Ok(one), Some(_)) if one.may_reset => Some(one.clone()),
             (Ok(one), Some(heard)) if one.repeat => {
                 return Err(late_copy(now, rx, one.dev_eui, heard));
             }
@@ -186,7 +184,7 @@ impl Mac {
     ) -> Digest {
         let VerifiedUplink { dev_eui, epoch, f_cnt, digest, may_reset, .. } = *uplink;
         let id = FrameId { dev_eui, session_epoch: epoch, f_cnt, digest };
-        if !may_reset || !devices.supports_recent_uplinks() {
+        if !may_reset {
             return digest;
         }
         let Some(view) = devices.session(dev_eui, epoch).filter(|view| view.session.abp) else {
@@ -260,8 +258,7 @@ impl Mac {
 /// Returns whether the device can send the same bytes as several readings. The cluster tells them
 /// apart by their times, so a node must not discard one for its bytes alone.
 pub(crate) fn is_judged_by_time(devices: &impl Devices, dev_eui: DevEui) -> bool {
-    devices.supports_recent_uplinks()
-        && devices.current_session(dev_eui).is_some_and(|view| view.skip_f_cnt_check)
+    devices.current_session(dev_eui).is_some_and(|view| view.skip_f_cnt_check)
 }
 
 fn late_copy(now: Now, rx: &Uplink, dev_eui: DevEui, heard: WallTime) -> UplinkError {

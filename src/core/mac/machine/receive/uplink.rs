@@ -159,8 +159,7 @@ impl Mac {
                 // If the same frame is already in this node's buffer of uncommitted uplinks, treat
                 // this copy as a retransmission.
                 let is_buffered = self.buffer.get(&FrameId::of(&body.accept)).is_some();
-                body.repeat = (body.repeat || is_buffered) && !f_cnt_reset
-                    || is_buffered && devices.supports_recent_uplinks();
+                body.repeat = body.repeat && !f_cnt_reset || is_buffered;
                 let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
                 (key, region, frequency_hz, Body::Data(Box::new(body)))
             }
@@ -237,7 +236,6 @@ impl Mac {
         }
         // With the time of its reception, the cluster knows better whether it is a copy.
         if verified.as_ref().is_ok_and(|uplink| uplink.may_reset)
-            && devices.supports_recent_uplinks()
             && (self.clocks.proven_live(now.instant, rx) || self.is_dated_back(now, devices, rx))
         {
             return verified;
@@ -261,8 +259,7 @@ impl Mac {
         let Some(view) = devices.session(verified.dev_eui, verified.epoch) else { return false };
         let by_ticks = |ticks| is_past_repeats(view.session, true, confirmed, now.wall, ticks);
         self.log_time.ticks(now.instant).is_some_and(by_ticks)
-            || devices.supports_recent_uplinks()
-                && is_past_repeats_at(view.session, confirmed, now.wall)
+            || is_past_repeats_at(view.session, confirmed, now.wall)
     }
 
     pub(crate) fn rx_info(&mut self, now: Now, rx: &Uplink, via: Option<NodeId>) -> RxInfo {

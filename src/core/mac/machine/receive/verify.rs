@@ -131,9 +131,6 @@ fn verify_with(
     rx: &Uplink,
 ) -> Result<Option<Opened>, UplinkError> {
     let (dev_eui, session) = (view.dev_eui, view.session);
-    if session.mac_version.is_1_1() && !devices.supports_1_1() {
-        return Err(UplinkError::Version { dev_eui });
-    }
     let keys = devices.keys(dev_eui, session).ok_or(UplinkError::KeysUnavailable { dev_eui })?;
     let keys = if is_forwarding(view, frame) { keys.for_relay_port() } else { keys };
     let ciphers = keys.ciphers(session.mac_version);

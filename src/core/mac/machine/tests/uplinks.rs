@@ -346,12 +346,6 @@ fn what_concerns_nobody_is_named() {
         UplinkError::DataRate { .. }
     ));
     world.run_to(1_000);
-    world.device().session.as_mut().unwrap().mac_version = MacVersion::V1_1_0;
-    world.state.supports_1_1 = false;
-    assert_eq!(
-        refused(&mut world, GATEWAY, EU, &plain_up(11)),
-        UplinkError::Version { dev_eui: DEV_EUI }
-    );
     assert_eq!(world.mac.frames_in_progress(), 0);
     world.run_to(9_000);
     assert!(world.seen.accepts.is_empty());

@@ -83,7 +83,6 @@ pub(super) struct State {
     pub(super) link: Option<LinkView>,
     pub(super) has_codec: bool,
     pub(super) has_join_server: bool,
-    pub(super) supports_1_1: bool,
     pub(super) local_join: Option<LocalJoinView>,
     pub(super) local_f_cnts: Vec<(u32, bool)>,
     pub(super) misses_member: bool,
@@ -119,10 +118,6 @@ impl Devices for State {
 
     fn local_f_cnts(&self, _: DevEui, _: SessionEpoch) -> Vec<(u32, bool)> {
         self.local_f_cnts.clone()
-    }
-
-    fn supports_1_1(&self) -> bool {
-        self.supports_1_1
     }
 
     fn is_on_this_side(&self, _: DevEui) -> bool {
@@ -332,7 +327,6 @@ impl World {
                 link: None,
                 has_codec: false,
                 has_join_server: false,
-                supports_1_1: true,
                 local_join: None,
                 local_f_cnts: Vec::new(),
                 misses_member: false,
@@ -468,7 +462,7 @@ impl World {
             Effect::Accept { request, accept } => {
                 self.seen.accepts.push((*accept).clone());
                 let reply = self.apply_uplink(&accept, now.wall);
-                self.mac.handle_log_time(now.instant, Some(self.now_micros));
+                self.mac.handle_log_time(now.instant, self.now_micros);
                 self.mac.handle_uplink_reply(now, &self.state, request, reply);
             }
             Effect::Join { request, join } => {

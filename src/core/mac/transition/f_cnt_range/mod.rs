@@ -11,7 +11,7 @@
 //! counter at a time. As long as a node has unused frame counters in its range, it can acknowledge
 //! uplinks without asking the cluster for more. The cluster normally reserves the counters for the
 //! node that proposed the device's uplink. However, the proposing node's own gateways might be too
-//! far away to hear the device. From feature level 9 on, a session without a range is therefore
+//! far away to hear the device. A session without a range is therefore
 //! assigned to a node that hears the device. If a node's gateways miss [`REMOTE_UPLINKS_MAX`]
 //! uplinks in a row, the cluster reassigns the device to a node that hears it. The cluster
 //! reserves AFCntDown values (LoRaWAN 1.1) one at a time, except in [`ahead`].
@@ -239,7 +239,7 @@ fn needs_single_f_cnt(session: &DeviceSession) -> bool {
 /// time. Large batches can leave many counters unused, so a session that has already skipped too
 /// many counters also gets one at a time. In all other cases, the range size is [`RANGE_MIN`] or
 /// [`RANGE_MAX`]. The cluster reserves `RANGE_MAX` frame counters if the device sent a confirmed
-/// uplink in the current or previous hour. Below feature level 9, the number of reserved counters
+/// uplink in the current or previous hour. Without `eager_ranges`, the number of reserved counters
 /// depends on the device's traffic. For a device that sends n confirmed uplinks per hour, the
 /// cluster reserves n + 1 counters. That number is clamped to `RANGE_MIN..=RANGE_MAX`.
 fn range_length(session: &DeviceSession, now: WallTime) -> u32 {

@@ -14,8 +14,9 @@ use crate::broker::client_session::{
     DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage,
 };
 use crate::broker::subscriptions::Interest;
+use crate::legacy::OldRule;
 use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_MAX};
-use crate::{EventRecord, Feature, MqttLimit, MqttMessage, Refusal, Reply, State};
+use crate::{EventRecord, MqttLimit, MqttMessage, Refusal, Reply, State};
 
 /// Application events are published at QoS 1.
 const EVENT_QOS: u8 = 1;
@@ -61,7 +62,7 @@ impl State {
     fn place(&self, pointer: MessageRef, qos: u8, retain: bool, interest: Interest) -> QueueEntry {
         let retain = retain && interest.retain_as_published;
         let is_marked = retain || !interest.identifiers.is_empty();
-        let options = (is_marked && self.supports(Feature::SessionLimits)).then(|| {
+        let options = (is_marked && !self.is_under(OldRule::NoSessionLimits)).then(|| {
             let identifiers = interest.identifiers.into_iter().collect();
             Box::new(DeliveryOptions { retain, identifiers, share: None })
         });
@@ -92,7 +93,7 @@ impl State {
             receivers = self.receivers(origin, pointer, message.qos, message.retain);
         }
         let weight = message.weight();
-        let by_session = self.supports(Feature::SessionLimits);
+        let by_session = !self.is_under(OldRule::NoSessionLimits);
         if !by_session
             && !receivers.is_empty()
             && self.index.queued_bytes.saturating_add(weight) > QUEUED_BYTES_MAX
@@ -247,7 +248,7 @@ impl State {
 
     /// Returns the current maximum length of a session's queue.
     fn queue_max(&self) -> usize {
-        let is_short = !self.supports(Feature::LongQueues);
+        let is_short = self.is_under(OldRule::ShortQueues);
         let is_crowded =
             self.index.queue_bytes.entries() > self.mqtt_limit(MqttLimit::QueuedMessages);
         let max = self.mqtt_count_limit(MqttLimit::SessionQueuedMessages);

@@ -12,8 +12,9 @@ use planted_bugs::Bug;
 
 use crate::apply::{Applied, ApplyResult, Change, Dropped};
 use crate::broker::client_session::ClientSession;
+use crate::legacy::OldRule;
 use crate::limits::{CLEANED_GRACE_MICROS, ENTRY_STEPS};
-use crate::{Feature, MqttLimit, MqttSubscription, Refusal, Reply, State, is_shared};
+use crate::{MqttLimit, MqttSubscription, Refusal, Reply, State, is_shared};
 
 /// The parameters of a connection that requests a persistent session.
 pub(crate) struct SessionRequest<'a> {
@@ -35,7 +36,7 @@ impl State {
             return Err(Refusal::NotFound(format!("MQTT account {account}")));
         }
         let ends_at = self.client_session(client_id).and_then(|old| old.ends_at_ticks);
-        if self.supports(Feature::SessionBatches)
+        if !self.is_under(OldRule::SessionsEndAtOnce)
             && ends_at.is_some_and(|end| end <= self.core.ticks)
         {
             self.end_session(client_id, applied);
@@ -102,7 +103,6 @@ impl State {
         applied: &mut Applied,
     ) -> ApplyResult {
         self.owned_session(client_id, fence)?;
-        let expiry_s = expiry_s.filter(|_| self.supports(Feature::SessionLimits));
         self.change_client(client_id, |session| {
             session.expiry_s = expiry_s.unwrap_or(session.expiry_s);
         });
@@ -142,7 +142,7 @@ impl State {
             wanted.remove(filter);
         });
         for subscription in add {
-            check_filter(&subscription.filter, self.supports(Feature::ClusteredBroker))?;
+            check_filter(&subscription.filter, !self.is_under(OldRule::NoSharedSubscriptions))?;
             wanted.insert(subscription.filter.clone(), subscription.clone());
         }
         if wanted.len() > session.subscriptions.len() {
@@ -165,7 +165,7 @@ impl State {
         let max = self.mqtt_count_limit(MqttLimit::SessionSubscriptions);
         let text = if count > max {
             format!("a session has at most {max} subscriptions")
-        } else if self.supports(Feature::MqttLimits) && !self.has_room_for_subscriptions() {
+        } else if !self.is_under(OldRule::FixedMqttLimits) && !self.has_room_for_subscriptions() {
             format!(
                 "{} subscriptions are stored already",
                 self.mqtt_limit(MqttLimit::Subscriptions)
@@ -229,7 +229,7 @@ impl State {
     /// [`ENTRY_STEPS`], the rest is left to the next entries.
     pub(crate) fn end_expired_sessions(&mut self, applied: &mut Applied) {
         let mut steps = 0;
-        while (steps < ENTRY_STEPS || !self.supports(Feature::SessionBatches))
+        while (steps < ENTRY_STEPS || self.is_under(OldRule::SessionsEndAtOnce))
             && let Some((_, client_id)) = self
                 .index
                 .session_ends

@@ -11,8 +11,9 @@ use clock::Duration;
 use mac::RequestId;
 
 use crate::apply::{Applied, ApplyResult, Change, Dropped};
+use crate::legacy::OldRule;
 use crate::{
-    Feature, Lifetime, MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State,
+    Lifetime, MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State,
     client_id_in,
 };
 
@@ -89,8 +90,10 @@ impl State {
             applied.dropped.push(Dropped::NotRetained { topic: will.message.topic.clone() });
         }
         let expires_at = will.expiry_s.map(after);
-        let lifetime =
-            will.expiry_s.filter(|_| self.supports(Feature::ClockSteps)).map(Lifetime::from_secs);
+        let lifetime = will
+            .expiry_s
+            .filter(|_| !self.is_under(OldRule::NoWillLifetimes))
+            .map(Lifetime::from_secs);
         let message = MqttMessage { expires_at, lifetime, retain, ..will.message.clone() };
         if self.publish_message(request, &message, applied).is_ok() && !retain {
             applied.retained.push((request, Arc::new(message)));

@@ -8,10 +8,10 @@ use mac::transition::void_ranges;
 use planted_bugs::Bug;
 
 use crate::apply::{Applied, ApplyResult, Change};
-use crate::limits::RELEASED_LEVEL;
+use crate::legacy::{LEVEL_V0_1, OldRule};
 use crate::model::{Tenant, User};
 use crate::state::Cluster;
-use crate::{Feature, Id, Member, NodeIdentity, Refusal, Reply, State};
+use crate::{Id, Member, NodeIdentity, Refusal, Reply, State};
 
 /// The parameters for creating a new cluster.
 pub(crate) struct BootstrapParams<'a> {
@@ -36,7 +36,7 @@ impl State {
         }
         let name = cluster_name.to_owned();
         self.core.cluster = Some(Cluster { id: cluster_id, name, parent: None });
-        let feature_level = feature_level.unwrap_or(RELEASED_LEVEL);
+        let feature_level = feature_level.unwrap_or(LEVEL_V0_1);
         self.core.feature_level = feature_level;
         let booted_at = self.time();
         let member = Member { feature_level, booted_at, ..Member::default() };
@@ -125,11 +125,17 @@ impl State {
             let text = format!("node {} knows feature level {known}, not {level}", node.0);
             return Err(Refusal::Invalid(text));
         }
-        if !self.supports(Feature::ClockJumps) && Feature::ClockJumps.is_in(level) {
+        self.rise_to(level);
+        Ok(Reply::Done)
+    }
+
+    /// Raises the feature level to at least `level`, and sets up what the new rules need.
+    pub(crate) fn rise_to(&mut self, level: u32) {
+        let ended = OldRule::EventsAgeByWallClock;
+        if self.is_under(ended) && !ended.holds_at(level) {
             self.events.count_ticks_from(self.core.ticks);
         }
-        self.core.feature_level = level;
+        self.core.feature_level = self.core.feature_level.max(level);
         self.assign_join_lanes();
-        Ok(Reply::Done)
     }
 }

@@ -6,27 +6,17 @@
 //! empty and refuses to dissolve. If `Dissolve` is applied first, all later writes are rejected.
 
 use crate::apply::ApplyResult;
+use crate::legacy::OldRule;
 use crate::raft_log::properties::Class;
-use crate::table::Contents;
-use crate::{Feature, Refusal, Reply, State};
+use crate::{Refusal, Reply, State};
 
 impl State {
-    /// Returns whether the cluster holds nothing, by the rule of its feature level.
+    /// Returns whether the cluster holds nothing.
     fn is_unused(&self) -> bool {
-        if self.supports(Feature::Merge) {
-            return self.inventory().is_empty();
+        if self.is_under(OldRule::DissolveIgnoresEvents) {
+            return self.is_unused_by_old_rule();
         }
-        let is_as_bootstrapped = self.users.len() == 1
-            && self.tenants.len() == 1
-            && self.users.values().all(|one| one.generation == 0)
-            && self.users.values().all(|one| one.updated_at == one.created_at)
-            && self.tenants.values().all(|one| one.updated_at == one.created_at);
-        // The rule of Tern 0.2.0 counts neither events nor queued messages.
-        let tables = self.tables().filter(|table| !matches!(table.holds, Contents::Nothing));
-        let records = tables.map(|table| table.len).sum::<usize>() - self.messages.len();
-        let is_restored = self.cluster().is_some_and(|cluster| cluster.parent.is_some());
-        let is_empty = records == self.users.len() + self.tenants.len();
-        is_as_bootstrapped && is_empty && !is_restored && self.core.settings.is_none()
+        self.inventory().is_empty()
     }
 
     /// Returns the address of the cluster that this cluster is merging into. Returns `None` unless

@@ -14,8 +14,9 @@ use super::renew::SAVED_AGE_MAX;
 use crate::apply::{Applied, ApplyResult, Change};
 use crate::cluster::history_layout::HistoryLayout;
 use crate::events::history_registry::Registered;
+use crate::legacy::OldRule;
 use crate::{
-    Event, EventHistory, Feature, LayoutUpdate, Member, MemberStatus, NodeId, Refusal, Reply, State,
+    Event, EventHistory, LayoutUpdate, Member, MemberStatus, NodeId, Refusal, Reply, State,
 };
 
 /// The replication factor until somebody chooses one.
@@ -28,10 +29,10 @@ fn has_disk(member: &Member) -> bool {
 }
 
 impl State {
-    /// Returns the tables of the history that the cluster's feature level has.
+    /// Returns the tables of the history.
     pub fn history_tables(&self) -> Vec<Table> {
         let mut all = tables::all(&tables::Settings::default());
-        all.retain(|one| self.supports(Feature::AuditLog) || !tables::AUDITS.contains(&one.id));
+        all.retain(|one| !self.is_under(OldRule::NoAuditLog) || !tables::AUDITS.contains(&one.id));
         all
     }
 
@@ -39,9 +40,9 @@ impl State {
     /// member without a disk must not hold.
     pub(crate) fn follow_members_in_history(&mut self, applied: &Applied, has_new_level: bool) {
         let is_due = self.core.history.is_none()
-            || has_new_level && self.supports(Feature::AuditLog)
+            || has_new_level && !self.is_under(OldRule::NoAuditLog)
             || applied.changes.iter().any(|change| matches!(change, Change::Member(_)));
-        if is_due && self.supports(Feature::History) {
+        if is_due && !self.is_under(OldRule::NoHistory) {
             self.put_history(self.history_choices());
         }
     }
@@ -157,7 +158,7 @@ impl State {
         lost: i32,
     ) -> Option<EventHistory> {
         let receptions = match event {
-            _ if !self.supports(Feature::History) => return None,
+            _ if self.is_under(OldRule::NoHistory) => return None,
             Event::Up(up) => up.receptions.as_slice(),
             Event::Join { .. } | Event::Status { .. } | Event::Log { .. } => &[],
             Event::Ack { .. } | Event::TxAck(_) => return None,

@@ -12,9 +12,10 @@
 use mac::NodeId;
 
 use crate::apply::{Applied, ApplyResult, Change};
+use crate::legacy::OldRule;
 use crate::limits::REVOKED_MAX;
 use crate::{
-    ClusterSettings, Feature, Member, MemberStatus, NodeIdentity, Refusal, Reply, SchemaCopy, State,
+    ClusterSettings, Member, MemberStatus, NodeIdentity, Refusal, Reply, SchemaCopy, State,
 };
 
 /// The offset for the Raft IDs of new members. A member that is admitted by log entry `n` is
@@ -79,7 +80,7 @@ impl State {
         // field records the log index at which the node last reported an empty uplink buffer. The
         // new member record therefore inherits this field from the old record.
         let replaced = gone.and_then(|id| self.member(id)).map(|old| old.settled);
-        let settled = self.gap_horizon().and_then(|now| replaced.unwrap_or(Some(now.index)));
+        let settled = self.horizon_if_gaps().and_then(|now| replaced.unwrap_or(Some(now.index)));
         let member = Member {
             boot: 0,
             feature_level,
@@ -125,7 +126,8 @@ impl State {
         if status == MemberStatus::Revoked {
             self.revoke_ranges(node);
             self.disconnect_clients_of(node, applied);
-        } else if status == MemberStatus::Cleaned && self.supports(Feature::Autoclean) {
+        } else if status == MemberStatus::Cleaned && !self.is_under(OldRule::CleanedMemberKeepsAll)
+        {
             self.revoke_ranges(node);
             self.limit_clients_of(node, true);
         } else if was_given_up {
@@ -141,7 +143,7 @@ impl State {
     fn check_member_stays(&self, node: NodeId) -> Result<(), Refusal> {
         let mut others = self.live_members().filter(|(id, _)| *id != node);
         if others.any(|(_, other)| other.status != MemberStatus::Leaving)
-            || !self.supports(Feature::LastMemberStays)
+            || self.is_under(OldRule::LastMemberMayLeave)
         {
             return Ok(());
         }
@@ -149,21 +151,6 @@ impl State {
     }
 
     pub(crate) fn set_cluster_settings(&mut self, settings: &ClusterSettings) -> ApplyResult {
-        if settings.mqtt_limits.is_some() {
-            self.require(Feature::MqttLimits)?;
-        }
-        if settings.late_max_s.is_some() {
-            self.require(Feature::GatewayBacklogs)?;
-        }
-        if settings.region.is_some() {
-            self.require(Feature::DefaultRegion)?;
-        }
-        if settings.dev_addr_prefixes.is_some() {
-            self.require(Feature::DevAddrPrefixes)?;
-        }
-        if settings.foreign_sources.is_some() {
-            self.require(Feature::ForeignGateways)?;
-        }
         if let Some(retention) = settings.retention {
             self.set_retention(retention)?;
         }

@@ -12,20 +12,19 @@ use mac::{DeviceSession, DownlinkCounter, MacVersion, SessionEpoch, UplinkCounte
 
 use crate::apply::registry::device::drop_in_flight;
 use crate::apply::{Applied, ApplyResult, Change};
-use crate::levels::level_too_low;
+use crate::legacy::OldRule;
 use crate::limits::MERGE_ITEMS_MAX;
 use crate::model::{Device, DeviceKeys, EndedSession, GapHorizon, ItemState, QueueItem};
 use crate::state::RetiredFCnts;
-use crate::{Event, EventRecord, Feature, MergedDevice, Refusal, Reply, State, UpEvent};
+use crate::{Event, EventRecord, MergedDevice, Refusal, Reply, State, UpEvent};
 
 impl State {
     fn check_merge(&self, items: usize) -> Result<GapHorizon, Refusal> {
-        let horizon = self.gap_horizon().ok_or_else(|| level_too_low(Feature::LateUplinks))?;
         if items > MERGE_ITEMS_MAX {
             let text = format!("one command merges {MERGE_ITEMS_MAX} items at most");
             return Err(Refusal::LimitReached(text));
         }
-        Ok(horizon)
+        Ok(self.gap_horizon())
     }
 
     pub(crate) fn merge_devices(
@@ -91,7 +90,7 @@ impl State {
         };
         // The other cluster may have answered in that session, with counters that it has forgotten.
         let ends_pending = current.is_some_and(|one| spoke_at(one) > ours.last_seen_at)
-            && self.supports(Feature::MergeEndsPendingSession);
+            && !self.is_under(OldRule::MergeKeepsPendingSession);
         if current.is_some() {
             self.retire_sessions(dev_eui);
         }

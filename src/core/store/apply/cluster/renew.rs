@@ -21,11 +21,11 @@ use planted_bugs::Bug;
 use super::members::ADMITTED_ABOVE;
 use crate::apply::{Applied, ApplyResult};
 use crate::index::Index;
-use crate::levels::RESTORED_LEVEL;
-use crate::limits::FEATURE_LEVEL;
+use crate::legacy::OldRule;
+use crate::limits::{FEATURE_LEVEL, PREVIOUS_LEVEL};
 use crate::model::Device;
 use crate::state::{Cluster, Parent, RetiredFCnts};
-use crate::{Event, EventRecord, Feature, Id, Member, Reply, State};
+use crate::{Event, EventRecord, Id, Member, Reply, State};
 
 /// Minimum amount by which each downlink frame counter is advanced after a restore or recovery. A
 /// device must rejoin if it has already received frame counters higher than the advanced value.
@@ -147,8 +147,6 @@ impl State {
         let nodes = self.live_members().map(|(_, member)| member.identity.clone()).collect();
         let parent = Some(Parent { id, nodes });
         self.core.cluster = Some(Cluster { id: renewal.cluster, name, parent });
-        // Tern 0.1.0 cannot read a cluster that has a parent.
-        self.core.feature_level = self.core.feature_level.max(RESTORED_LEVEL);
         let booted_at = self.time();
         let member = Member { feature_level: FEATURE_LEVEL, booted_at, ..Member::default() };
         let log_end = renewal.log_end.max(self.core.applied);
@@ -158,6 +156,7 @@ impl State {
         // entry admits no member, so no other member can be assigned the same ID.
         self.members = OrdMap::unit(NodeId(ADMITTED_ABOVE + log_end + 1), member);
         self.core.join_lanes = None;
+        self.rise_to(PREVIOUS_LEVEL);
         self.renew_history(renewal.elapsed);
         self.events.forget_below(renewal.first_event);
         let mut applied = Applied::default();
@@ -240,7 +239,7 @@ impl State {
 
     /// In a cluster with lanes, each join uses up one JoinNonce of every lane.
     fn join_nonces_to_skip(&self, elapsed: Duration) -> u32 {
-        let per_join = if self.supports(Feature::LocalJoins) { JoinLane::COUNT } else { 1 };
+        let per_join = if self.is_under(OldRule::NoLocalJoins) { 1 } else { JoinLane::COUNT };
         JOIN_NONCES_SKIPPED + count(elapsed, JOIN_EVERY) * per_join
     }
 

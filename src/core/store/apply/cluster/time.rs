@@ -11,14 +11,15 @@ use clock::WallTime;
 
 use crate::apply::ApplyResult;
 use crate::events::event_log::Clocks;
+use crate::legacy::OldRule;
 use crate::model::{Device, ItemState};
-use crate::{Feature, Reply, State};
+use crate::{Reply, State};
 
 impl State {
     /// Returns the cluster's current wall-clock time and monotonic time. Both values are derived
     /// from the Raft log, so all nodes agree on them.
     pub(crate) fn clocks(&self) -> Clocks {
-        let has_ticks = self.supports(Feature::ClockJumps);
+        let has_ticks = !self.is_under(OldRule::EventsAgeByWallClock);
         Clocks { wall: self.core.now, ticks: has_ticks.then_some(self.core.ticks) }
     }
 

@@ -13,11 +13,12 @@ use mac::transition::{self, DiscardReason, Plan};
 use mac::{EventSource, PlanDownlink, PlanReply, RecordTxAck, RequestId};
 use planted_bugs::Bug;
 
-use super::uplink::{NO_GPS_TIME, has_single_f_cnt_ranges};
+use super::uplink::has_single_f_cnt_ranges;
 use crate::apply::event_writer::EventWriter;
 use crate::apply::{Applied, Change};
+use crate::legacy::OldRule;
 use crate::model::{Device, ItemState, QueueItem, Tags};
-use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, TxAckEvent};
+use crate::{Event, Id, LogCode, LogLevel, Notice, Reply, State, TxAckEvent};
 
 /// Converts a queue item to the type that the `mac` crate expects.
 pub(super) fn item_view(item: &QueueItem) -> transition::QueueItem<'_> {
@@ -71,7 +72,7 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let Some(profile) = self.profile_for_mac(device.device_profile_id) else {
+        let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() else {
             return gone;
         };
         let fits = device.session.as_ref().is_some_and(|one| one.epoch == proposal.session_epoch);
@@ -132,7 +133,7 @@ impl State {
             return;
         }
         let Some(device) = self.devices.get(&proposal.dev_eui).cloned() else { return };
-        let has_details = self.supports(Feature::GatewayReports);
+        let has_details = !self.is_under(OldRule::ShortLogContext);
         let mut events = EventWriter::of(self, applied, &device);
         for (item_id, reason) in &plan.discarded {
             let code = match reason {
@@ -149,7 +150,7 @@ impl State {
                 let details = discard_details(&device, proposal, item, *reason);
                 context.extend(details.into_iter().map(|(name, it)| (name.into(), it.to_string())));
             }
-            events.log(LogLevel::Error, code, reason.description(), context);
+            events.log(LogLevel::Error, code, Notice::ItemDiscarded(*reason), context);
         }
     }
 
@@ -163,7 +164,7 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let reports_all = self.supports(Feature::ItemOutcomes);
+        let reports_all = !self.is_under(OldRule::NoItemOutcomes);
         // With local downlinks an item has exactly one outcome, however late its report comes.
         let has_ended = self.has_local_downlinks(record.dev_eui)
             && device.queue.iter().all(|item| Some(item.id.0) != record.item_id);
@@ -185,7 +186,7 @@ impl State {
         }
         let mut events = EventWriter::of(self, applied, &device);
         if lacks_gps {
-            events.log(LogLevel::Warning, LogCode::Unknown, NO_GPS_TIME, Tags::new());
+            events.log(LogLevel::Warning, LogCode::Unknown, Notice::NoGpsTime, Tags::new());
         }
         if let (true, Some(item_id)) = (outcome.sent && !has_ended, record.item_id) {
             write_sent(&mut events, record, Id(item_id));
@@ -219,13 +220,13 @@ pub(super) fn write_sent(events: &mut EventWriter<'_>, record: &RecordTxAck, ite
 }
 
 pub(super) fn write_failed(events: &mut EventWriter<'_>, record: &RecordTxAck, item: &QueueItem) {
-    let text = record.status.map_or("the gateway did not answer", status_name);
+    let notice = record.status.map_or(Notice::GatewaySilent, Notice::GatewayRefused);
     let context = Tags::from([
         ("downlink_id".to_owned(), record.downlink_id.to_string()),
         ("gateway_id".to_owned(), record.gateway.to_string()),
         ("queue_item_id".to_owned(), item.id.to_string()),
     ]);
-    events.log(LogLevel::Error, LogCode::DownlinkGateway, text, context);
+    events.log(LogLevel::Error, LogCode::DownlinkGateway, notice, context);
     if item.confirmed {
         let source = events.next_source();
         let (queue_item_id, f_cnt_down) = (item.id, record.f_cnt_down);
@@ -326,23 +327,6 @@ fn settle(device: &mut Device, record: &RecordTxAck) -> TxAckOutcome {
         outcome.failed = (record.status != Some(TxStatus::Ok)).then_some(item);
     }
     outcome
-}
-
-/// Returns the name of the status in ChirpStack's `TxAckStatus` enum (`api/proto/gw/gw.proto`).
-const fn status_name(status: TxStatus) -> &'static str {
-    match status {
-        TxStatus::Ok => "OK",
-        TxStatus::TooLate => "TOO_LATE",
-        TxStatus::TooEarly => "TOO_EARLY",
-        TxStatus::CollisionPacket => "COLLISION_PACKET",
-        TxStatus::CollisionBeacon => "COLLISION_BEACON",
-        TxStatus::TxFreq => "TX_FREQ",
-        TxStatus::TxPower => "TX_POWER",
-        TxStatus::GpsUnlocked => "GPS_UNLOCKED",
-        TxStatus::QueueFull => "QUEUE_FULL",
-        TxStatus::InternalError => "INTERNAL_ERROR",
-        TxStatus::DutyCycleOverflow => "DUTY_CYCLE_OVERFLOW",
-    }
 }
 
 /// Returns the `context` that ChirpStack gives the `log` event about a discarded item.

@@ -6,13 +6,9 @@ use planted_bugs::Bug;
 
 use crate::apply::Applied;
 use crate::apply::event_writer::EventWriter;
+use crate::legacy::OldRule;
 use crate::model::{ItemState, QueueItem, Tags};
-use crate::{Feature, LogCode, LogLevel, State};
-
-pub(super) const FLUSHED: &str =
-    "Device queue-item discarded because the device's session has changed";
-pub(super) const UNCONFIRMED: &str =
-    "Device queue-item removed without a gateway's confirmation: it may not have been sent";
+use crate::{LogCode, LogLevel, Notice, State};
 
 impl State {
     /// Returns the device's queue, for a later call of [`Self::log_dropped_items`].
@@ -28,7 +24,7 @@ impl State {
         applied: &mut Applied,
     ) {
         if before.is_empty()
-            || !self.supports(Feature::ItemOutcomes)
+            || self.is_under(OldRule::NoItemOutcomes)
             || planted_bugs::planted(Bug::ItemDroppedSilently)
         {
             return;
@@ -36,16 +32,16 @@ impl State {
         let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
         let has_left = |item: &&QueueItem| device.queue.iter().all(|kept| kept.id != item.id);
         for item in before.iter().filter(has_left) {
-            let (code, text) = match item.state {
-                ItemState::Queued => (LogCode::Expired, FLUSHED),
+            let (code, notice) = match item.state {
+                ItemState::Queued => (LogCode::Expired, Notice::ItemFlushed),
                 // It ends in an `ack` event.
                 ItemState::Assigned | ItemState::AwaitsAck { .. } if item.confirmed => continue,
                 ItemState::Assigned | ItemState::AwaitsAck { .. } => {
-                    (LogCode::DownlinkGateway, UNCONFIRMED)
+                    (LogCode::DownlinkGateway, Notice::ItemUnconfirmed)
                 }
             };
             let context = Tags::from([("queue_item_id".to_owned(), item.id.to_string())]);
-            EventWriter::of(self, applied, &device).log(LogLevel::Error, code, text, context);
+            EventWriter::of(self, applied, &device).log(LogLevel::Error, code, notice, context);
         }
     }
 }

@@ -14,8 +14,9 @@ use planted_bugs::Bug;
 use crate::Relayed;
 use crate::apply::event_writer::EventWriter;
 use crate::apply::{Applied, ApplyResult, Change};
+use crate::legacy::OldRule;
 use crate::model::{Device, DeviceProfile, EndedSession, ItemState, Tags};
-use crate::{Event, Feature, LogCode, LogLevel, Refusal, Reply, State};
+use crate::{Event, LogCode, LogLevel, Notice, Refusal, Reply, State};
 
 /// The highest value of the 24-bit JoinNonce. After a device has used the highest JoinNonce, it can
 /// no longer join.
@@ -23,9 +24,6 @@ const JOIN_NONCE_MAX: u32 = 0xFF_FFFF;
 
 /// After this time without an uplink, the device may have a session that the server has lost.
 const FIRST_UPLINK_WITHIN: clock::Duration = clock::Duration::from_secs(3_600);
-
-const UNUSED_SESSION_ENDS: &str = "the device has joined more than eight times without an uplink, \
-    and the oldest of these sessions ends: it may not hear its join-accepts";
 
 impl State {
     pub(crate) fn accept_join(
@@ -39,19 +37,19 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let Some(profile) = self.profile_for_mac(device.device_profile_id) else {
+        let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() else {
             return gone;
         };
         let now = self.time();
-        let is_new = self.supports(Feature::FlushAtJoin);
-        let (flushes, mut queue_changed) =
-            (is_new && profile.flush_queue_on_activate && join.rejoin.is_none(), false);
-        let (horizon, queue) = (self.gap_horizon(), self.queue_of(join.dev_eui));
+        let is_new = !self.is_under(OldRule::FlushAtFirstUplink);
+        let flushes = is_new && profile.flush_queue_on_activate && join.rejoin.is_none();
+        let mut queue_changed = false;
+        let (horizon, queue) = (self.horizon_if_gaps(), self.queue_of(join.dev_eui));
         // Only a rising DevNonce shows that a request is newer than the pending session's.
         let leaves_open = join.rejoin.is_some()
             || join.outside.is_some()
             || !profile.mac.mac_version.dev_nonce_rises();
-        let keeps_unused = self.supports(Feature::ReplacedSessions)
+        let keeps_unused = !self.is_under(OldRule::JoinEndsPendingSession)
             && leaves_open
             && !planted_bugs::planted(Bug::PendingSessionEnds);
         let is_full = keeps_unused && device.has_most_unused_sessions();
@@ -105,14 +103,19 @@ impl State {
             let event = Event::Join { dev_addr: join.dev_addr, join_server, relayed };
             events.write(&source, join.received_at, event);
             if is_full {
-                events.log(LogLevel::Warning, LogCode::Unknown, UNUSED_SESSION_ENDS, Tags::new());
+                events.log(
+                    LogLevel::Warning,
+                    LogCode::Unknown,
+                    Notice::UnusedSessionEnds,
+                    Tags::new(),
+                );
             }
         }
         reply
     }
 }
 
-/// A rejoin of type 1 does not show which session the device has. Below feature level 11 it ends
+/// A rejoin of type 1 does not show which session the device has. Under the old rule it ends
 /// an unused session, so nobody could read a device that has that one and misses the answer.
 fn may_use_pending_session(device: &Device, now: WallTime) -> bool {
     let Some(seen_at) = device.pending_session.as_ref().and(device.last_seen_at) else {

@@ -24,7 +24,9 @@ impl State {
             commands.filter(|one| matches!(one, UplinkMacCommand::DeviceModeInd { .. })).last();
         let Some(command) = found.filter(|_| self.has_local_downlinks(dev_eui)) else { return };
         let profile = self.device(dev_eui).map(|device| device.device_profile_id);
-        let Some(profile) = profile.and_then(|id| self.profile_for_mac(id)) else { return };
+        let Some(profile) = profile.and_then(|id| self.device_profiles.get(&id).cloned()) else {
+            return;
+        };
         self.change_device(dev_eui, |device| {
             let newest = device.local_queues.as_ref().and_then(|known| known.mode_from);
             if newest.is_some_and(|(session, newest)| session == epoch && newest > f_cnt) {

@@ -11,28 +11,34 @@ use planted_bugs::Bug;
 
 use super::uplink::Accepted;
 use crate::apply::ApplyResult;
+use crate::legacy::OldRule;
 use crate::limits::{CLEANED_GRACE_MICROS, LATE_DEFAULT_S};
 use crate::model::{Device, GapHorizon};
-use crate::{Feature, Member, MemberStatus, Refusal, Reply, State};
+use crate::{Member, MemberStatus, Refusal, Reply, State};
 
 impl State {
     /// Returns for how long the cluster waits for an uplink that has left a gap in its device's
-    /// frame counters; `None` without [`Feature::LateUplinks`].
-    pub fn gap_horizon(&self) -> Option<GapHorizon> {
-        self.supports(Feature::LateUplinks).then(|| GapHorizon {
+    /// frame counters.
+    pub fn gap_horizon(&self) -> GapHorizon {
+        GapHorizon {
             index: self.core.applied,
             settled: self.settled(),
             clock_s: u32::try_from(self.core.ticks / 1_000_000).unwrap_or(u32::MAX),
             late_max_s: self.late_max_s(),
             may_repeat: false,
-            has_local_joins: self.supports(Feature::LocalJoins),
-        })
+            has_local_joins: !self.is_under(OldRule::NoLocalJoins),
+        }
+    }
+
+    /// [`Self::gap_horizon`], or `None` under [`OldRule::NoGaps`].
+    pub(crate) fn horizon_if_gaps(&self) -> Option<GapHorizon> {
+        (!self.is_under(OldRule::NoGaps)).then(|| self.gap_horizon())
     }
 
     /// Returns for how many seconds a gateway may bring an uplink that newer ones have overtaken.
     pub fn late_max_s(&self) -> u32 {
         let chosen = self.core.settings.as_ref().and_then(|settings| settings.late_max_s);
-        if self.supports(Feature::GatewayBacklogs) { chosen.unwrap_or(LATE_DEFAULT_S) } else { 0 }
+        if self.is_under(OldRule::NoGatewayBacklogs) { 0 } else { chosen.unwrap_or(LATE_DEFAULT_S) }
     }
 
     /// Finds the ended sessions with this address whose uplinks a gateway may still bring.
@@ -44,7 +50,7 @@ impl State {
         let keys = keys.take_while(move |(address, _)| *address == dev_addr);
         keys.filter_map(|(_, dev_eui)| self.device(*dev_eui)).flat_map(move |device| {
             let ended = device.kept_sessions().filter(move |one| one.dev_addr == dev_addr);
-            ended.filter_map(move |one| Some((device, one.awaited(self.gap_horizon()?)?)))
+            ended.filter_map(move |one| Some((device, one.awaited(self.gap_horizon())?)))
         })
     }
 
@@ -84,7 +90,7 @@ impl State {
     pub(crate) fn cleaned_at(&self, member: &Member, status: MemberStatus) -> Option<u64> {
         let now = member.cleaned_at.unwrap_or(self.core.ticks);
         let is_out = matches!(status, MemberStatus::Cleaned | MemberStatus::Revoked);
-        (is_out && self.supports(Feature::LateUplinks)).then_some(now)
+        (is_out && !self.is_under(OldRule::NoGaps)).then_some(now)
     }
 }
 

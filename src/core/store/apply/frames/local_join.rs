@@ -14,11 +14,9 @@ use super::late_uplink::accept_behind;
 use super::uplink::{Accepted, FrameTime, accept};
 use crate::apply::event_writer::EventWriter;
 use crate::apply::{Applied, ApplyResult, Change, SKIPPED_MIN};
+use crate::legacy::OldRule;
 use crate::model::{Device, DeviceProfile, ItemState, LocalJoin, Tags};
-use crate::{Event, Feature, LogCode, LogLevel, Refusal, Reply, State};
-
-const OLD_KEY: &str = "the device has joined a node without a quorum with a root key that it no \
-    longer has here: its buffered uplinks are accepted, but it must join again";
+use crate::{Event, LogCode, LogLevel, Notice, Refusal, Reply, State};
 
 impl State {
     /// Returns the device of a local join, unless that was deleted or has the join already.
@@ -39,7 +37,7 @@ impl State {
             if !has_same_key && key != local.other_key.as_ref() {
                 return Err(Refusal::InUse("the root key has changed: compare it again".into()));
             }
-            if let Some(profile) = self.profile_for_mac(device.device_profile_id) {
+            if let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() {
                 self.add_candidate(local, &profile, applied);
                 if has_same_key {
                     self.use_local_dev_nonce(local, &profile, applied);
@@ -60,7 +58,7 @@ impl State {
                 raise_next(counter, counter.next + SKIPPED_MIN);
             }
         }
-        let horizon = self.gap_horizon();
+        let horizon = self.horizon_if_gaps();
         self.change_device(local.join.dev_eui, |device| {
             device.note_local_join(local);
             device.keep_candidate(session, horizon);
@@ -102,11 +100,11 @@ impl State {
     }
 
     fn end_for_old_key(&mut self, local: &LocalJoin, applied: &mut Applied) {
-        let (dev_eui, horizon) = (local.join.dev_eui, self.gap_horizon());
+        let (dev_eui, horizon) = (local.join.dev_eui, self.horizon_if_gaps());
         self.change_device(dev_eui, |one| one.end_candidates(|it| it == local.epoch(), horizon));
         let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
         let mut events = EventWriter::of(self, applied, &device);
-        events.log(LogLevel::Warning, LogCode::Unknown, OLD_KEY, Tags::new());
+        events.log(LogLevel::Warning, LogCode::Unknown, Notice::JoinedWithOldKey, Tags::new());
     }
 
     /// Call this for an accepted uplink. One from before the device's last join does not show that
@@ -121,7 +119,7 @@ impl State {
                 && device.session.as_ref().is_some_and(is_newest)
         };
         if uplink.late
-            && self.supports(Feature::LocalJoins)
+            && !self.is_under(OldRule::NoLocalJoins)
             && self.device(uplink.dev_eui).is_some_and(has_left)
         {
             self.change_device(uplink.dev_eui, |one| one.session.as_mut().map(forget_gateways));

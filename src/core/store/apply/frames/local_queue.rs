@@ -6,18 +6,11 @@ use mac::transition::{self, CLASS_B_C_TRIES_MAX, DiscardReason};
 use mac::{LocalItem, LocalQueue, LocalState};
 
 use super::downlink::{write_failed, write_sent};
-use super::dropped_items::{FLUSHED, UNCONFIRMED};
 use crate::apply::event_writer::EventWriter;
 use crate::apply::{Applied, ApplyResult, Change};
 use crate::limits::DEVICE_QUEUE_MAX;
 use crate::model::{Device, ItemState, QueueItem, Tags};
-use crate::{Event, Id, LogCode, LogLevel, Refusal, Reply, State};
-
-const OVERTAKEN: &str = "Device queue-item discarded because a node without a quorum has since \
-    sent a newer one to the same port, or flushed the queue";
-const OUTDATED: &str = "Device queue-item discarded because the other side of a partition has \
-    since sent a newer one to the same port";
-const NO_ROOM: &str = "Device queue-item discarded because the queue is full";
+use crate::{Event, Id, LogCode, LogLevel, Notice, Refusal, Reply, State};
 
 impl From<&LocalItem> for QueueItem {
     fn from(local: &LocalItem) -> Self {
@@ -58,7 +51,8 @@ impl State {
         if before.has_local_queue(local.id) {
             return Ok(Reply::Done);
         }
-        let (profile, ticks) = (self.profile_for_mac(before.device_profile_id), self.core.ticks);
+        let (profile, ticks) =
+            (self.device_profiles.get(&before.device_profile_id).cloned(), self.core.ticks);
         let mut device = Device::clone(&before);
         device.note_local_queue(local);
         device.queue.retain(|old| !is_replaced(old, local));
@@ -67,14 +61,14 @@ impl State {
             match old.state {
                 ItemState::AwaitsAck { .. } => write_ack(&mut events, &old, false),
                 ItemState::Queued | ItemState::Assigned => {
-                    write_dropped(&mut events, &old, LogCode::Expired, OVERTAKEN);
+                    write_dropped(&mut events, &old, LogCode::Expired, Notice::ItemOvertaken);
                 }
             }
         }
         for item in &local.items {
             note_attempts(&mut device, &mut events, item);
             if is_outdated(&device, item) {
-                write_dropped(&mut events, &item.into(), LogCode::Expired, OUTDATED);
+                write_dropped(&mut events, &item.into(), LogCode::Expired, Notice::ItemOutdated);
             } else if !enter_queue(&mut device, item) {
                 write_outcome(&mut events, item);
             } else if let (Some(sent), Some(session), Some(profile)) =
@@ -196,13 +190,13 @@ fn enter_queue(device: &mut Device, local: &LocalItem) -> bool {
 fn write_outcome(events: &mut EventWriter<'_>, local: &LocalItem) {
     let item = QueueItem::from(local);
     let report = local.attempts.last().and_then(|one| one.report.as_ref());
-    let (code, text) = match local.state {
-        LocalState::Queued => (LogCode::Unknown, NO_ROOM),
-        LocalState::Expired => (LogCode::Expired, DiscardReason::Expired.description()),
+    let (code, notice) = match local.state {
+        LocalState::Queued => (LogCode::Unknown, Notice::QueueFull),
+        LocalState::Expired => (LogCode::Expired, Notice::ItemDiscarded(DiscardReason::Expired)),
         LocalState::TooLarge => {
-            (LogCode::DownlinkPayloadSize, DiscardReason::TooLarge.description())
+            (LogCode::DownlinkPayloadSize, Notice::ItemDiscarded(DiscardReason::TooLarge))
         }
-        LocalState::Rejoined => (LogCode::Expired, FLUSHED),
+        LocalState::Rejoined => (LogCode::Expired, Notice::ItemFlushed),
         LocalState::Acknowledged => return write_ack(events, &item, true),
         LocalState::InFlight | LocalState::Finished => match report {
             Some(one) if one.status != Some(TxStatus::Ok) => {
@@ -210,10 +204,10 @@ fn write_outcome(events: &mut EventWriter<'_>, local: &LocalItem) {
             }
             _ if item.confirmed => return write_ack(events, &item, false),
             Some(_) => return,
-            None => (LogCode::DownlinkGateway, UNCONFIRMED),
+            None => (LogCode::DownlinkGateway, Notice::ItemUnconfirmed),
         },
     };
-    write_dropped(events, &item, code, text);
+    write_dropped(events, &item, code, notice);
 }
 
 fn write_ack(events: &mut EventWriter<'_>, item: &QueueItem, acknowledged: bool) {
@@ -222,7 +216,7 @@ fn write_ack(events: &mut EventWriter<'_>, item: &QueueItem, acknowledged: bool)
     events.write(&source, time, Event::Ack { queue_item_id: item.id, acknowledged, f_cnt_down });
 }
 
-fn write_dropped(events: &mut EventWriter<'_>, item: &QueueItem, code: LogCode, text: &str) {
+fn write_dropped(events: &mut EventWriter<'_>, item: &QueueItem, code: LogCode, notice: Notice) {
     let context = Tags::from([("queue_item_id".to_owned(), item.id.to_string())]);
-    events.log(LogLevel::Error, code, text, context);
+    events.log(LogLevel::Error, code, notice, context);
 }

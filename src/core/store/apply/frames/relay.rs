@@ -6,7 +6,7 @@ use mac::AcceptUplink;
 use crate::apply::Applied;
 use crate::apply::event_writer::EventWriter;
 use crate::model::Tags;
-use crate::{LogCode, LogLevel, State};
+use crate::{LogCode, LogLevel, Notice, State};
 
 impl State {
     /// Gives the session of a relay its present devices, and the reports in an accepted uplink.
@@ -40,8 +40,12 @@ impl State {
                 ("wor_snr".into(), wor_snr_db.to_string()),
                 ("wor_rssi".into(), wor_rssi_dbm.to_string()),
             ]);
-            let text = "the relay hears a device that is not in its trusted list";
-            events.log(LogLevel::Info, LogCode::RelayNewEndDevice, text, context);
+            events.log(
+                LogLevel::Info,
+                LogCode::RelayNewEndDevice,
+                Notice::RelayHearsUntrusted,
+                context,
+            );
         }
     }
 }

@@ -14,7 +14,7 @@ use super::late_uplink::accept_behind;
 use super::uplink::{Accepted, FrameTime, accept, apply_uplink};
 use crate::model::{Device, DeviceProfile, GapHorizon, RecentUplinks};
 
-/// Takes the place of [`apply_uplink`]. Needs [`crate::Feature::RecentUplinks`].
+/// Takes the place of [`apply_uplink`].
 pub(super) fn apply_unchecked(
     device: &mut Device,
     profile: &Arc<DeviceProfile>,

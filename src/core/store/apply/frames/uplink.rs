@@ -23,22 +23,12 @@ use crate::apply::event_writer::EventWriter;
 use crate::apply::registry::device::end_items;
 use crate::apply::{Applied, Change};
 use crate::held_events::HeldEvent;
+use crate::legacy::{IGNORES_ADR, IGNORES_MASK, OldRule};
 use crate::model::{
     Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, GapHorizon, ItemState,
     LastReply, QueueItem, Tags,
 };
-use crate::{Event, Feature, Id, LogCode, LogLevel, Reply, State, UpEvent};
-
-// Below feature level 11, these two take the place of a pause.
-const IGNORES_MASK: &str =
-    "the channel mask is not sent again: the device accepts it, but uses other channels";
-const IGNORES_ADR: &str =
-    "ADR stopped for this session: the device accepts a data rate, but does not use it";
-
-const NO_REKEY: &str =
-    "the LoRaWAN 1.1 device has sent no RekeyInd: its uplinks are accepted all the same";
-pub(super) const NO_GPS_TIME: &str = "class B downlinks wait for an uplink: no gateway of the \
-    device has a GPS time that agrees with the server's clock";
+use crate::{Event, Id, LogCode, LogLevel, Notice, Reply, State, Text, UpEvent};
 
 /// The changes that an accepted uplink made to the device's state.
 pub(crate) struct Accepted {
@@ -54,7 +44,7 @@ pub(crate) struct Accepted {
     /// See [`crate::EventHistory::lost`].
     lost: i32,
     /// What the application must know about its device since this uplink.
-    warnings: Vec<String>,
+    warnings: Vec<Text>,
 }
 
 impl Accepted {
@@ -91,13 +81,13 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let Some(profile) = self.profile_for_mac(device.device_profile_id) else {
+        let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() else {
             return gone;
         };
         if device.is_disabled {
             return gone;
         }
-        let is_unchecked = device.skip_f_cnt_check && self.supports(Feature::RecentUplinks);
+        let is_unchecked = device.skip_f_cnt_check && !self.is_under(OldRule::NoRecentUplinks);
         // The first uplink after an OTAA join ends the device's old session. If the old session is
         // an ABP session, save its downlink frame counters. An operator might later restore the old
         // ABP keys. The device's downlink frame counters must then continue where they left off.
@@ -111,7 +101,8 @@ impl State {
         let queue = self.queue_of(uplink.dev_eui);
         let may_send =
             |gateway| self.gateway_access(gateway, uplink.dev_eui) == mac::GatewayAccess::Both;
-        let heard_by = self.supports(Feature::Multicast).then(|| mac::heard_by(uplink, may_send));
+        let heard_by =
+            (!self.is_under(OldRule::NoHeardBy)).then(|| mac::heard_by(uplink, may_send));
         let result = self.change_device(uplink.dev_eui, |device| {
             let (reply, accepted) = match time.horizon.filter(|_| is_unchecked) {
                 Some(horizon) => apply_unchecked(device, &profile, uplink, &time, horizon),
@@ -163,14 +154,9 @@ impl State {
         FrameTime {
             now: self.time(),
             heard_at,
-            ticks: self.frame_ticks(),
-            horizon: self.gap_horizon().filter(|_| !planted_bugs::planted(Bug::GapsForgotten)),
-            eager_ranges: self.supports(Feature::EagerFCntRanges),
-            flushes_at_join: self.supports(Feature::FlushAtJoin),
-            follows_restarts: self.supports(Feature::AbpRestart),
-            serves_1_1: self.supports(Feature::LoRaWan1_1),
-            has_dialogue: self.supports(Feature::MacDialogue),
-            has_join_servers: self.supports(Feature::JoinServers),
+            ticks: (!self.is_under(OldRule::NoFrameTicks)).then(|| self.frame_ticks()),
+            horizon: self.horizon_if_gaps().filter(|_| !planted_bugs::planted(Bug::GapsForgotten)),
+            level: self.feature_level(),
         }
     }
 
@@ -190,7 +176,7 @@ impl State {
             events.warn_single_f_cnt_ranges();
         }
         for why in &accepted.warnings {
-            events.log(LogLevel::Warning, LogCode::Unknown, why, Tags::new());
+            events.log(LogLevel::Warning, LogCode::Unknown, why.clone(), Tags::new());
         }
         if let Some(status) = accepted.status {
             let (margin_db, battery) = (status.margin_db, status.battery);
@@ -236,10 +222,9 @@ impl State {
 
     fn write_conflict(&mut self, uplink: &AcceptUplink, applied: &mut Applied) {
         let Some(device) = self.devices.get(&uplink.dev_eui).cloned() else { return };
-        let text = "Uplink refused: its frame-counter was used before with another content";
         let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
         let mut context = Tags::from([("f_cnt".to_owned(), f_cnt.to_string())]);
-        let has_details = self.supports(Feature::GatewayReports);
+        let has_details = !self.is_under(OldRule::ShortLogContext);
         let mut events = EventWriter::of(self, applied, &device);
         if has_details {
             let source = EventSource::Uplink { session_epoch, f_cnt, digest };
@@ -247,7 +232,7 @@ impl State {
             context.insert("deduplication_id".to_owned(), id.to_string());
             context.insert("f_cnt_up".to_owned(), f_cnt.to_string());
         }
-        events.log(LogLevel::Error, LogCode::UplinkFCntReset, text, context);
+        events.log(LogLevel::Error, LogCode::UplinkFCntReset, Notice::FCntConflict, context);
     }
 }
 
@@ -263,18 +248,14 @@ pub(crate) struct FrameTime {
     /// cluster uses these Raft log indexes to work out whether any node might still be buffering a
     /// late uplink. [`State::gap_horizon`] explains the rule.
     pub(crate) horizon: Option<GapHorizon>,
-    /// See [`Feature::EagerFCntRanges`].
-    pub(crate) eager_ranges: bool,
-    /// See [`Feature::FlushAtJoin`].
-    pub(crate) flushes_at_join: bool,
-    /// See [`Feature::AbpRestart`].
-    pub(crate) follows_restarts: bool,
-    /// See [`Feature::LoRaWan1_1`].
-    pub(crate) serves_1_1: bool,
-    /// See [`Feature::MacDialogue`].
-    pub(crate) has_dialogue: bool,
-    /// See [`Feature::JoinServers`].
-    pub(crate) has_join_servers: bool,
+    /// The feature level at which the uplink is applied.
+    pub(crate) level: u32,
+}
+
+impl FrameTime {
+    const fn is_under(&self, rule: OldRule) -> bool {
+        rule.holds_at(self.level)
+    }
 }
 
 /// Accepts or rejects a data uplink, and updates the device's state if the uplink is accepted.
@@ -318,7 +299,7 @@ pub(crate) fn accept(
     uplink: &AcceptUplink,
     time: &FrameTime,
 ) -> (UplinkReply, Option<Accepted>) {
-    let FrameTime { now, ticks, horizon, eager_ranges, .. } = *time;
+    let FrameTime { now, ticks, horizon, .. } = *time;
     let spoke = |session: &mac::DeviceSession| session.epoch == uplink.session_epoch;
     let is_current = device.session.as_ref().is_some_and(spoke);
     let activates = !is_current && device.pending_session.as_deref().is_some_and(spoke);
@@ -344,6 +325,7 @@ pub(crate) fn accept(
     let owner = device.last_owner;
     let unmoved = without_hand_over(&device.queue, uplink, time);
     let counted = unmoved.as_ref().unwrap_or(uplink);
+    let eager_ranges = !time.is_under(OldRule::SmallFCntRanges);
     let reply = transition::accept_uplink(session, skip, owner, counted, now, eager_ranges);
     let UplinkReply::Accepted { range, .. } = reply else { return (reply, None) };
     session.uplink.ticks = ticks;
@@ -369,7 +351,7 @@ pub(crate) fn accept(
     let items_before = device.queue.len();
     let mut settled = if activates {
         device.activate_pending(epoch_before, horizon);
-        let flushes = profile.flush_queue_on_activate && !time.flushes_at_join;
+        let flushes = profile.flush_queue_on_activate && time.is_under(OldRule::FlushAtFirstUplink);
         // The latest join has removed the ciphertext for earlier sessions.
         let is_own_key = device.is_end_to_end_encrypted() && epoch_before == device.last_epoch;
         end_items(device, |item| !flushes && (is_own_key || item.encrypted_f_cnt.is_none()))
@@ -410,8 +392,9 @@ fn without_hand_over(
 ) -> Option<AcceptUplink> {
     let is_ciphertext =
         |item: &QueueItem| item.state == ItemState::Queued && item.encrypted_f_cnt.is_some();
-    let stays =
-        time.has_join_servers && uplink.received_by.is_some() && queue.iter().any(is_ciphertext);
+    let stays = !time.is_under(OldRule::RangeLeavesCiphertext)
+        && uplink.received_by.is_some()
+        && queue.iter().any(is_ciphertext);
     stays.then(|| AcceptUplink { received_by: None, ..uplink.clone() })
 }
 
@@ -432,11 +415,13 @@ fn follow_link(
     uplink: &AcceptUplink,
     History { previous, has_restarted, activates, ignores_mask }: History,
     time: &FrameTime,
-) -> (transition::MacOutcome, Vec<String>) {
+) -> (transition::MacOutcome, Vec<Text>) {
     let commands: Vec<_> =
         UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).collect();
-    let (now, is_1_1) = (time.now, time.serves_1_1 && session.mac_version.is_1_1());
-    if time.follows_restarts {
+    let now = time.now;
+    let is_1_1 = session.mac_version.is_1_1() && !time.is_under(OldRule::NoLoRaWan1_1);
+    let has_dialogue = !time.is_under(OldRule::NoMacDialogue);
+    if !time.is_under(OldRule::RestartKeepsMacState) {
         let says_so = commands.iter().any(|one| matches!(one, UplinkMacCommand::ResetInd { .. }));
         transition::follow_restart(session, profile, has_restarted || is_1_1 && says_so);
     }
@@ -448,7 +433,7 @@ fn follow_link(
         transition::note_device_mode(session, &commands);
     }
     let outcome = transition::apply_mac_answers(session, profile, &commands, now);
-    if time.has_dialogue {
+    if has_dialogue {
         let previous =
             PreviousUplink { f_cnt: previous.f_cnt.filter(|_| !has_restarted), ..previous };
         transition::note_back_off(session, profile, uplink, previous, &outcome);
@@ -461,15 +446,18 @@ fn follow_link(
     let gives_up = outcome.adr == Some(mac::AdrOutcome::NotApplied)
         && not_applied == transition::ADR_NOT_APPLIED_MAX;
     let rekeys = commands.iter().any(|one| matches!(one, UplinkMacCommand::RekeyInd { .. }));
-    let warnings = [
-        (gives_up && !time.has_dialogue, IGNORES_ADR),
+    let warning = if gives_up && !has_dialogue {
+        Some(IGNORES_ADR.into())
+    } else if is_1_1 && activates && !rekeys && !session.epoch.is_local() {
         // The RekeyInd after a local join may still be in a buffer.
-        (is_1_1 && activates && !rekeys && !session.epoch.is_local(), NO_REKEY),
-        (lacks_gps(session) && !lacked_gps, NO_GPS_TIME),
-        (ignores_mask && !time.has_dialogue, IGNORES_MASK),
-    ];
-    let warning = warnings.into_iter().find_map(|(holds, text)| holds.then(|| text.to_owned()));
-    (outcome, warning.into_iter().chain(pauses.iter().map(ToString::to_string)).collect())
+        Some(Notice::NoRekey.into())
+    } else if lacks_gps(session) && !lacked_gps {
+        Some(Notice::NoGpsTime.into())
+    } else {
+        (ignores_mask && !has_dialogue).then(|| IGNORES_MASK.into())
+    };
+    let pauses = pauses.into_iter().map(|pause| Notice::RequestPauses(pause).into());
+    (outcome, warning.into_iter().chain(pauses).collect())
 }
 
 /// Returns how many frame counters lie between the session's last uplink and `f_cnt`. What a device

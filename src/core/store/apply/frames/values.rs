@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::legacy::OldRule;
 use crate::model::{Device, Reading, Threshold};
-use crate::{Event, EventRecord, Feature, State};
+use crate::{Event, EventRecord, State};
 
 impl State {
     /// Returns the thresholds that hold for a device.
@@ -32,7 +33,7 @@ impl State {
         let dev_eui = record.device.dev_eui;
         // While an event waits for its codec, another tenant can register the DevEUI.
         let serial = record.history.as_ref().map_or(0, |facts| facts.serial);
-        if !self.supports(Feature::LatestValues) || self.device_serial(dev_eui) != Some(serial) {
+        if self.is_under(OldRule::NoLatestValues) || self.device_serial(dev_eui) != Some(serial) {
             return None;
         }
         let device = Arc::make_mut(self.devices.get_mut(&dev_eui)?);

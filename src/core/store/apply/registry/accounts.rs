@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use crate::apply::{Applied, ApplyResult, Change, Names, check_put};
+use crate::legacy::OldRule;
 use crate::model::{ApiKey, MqttAccount, MqttScope, PasswordHash, Tenant, TenantUser, User};
-use crate::{Feature, Id, Put, Refusal, Reply, State};
+use crate::{Id, Put, Refusal, Reply, State};
 
 impl State {
     pub(crate) fn put_tenant(&mut self, put: &Put<Tenant>, names: Names) -> ApplyResult {
-        if put.value.dev_addr_prefixes.is_some() {
-            self.require(Feature::DevAddrPrefixes)?;
-        }
         let id = put.value.id;
         let old = self.tenants.get(&id).cloned();
         check_put(put.must_exist, old.is_some(), || format!("tenant {id}"))?;
@@ -192,18 +190,14 @@ impl State {
             MqttScope::Application(id) if !self.applications.contains_key(&id) => {
                 return Err(Refusal::NotFound(format!("application {id}")));
             }
-            MqttScope::Nothing => self.require(Feature::ClusteredBroker)?,
-            MqttScope::All | MqttScope::Tenant(_) | MqttScope::Application(_) => {}
-        }
-        if put.value.is_strict.is_some() {
-            self.require(Feature::StrictMqttAccounts)?;
-        }
-        if put.value.rules.is_some() {
-            self.require(Feature::ClusteredBroker)?;
+            MqttScope::Nothing
+            | MqttScope::All
+            | MqttScope::Tenant(_)
+            | MqttScope::Application(_) => {}
         }
         let now = self.time();
         let created_at = old.as_ref().map_or(now, |old| old.created_at);
-        let changed = old.as_ref().filter(|_| self.supports(Feature::ConditionalUpdates));
+        let changed = old.as_ref().filter(|_| !self.is_under(OldRule::NoObjectVersions));
         let updated_at = changed.map(|old| self.next_updated_at(Some(old.changed_at())));
         if old.is_some_and(|old| old.scope != put.value.scope || old.rules != put.value.rules) {
             self.end_sessions_of(name, applied);

@@ -7,9 +7,10 @@ use lorawan::{DevEui, GatewayEui};
 use mac::{ChannelPlan, GatewayAccess, PlanName};
 
 use crate::apply::{ApplyResult, check_put};
+use crate::legacy::OldRule;
 use crate::limits::CHANNEL_PLANS_MAX;
 use crate::model::DeviceProfile;
-use crate::{Feature, Put, Refusal, Reply, State};
+use crate::{Put, Refusal, Reply, State};
 
 fn is_named(plan: &PlanName, name: &str) -> bool {
     !plan.is_built_in && plan.name == name
@@ -26,7 +27,7 @@ impl State {
         if self.is_partner_gateway(gateway) && !self.may_roam(dev_eui) {
             return GatewayAccess::None;
         }
-        let gateway = self.gateway(gateway).filter(|_| self.supports(Feature::ChannelPlans));
+        let gateway = self.gateway(gateway).filter(|_| !self.is_under(OldRule::NoPrivateGateways));
         let Some(gateway) = gateway else { return GatewayAccess::Both };
         let Some(owner) = self.tenant(gateway.tenant_id) else { return GatewayAccess::Both };
         let is_foreign = || {

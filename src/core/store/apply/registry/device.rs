@@ -10,10 +10,11 @@ use crate::apply::event_writer::EventWriter;
 use crate::apply::{Applied, ApplyResult, Change, check_put};
 use crate::events::history_registry::Registered;
 use crate::index::IndexedFields;
+use crate::legacy::OldRule;
 use crate::limits::RETIRED_MAX;
 use crate::model::{Device, DeviceKeys, ItemState, QueueItem};
 use crate::state::RetiredFCnts;
-use crate::{Event, Feature, Id, Put, Refusal, Reply, State};
+use crate::{Event, Id, Put, Refusal, Reply, State};
 
 /// The JoinNonce for a device's first join-accept. JoinNonces do not start at 0, because LoRaWAN
 /// 1.0.4 and 1.1 devices accept only values above 0.
@@ -158,7 +159,7 @@ impl State {
     ) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
         check_put(must_exist, device.keys.is_some(), || format!("keys of device {dev_eui}"))?;
-        let before = device.keys_updated_at().filter(|_| self.supports(Feature::LoRaWan1_1));
+        let before = device.keys_updated_at().filter(|_| !self.is_under(OldRule::NoLoRaWan1_1));
         let updated_at = before.map(|_| self.next_updated_at(before));
         let floor = self.core.join_nonce_floor.max(FIRST_JOIN_NONCE);
         self.change_device(dev_eui, |device| {
@@ -226,10 +227,10 @@ impl State {
         let flush = self.device_profiles.get(&profile).is_some_and(|p| p.flush_queue_on_activate);
         self.retire_sessions(dev_eui);
         let retired = self.retired.get(&(dev_eui, given.dev_addr)).copied();
-        let has_1_1 = self.supports(Feature::LoRaWan1_1);
+        let has_1_1 = !self.is_under(OldRule::NoLoRaWan1_1);
         let retired =
             retired.map(|one| if has_1_1 { one.for_version(given.mac_version) } else { one });
-        let (horizon, queue) = (self.gap_horizon(), self.queue_of(dev_eui));
+        let (horizon, queue) = (self.horizon_if_gaps(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
             device.remember_sessions(horizon);
             let epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
@@ -255,7 +256,7 @@ impl State {
             return Err(Refusal::NotFound(format!("activation of device {dev_eui}")));
         }
         self.retire_sessions(dev_eui);
-        let (horizon, queue) = (self.gap_horizon(), self.queue_of(dev_eui));
+        let (horizon, queue) = (self.horizon_if_gaps(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
             device.remember_sessions(horizon);
             device.session = None;
@@ -297,7 +298,7 @@ impl State {
         let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
         let used = device.candidates().iter().filter(|one| one.uplink.last.is_some());
         for session in device.session.iter().chain(used) {
-            let is_1_1 = (session.mac_version.is_1_1() && self.supports(Feature::LoRaWan1_1))
+            let is_1_1 = (session.mac_version.is_1_1() && !self.is_under(OldRule::NoLoRaWan1_1))
                 .then_some(true);
             self.retire(
                 (dev_eui, session.dev_addr),

@@ -7,8 +7,9 @@ use lorawan::GatewayEui;
 use mac::{ClockReading, RECEPTIONS_MAX, Reception};
 
 use crate::apply::ApplyResult;
+use crate::legacy::OldRule;
 use crate::model::{GatewayReport, Location};
-use crate::{Feature, Refusal, Reply, State};
+use crate::{Refusal, Reply, State};
 
 /// A stored reading of a gateway's clock is replaced at this age, because clocks drift.
 const CLOCK_RENEWED_AFTER: Duration = Duration::from_secs(3_600);
@@ -29,7 +30,7 @@ impl State {
 
     /// Stores which gateways have a right clock, for a node that starts and gets their backlogs.
     pub(crate) fn note_gateway_clocks(&mut self, receptions: &[Reception]) {
-        if !self.supports(Feature::GatewayBacklogs) {
+        if self.is_under(OldRule::NoGatewayBacklogs) {
             return;
         }
         for reception in receptions.iter().take(RECEPTIONS_MAX) {
@@ -57,7 +58,7 @@ impl State {
     }
 
     /// Returns the locations of the gateways that received an uplink. Returns `None` if none of
-    /// those gateways is registered, and without [`Feature::ExtendedMetadata`].
+    /// those gateways is registered.
     pub fn locations_of(&self, receptions: &[Reception]) -> Option<Vec<Option<Location>>> {
         let of = |reception: &Reception| {
             let gateway = self.gateway(reception.gateway)?;
@@ -67,6 +68,6 @@ impl State {
         };
         let all: Vec<_> = receptions.iter().take(RECEPTIONS_MAX).map(of).collect();
         let any = all.iter().any(Option::is_some);
-        (any && self.supports(Feature::ExtendedMetadata)).then_some(all)
+        (any && !self.is_under(OldRule::NoEventLocations)).then_some(all)
     }
 }

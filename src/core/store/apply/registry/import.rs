@@ -14,7 +14,7 @@ use minicbor::{Decode, Encode};
 use crate::apply::{Applied, ApplyResult, check_put};
 use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX};
 use crate::model::{Device, ItemState, QueueItem};
-use crate::{Command, Feature, Id, Put, Refusal, Reply, State};
+use crate::{Id, Put, Refusal, Reply, State};
 
 /// One device in a [`Command::ImportDevices`] command.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
@@ -33,11 +33,11 @@ pub struct ImportedDevice {
     #[n(3)]
     pub queue: Vec<QueueItem>,
     /// What the proposer saw of the device when it decided what to write. The import is refused if
-    /// that has changed. Needs [`Feature::ImportGuard`].
+    /// that has changed.
     #[n(4)]
     pub guard: Option<ImportGuard>,
     /// The version of the registration from which `put` has the fields that the import lacks. The
-    /// import is refused if there is another by now. Needs [`Feature::ConditionalUpdates`].
+    /// import is refused if there is another by now.
     #[n(5)]
     pub updated_at: Option<WallTime>,
 }
@@ -73,41 +73,15 @@ pub struct ImportedKeys {
     /// The AppKey of LoRaWAN 1.1.
     #[n(1)]
     pub app_key: Option<Sealed>,
-    /// The lowest JoinNonce of the next join-accept. Needs [`Feature::ImportedJoinNonce`].
+    /// The lowest JoinNonce of the next join-accept.
     #[n(2)]
     pub join_nonce: Option<u32>,
-    /// The root of the multicast keys in LoRaWAN 1.0.x. Needs [`crate::Feature::Fuota`].
+    /// The root of the multicast keys in LoRaWAN 1.0.x.
     #[n(3)]
     pub gen_app_key: Option<Sealed>,
 }
 
 impl ImportedDevice {
-    /// Returns the individual commands that have the same effect as importing this device.
-    /// Individual commands are needed when the cluster is too old for bulk imports (it lacks
-    /// [`Feature::BulkDevices`]).
-    ///
-    /// * `flush`: whether to empty the device's queue before its new downlinks are queued.
-    pub fn commands(self, flush: bool) -> Vec<Command> {
-        let dev_eui = self.put.value.dev_eui;
-        let mut commands = vec![Command::PutDevice(Box::new(self.put))];
-        if let Some(ImportedKeys { nwk_key, app_key, gen_app_key, .. }) = self.keys {
-            commands.push(Command::SetDeviceKeys {
-                dev_eui,
-                must_exist: None,
-                nwk_key,
-                app_key,
-                gen_app_key,
-            });
-        }
-        commands.extend(self.session.map(|session| Command::Activate { dev_eui, session }));
-        if flush {
-            commands.push(Command::FlushQueue(dev_eui));
-        }
-        let enqueue = |item| Command::Enqueue { dev_eui, item };
-        commands.extend(self.queue.into_iter().map(enqueue));
-        commands
-    }
-
     /// Returns whether a downlink that is already in the device's queue survives the import.
     fn leaves(&self, item: &QueueItem) -> bool {
         let waits = item.state == ItemState::Queued;
@@ -188,16 +162,11 @@ impl State {
     fn check_guard(&self, one: &ImportedDevice) -> Result<(), Refusal> {
         let dev_eui = one.put.value.dev_eui;
         let stored = self.device(dev_eui);
-        if one.keys.as_ref().is_some_and(|keys| keys.join_nonce.is_some()) {
-            self.require(Feature::ImportedJoinNonce)?;
-        }
         let mut is_unchanged = true;
         if one.guard.is_some() {
-            self.require(Feature::ImportGuard)?;
             is_unchanged &= stored.map(ImportGuard::of) == one.guard;
         }
         if one.updated_at.is_some() {
-            self.require(Feature::ConditionalUpdates)?;
             is_unchanged &= stored.map(|device| device.updated_at) == one.updated_at;
         }
         if is_unchanged {

@@ -8,7 +8,7 @@ use crate::apply::{Applied, ApplyResult, Names, check_put};
 use crate::events::history_registry::Registered;
 use crate::fuota::Deployment;
 use crate::model::{Application, DeviceProfile, Gateway, MqttScope};
-use crate::{Feature, Id, Put, Refusal, Reply, State, Update};
+use crate::{Id, Put, Refusal, Reply, State, Update};
 
 impl State {
     pub(crate) fn put_application(&mut self, put: &Put<Application>, names: Names) -> ApplyResult {
@@ -30,8 +30,7 @@ impl State {
         if let Some(old) = old {
             self.index.application_names.remove(&(old.tenant_id, old.name.clone(), id));
         }
-        let mut application = Application { created_at, updated_at, ..value.clone() };
-        application.thresholds.take_if(|_| !self.supports(Feature::LatestValues));
+        let application = Application { created_at, updated_at, ..value.clone() };
         self.index.application_added(&application);
         self.applications.insert(id, Arc::new(application));
         Ok(Reply::Done)
@@ -99,9 +98,6 @@ impl State {
             self.index.profile_names.remove(&(old.tenant_id, old.name.clone(), id));
         }
         let mut profile = DeviceProfile { created_at, updated_at, ..value.clone() };
-        profile.local_downlinks.take_if(|_| !self.supports(Feature::LocalDownlinks));
-        profile.measurements.take_if(|_| !self.supports(Feature::LatestValues));
-        profile.saved_downlinks.take_if(|_| !self.supports(Feature::SavedDownlinks));
         if let Some(plan) = plan {
             plan.copy_into(&mut profile.mac);
         }

@@ -4,8 +4,9 @@ use clock::{Duration, WallTime};
 use planted_bugs::Bug;
 
 use crate::apply::{Applied, ApplyResult, Names};
+use crate::legacy::OldRule;
 use crate::multicast::MulticastCommand;
-use crate::{Feature, Reply, State, Update};
+use crate::{Reply, State, Update};
 
 /// How far an `updated_at` can run ahead of the cluster's time. One that is further ahead comes
 /// from before [`crate::Command::SetTimeBack`], and the next change corrects it.
@@ -54,7 +55,7 @@ impl State {
     pub(crate) fn next_updated_at(&self, before: Option<WallTime>) -> WallTime {
         let now = self.time();
         let counts_on = |before: &WallTime| {
-            self.supports(Feature::ConditionalUpdates)
+            !self.is_under(OldRule::NoObjectVersions)
                 && *before >= now
                 && before.since(now) < AHEAD_MAX
         };

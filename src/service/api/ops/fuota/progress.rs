@@ -48,8 +48,8 @@ async fn list_fuota_jobs(cx: RequestContext, id: String) -> ApiResult<wire::Fuot
         max_retry_count: one.max_retry_count.into(),
         attempt_count: one.attempt_count.into(),
         scheduler_run_after: Some(one.scheduler_run_after),
-        warning_msg: one.warning.clone(),
-        error_msg: one.error.clone(),
+        warning_msg: one.warning.to_string(),
+        error_msg: one.error.to_string(),
     };
     let jobs = cx.deployment(&id)?.jobs.iter().map(job).collect();
     Ok(wire::FuotaJobs { jobs })
@@ -115,7 +115,7 @@ pub(super) fn progress_of(state: &State, one: &Deployment) -> wire::FuotaProgres
         fragments_total: progress.fragments_total,
         session_starts_at: progress.session_starts_at,
         expected_end_at: progress.expected_end_at,
-        error_msg: failed.map(|job| job.error.clone()).unwrap_or_default(),
+        error_msg: failed.map(|job| job.error.to_string()).unwrap_or_default(),
     }
 }
 
@@ -142,7 +142,7 @@ pub(super) fn device_to_wire(
         mc_session_completed_at: one.mc_session_completed_at,
         frag_session_setup_completed_at: one.frag_session_setup_completed_at,
         frag_status_completed_at: one.frag_status_completed_at,
-        error_msg: one.error.clone(),
+        error_msg: one.error.to_string(),
         name: state.device(one.dev_eui).map(|device| device.name.clone()).unwrap_or_default(),
         state: summary.to_owned(),
         step: step.name().to_owned(),

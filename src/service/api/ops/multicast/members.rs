@@ -131,7 +131,7 @@ async fn get_multicast_status(cx: RequestContext, id: String) -> ApiResult<wire:
         partly_sent: queue.partly_sent,
         dropped: queue.dropped,
         last_sent_at: queue.last_sent_at,
-        last_error: last_error.unwrap_or_default(),
+        last_error: last_error.unwrap_or_default().to_string(),
         last_error_at,
         has_own_gateways: !group.gateways.is_empty(),
         gateways: coverage.cover().into_iter().map(gateway).collect(),

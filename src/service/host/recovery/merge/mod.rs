@@ -229,6 +229,8 @@ impl Merge<'_> {
             if records.is_empty() {
                 Runtime::sleep(Duration::ZERO).await;
             } else {
+                // The other cluster may be in the middle of an upgrade.
+                records.iter_mut().for_each(EventRecord::spell_out);
                 let sent = records.len() as u64;
                 let step = MergeRequest::Events { merges, is_related, records };
                 let Response::Merged(taken) = request(&other, self.to, step).await? else {

@@ -33,7 +33,7 @@ impl MemberContext {
             return Err(Rejection::NoQuorum);
         }
         let state = self.with_state(State::clone).await.ok_or(Rejection::NotReady)?;
-        let (mut command, response) = match step {
+        let (command, response) = match step {
             MergeRequest::Buffered(_) => unreachable!("handled before the read barrier"),
             MergeRequest::Fingerprints { from } => return self.fingerprints(&state, from),
             MergeRequest::Devices { devices, .. } if devices.len() > MERGE_ITEMS_MAX => {
@@ -63,7 +63,6 @@ impl MemberContext {
                 (Command::MergeEvents { merges, events: records }, response)
             }
         };
-        command.keep_to_level(state.feature_level());
         let mut request = [0; 16];
         request.copy_from_slice(&peers.world().seed()[..16]);
         match self.commit(RequestId(request), command).await {

@@ -147,7 +147,7 @@ impl Replay {
             return self.join(number, None);
         }
         let left = progress.session_starts_at.map(|at| at.since(wall(self.log.now)).as_secs());
-        let has_wrong_clock = number == UPDATED[2] && self.log.index / 3_000 % 2 == 0;
+        let has_wrong_clock = number == UPDATED[2] && (self.log.index / 3_000).is_multiple_of(2);
         let [low, mid, high, ..] =
             (left.unwrap_or(0) + 9_000 * u64::from(has_wrong_clock)).to_le_bytes();
         let error = if self.one_in(8) { 1 << self.draw(6) } else { 0 };
