@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
+use store::limits::PREVIOUS_LEVEL;
 use tests::peer_client::{Hello, PeerClient, cookie_key, handshake, portion};
 use tests::proxy::{Conditions, Direction};
 use tests::traffic::{self, Traffic, TrafficConfig};
@@ -386,12 +387,28 @@ fn versions_that_do_not_fit_are_told_apart() {
     // A compatible protocol version is not enough: the cluster does not admit a node whose feature
     // level is too low.
     let admit = [&[0x82, 10, 0x81, 0x50][..], &[5; 16]].concat();
-    let hello = Hello { feature_level: 0, ..Hello::default() };
+    let hello = Hello { feature_level: PREVIOUS_LEVEL, ..Hello::default() };
     let mut peer = PeerClient::connect(node.peers(), &key);
     assert!(peer.greet(&hello).unwrap().0);
     let answer = peer.request(1, &admit).unwrap();
     let text = String::from_utf8_lossy(&answer).into_owned();
     assert!(text.contains("feature level") && text.contains("upgrade it"), "{text}");
+    members_are(&node, &[1]);
+}
+
+#[test]
+fn a_node_of_version_0_3_is_told_how_to_upgrade() {
+    reproduce("strangers::a_node_of_version_0_3_is_told_how_to_upgrade");
+    let mut node = prepared(1);
+    node.start_again();
+    let hello = Hello { feature_level: 10, ..Hello::default() };
+    let mut peer = PeerClient::connect(node.peers(), &cookie_key(COOKIE, "tern"));
+    let (welcome, text) = peer.greet(&hello).expect("an answer");
+    assert!(!welcome, "{text}");
+    for words in ["only from 0.4", "stop stub@127.0.0.1 and start it with Tern"] {
+        assert!(text.contains(words), "{words}: {text}");
+    }
+    assert_eq!(peer.receive(), None, "the connection ends");
     members_are(&node, &[1]);
 }
 

@@ -1,12 +1,8 @@
-//! Tests rolling upgrades from a Tern release (the old version) to the current build (the
+//! Tests rolling upgrades from the previous release (the old version) to the current build (the
 //! new version) under load. Each test upgrades the cluster, downgrades it and upgrades it again.
 //! The test then makes the upgrade permanent with `tern cluster upgrade finish`.
 //!
-//! Version 0.1.0 sends each downlink on the RF chain that received the uplink, but the test's
-//! gateways cannot transmit on that chain. Some downlinks are therefore lost while nodes run that
-//! version, and the printed statistics reflect this.
-//!
-//! * `TERN_OLD`: path to the binary of the old version; `scripts/upgrade.sh` builds each release.
+//! * `TERN_OLD`: path to the binary of the old version; `scripts/upgrade.sh` builds it.
 //! * `TERN_RELEASE`: path to an optimised build of the new version.
 //!
 //! An uplink is *lost* if a node has acknowledged it to a gateway, but it is missing from the event
@@ -21,8 +17,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use mqtt::{ClientConfig, Qos, Version};
 use serde_json::{Value, json};
-use store::Feature;
-use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
+use store::limits::{FEATURE_LEVEL, PREVIOUS_LEVEL};
 use tests::balancer::{Balancer, Target};
 use tests::fleet::{FleetConfig, Uplink};
 use tests::mqtt_client::MqttClient;
@@ -38,15 +33,12 @@ enum Leader {
     Last,
 }
 
-/// How the uplinks reach the nodes. Version 0.1.0 loses its uncommitted uplinks when it is stopped
-/// with SIGTERM.
+/// How the uplinks reach the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ingress {
-    /// Each uplink reaches one node through a load balancer. Before stopping a node of version
-    /// 0.1.0, the test takes the node out of the load balancer and runs `tern drain`.
+    /// Each uplink reaches one node through a load balancer.
     Balancer,
-    /// Each uplink is received by two gateways that are connected to different nodes. The test
-    /// stops nodes with SIGTERM, without draining them first.
+    /// Each uplink is received by two gateways that are connected to different nodes.
     TwoGateways,
 }
 
@@ -59,7 +51,7 @@ enum Build {
 impl Build {
     fn path(self) -> PathBuf {
         match self {
-            Self::Old => released_program().0,
+            Self::Old => released_program(),
             Self::New => optimised_program(),
         }
     }
@@ -68,8 +60,6 @@ impl Build {
 struct Rolling {
     fixture: Fixture,
     builds: [Build; 3],
-    /// The feature level of the old version.
-    old_level: u32,
     leader: Leader,
     rate: u32,
     devices: u32,
@@ -105,20 +95,9 @@ impl Rolling {
             let is_new =
                 event["deduplicationId"].as_str().is_none_or(|id| seen.insert(id.to_owned()));
             counter.fetch_add(u32::from(!is_new), Ordering::Relaxed);
-            without_defaults(event);
         });
         fixture.wait_delivered(rate);
-        let old_level = released_program().1;
-        Self {
-            fixture,
-            builds: [Build::Old; 3],
-            old_level,
-            leader,
-            rate,
-            devices,
-            repeats,
-            balancer,
-        }
+        Self { fixture, builds: [Build::Old; 3], leader, rate, devices, repeats, balancer }
     }
 
     /// Picks a node that is not yet running `build`, stops that node, and returns its index.
@@ -126,14 +105,6 @@ impl Rolling {
         let leader = self.fixture.leader(0);
         let others = (0..3).filter(|node| self.builds[*node] != build);
         let node = others.min_by_key(|node| (*node == leader) == (self.leader == Leader::Last))?;
-        let needs_drain = self.builds[node] == Build::Old && self.old_level == RELEASED_LEVEL;
-        if let Some(balancer) = self.balancer.as_ref().filter(|_| needs_drain) {
-            // After `tern drain`, a node of version 0.1.0 drops any further uplinks.
-            balancer.take_out(Some(node));
-            self.fixture.wait_delivered(self.rate);
-            self.fixture.nodes[node].ok(&["drain"]);
-            self.fixture.wait_delivered(3 * self.rate);
-        }
         self.fixture.nodes[node].stop();
         println!("n{} goes to {build:?}; n{} was the leader", node + 1, leader + 1);
         Some(node)
@@ -148,9 +119,8 @@ impl Rolling {
         eventually("the node is ready", 4 * SOON, || {
             self.fixture.nodes[node].get("/health/ready").filter(|(status, _)| *status == 200)
         });
-        match &self.balancer {
-            Some(balancer) => balancer.take_out(None),
-            None => self.fixture.fleet.back(node),
+        if self.balancer.is_none() {
+            self.fixture.fleet.back(node);
         }
         self.fixture.wait_level(node);
         self.fixture.nodes.iter().for_each(|node| members_are(node, &[1, 2, 3]));
@@ -164,20 +134,16 @@ impl Rolling {
         }
     }
 
-    /// Checks that a mixed-version cluster rejects `tern cluster upgrade finish`, and with version
-    /// 0.1.0 also `tern cluster cookie rotate`. Each error message must name a member that runs the
-    /// old version.
+    /// Checks that a mixed-version cluster rejects `tern cluster upgrade finish`, and names a
+    /// member that runs the old version.
     fn mixed_versions_refuse(&self) {
         let place = |build| self.builds.iter().position(|one| *one == build);
         let (Some(new), Some(old)) = (place(Build::New), place(Build::Old)) else { return };
         let old = name(u8::try_from(old + 1).unwrap());
-        let rotate = (self.old_level == RELEASED_LEVEL).then_some((["cookie", "rotate"], "cannot"));
-        for (command, reason) in [(["upgrade", "finish"], "older")].into_iter().chain(rotate) {
-            eventually("the refusal names the old member", SOON, || {
-                let said = refused(&self.fixture.nodes[new], &["cluster", command[0], command[1]]);
-                (said.contains(&old) && said.contains(reason)).then_some(())
-            });
-        }
+        eventually("the refusal names the old member", SOON, || {
+            let said = refused(&self.fixture.nodes[new], &["cluster", "upgrade", "finish"]);
+            (said.contains(&old) && said.contains("older")).then_some(())
+        });
     }
 
     /// Downgrades the first of the three nodes to the old version. While that node is stopped, the
@@ -190,7 +156,7 @@ impl Rolling {
         // that the snapshot covers. Write more than 1,000 entries, so that the stopped node cannot
         // catch up without the snapshot.
         (0..30).for_each(|_| self.fixture.wait_delivered(50));
-        use_what_is_new(node, self.old_level);
+        change_and_snapshot(node);
         self.fixture.wait_delivered(5 * self.rate);
         self.start(away, Build::Old);
         let log = self.fixture.nodes[away].log();
@@ -200,7 +166,7 @@ impl Rolling {
     /// Finalizes the upgrade, and checks that the old version then refuses to run.
     fn finish(&mut self) {
         let node = &self.fixture.nodes[0];
-        assert_eq!(node.json(&["cluster", "upgrade", "status"])["featureLevel"], self.old_level);
+        assert_eq!(node.json(&["cluster", "upgrade", "status"])["featureLevel"], PREVIOUS_LEVEL);
         self.fixture.nodes[2].stop();
         eventually("the member is missed", SOON, || {
             let status = self.fixture.nodes[0].json(&["cluster", "upgrade", "status"]);
@@ -269,21 +235,9 @@ impl Rolling {
     }
 }
 
-/// Removes an event's default-valued fields. The current build of Tern includes default-valued
-/// fields in its events, but version 0.1.0 omits them. Removing these fields makes events
-/// from the two versions comparable.
-fn without_defaults(event: &mut Value) {
-    let defaults = [json!(false), json!(0), json!(""), json!({}), json!("CLASS_A")];
-    if let Value::Object(fields) = event {
-        fields.retain(|_, value| !defaults.contains(value));
-        fields.values_mut().for_each(without_defaults);
-    }
-}
-
-/// Tries to use features of the new version before the upgrade is finalized. The cluster must not
-/// store any of the new fields yet, because the old version cannot read them. The function then
-/// writes enough data to trigger a snapshot.
-fn use_what_is_new(node: &Tern, level: u32) {
+/// Lets the new version store changes and a refusal, which the old version must be able to read,
+/// and then writes enough data to trigger a snapshot.
+fn change_and_snapshot(node: &Tern) {
     let change = |path: &str, pointer: &str, value: Value| {
         let mut object = node.call("GET", path, "").1;
         *object.pointer_mut(pointer).unwrap() = value;
@@ -292,18 +246,9 @@ fn use_what_is_new(node: &Tern, level: u32) {
     };
     change("/api/gateways/0016c001ff200000", "/gateway/location", json!({"latitude": 52.5}));
     change("/api/device-profiles/load", "/deviceProfile/allowRoaming", json!(true));
-    let limit = ["cluster", "set", "--max-wills", "7"];
-    let with_rule = ["mqtt-user", "add", "pumps", "--rule", "allow all plant/#"];
-    for (feature, command) in
-        [(Feature::MqttLimits, &limit[..]), (Feature::ClusteredBroker, &with_rule)]
-    {
-        if feature.is_in(level) {
-            node.ok(command);
-        } else {
-            let said = refused(node, command);
-            assert!(said.contains("tern cluster upgrade finish"), "{said}");
-        }
-    }
+    node.ok(&["cluster", "set", "--max-wills", "7"]);
+    node.ok(&["mqtt-user", "add", "pumps", "--rule", "allow all plant/#"]);
+    refused(node, &["profile", "delete", "load", "--yes"]);
     let account = node.json(&["mqtt-user", "add", "writer", "--all", "--publish"]);
     let config = ClientConfig::new(Version::V5, "writer")
         .account("writer", account["password"].as_str().unwrap())
@@ -328,22 +273,22 @@ fn there_and_back(leader: Leader, ingress: Ingress) {
 }
 
 #[test]
-#[ignore = "second tier: needs the released programs, which scripts/upgrade.sh builds"]
+#[ignore = "second tier: needs the released program, which scripts/upgrade.sh builds"]
 fn there_and_back_with_the_leader_first() {
     reproduce("upgrade::there_and_back_with_the_leader_first");
     there_and_back(Leader::First, Ingress::Balancer);
 }
 
 #[test]
-#[ignore = "second tier: needs the released programs, which scripts/upgrade.sh builds"]
+#[ignore = "second tier: needs the released program, which scripts/upgrade.sh builds"]
 fn there_and_back_with_the_leader_last() {
     reproduce("upgrade::there_and_back_with_the_leader_last");
     there_and_back(Leader::Last, Ingress::Balancer);
 }
 
 #[test]
-#[ignore = "second tier: needs the released programs, which scripts/upgrade.sh builds"]
-fn there_and_back_without_a_drain() {
-    reproduce("upgrade::there_and_back_without_a_drain");
+#[ignore = "second tier: needs the released program, which scripts/upgrade.sh builds"]
+fn there_and_back_with_two_gateways() {
+    reproduce("upgrade::there_and_back_with_two_gateways");
     there_and_back(Leader::First, Ingress::TwoGateways);
 }

@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use store::limits::FEATURE_LEVEL;
 use store::model::{PasswordHash, Tenant, User};
-use store::{Command, Feature, Id, MemberStatus, NodeIdentity, Proposal, RequestId};
+use store::{Command, Id, MemberStatus, NodeIdentity, Proposal, RequestId};
 
 use clock::{Duration, Instant, Now, WallTime};
 use node::{
@@ -411,18 +411,12 @@ fn the_state_is_told_before_what_depends_on_it() {
 }
 
 #[test]
-fn nothing_is_told_while_the_history_is_off_or_the_upgrade_is_not_finished() {
-    let mut old = config(Some(HistoryConfig::default()));
-    old.bootstrap.as_mut().unwrap().feature_level = Feature::History.level_before();
-    for config in [config(None), old] {
-        let (is_on, mut bench) = (config.history.is_some(), Bench::of(config));
-        bench.hear(1, &uplink(ADDRESS, 1, true));
-        bench.hear(1, &uplink(7, 1, false));
-        bench.wait(10);
-        assert_eq!((bench.told.len(), bench.node.state().next_event() > 1), (0, true));
-        bench.commit(Command::RaiseFeatureLevel(FEATURE_LEVEL));
-        assert_eq!(bench.told.is_empty(), !is_on);
-    }
+fn nothing_is_told_while_the_history_is_off() {
+    let mut bench = Bench::of(config(None));
+    bench.hear(1, &uplink(ADDRESS, 1, true));
+    bench.hear(1, &uplink(7, 1, false));
+    bench.wait(10);
+    assert_eq!((bench.told.len(), bench.node.state().next_event() > 1), (0, true));
 }
 
 #[test]

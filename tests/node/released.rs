@@ -1,11 +1,13 @@
-//! Tests that the current build of Tern can open a data folder written by the previous release
-//! without losing anything. The data folder contains users, keys, devices, frame counters, downlink
-//! queues, events, retained messages, and messages for disconnected clients.
+//! Tests that the current build of Tern opens the data folders and backups of every release without
+//! losing anything. They contain users, keys, devices, frame counters, downlink queues, events,
+//! retained messages, and messages for disconnected clients.
 //!
 //! The file `data/released/README.md` describes the data folders of released versions, and how they
 //! were made.
 
+mod clusters;
 mod level_10;
+mod level_11;
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -19,8 +21,7 @@ use base64::engine::general_purpose::STANDARD;
 use lorawan::{Aes, DataMessage, Direction, FCtrl, Frame, Key};
 use mqtt::{Client, ClientConfig, ClientEvent, Qos, Version};
 use serde_json::{Value, json};
-use store::levels::{LEVEL_V0_2, LEVEL_V0_3};
-use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
+use store::limits::{FEATURE_LEVEL, PREVIOUS_LEVEL};
 use tests::mqtt_client::MqttClient;
 use tests::process::plain;
 use tests::traffic::{self, Traffic, TrafficConfig};
@@ -31,18 +32,17 @@ use tests::{Tern, eventually};
 /// persist a gateway's connection state, so a server restart changes these fields.
 const LIVE: [&str; 4] = ["pullAge", "state", "lastSeenAt", "subBands"];
 const SOON: Duration = Duration::from_secs(20);
+/// What a node logs when it begins to serve.
+const READY: &str = concat!("tern ", env!("CARGO_PKG_VERSION"), " is ready");
 const BINARY: &str = env!("CARGO_BIN_EXE_tern");
 
-/// Returns the path and the feature level of a release that `scripts/upgrade.sh` has built.
-pub(crate) fn released_program() -> (PathBuf, u32) {
-    let path = PathBuf::from(std::env::var_os("TERN_OLD").expect("TERN_OLD is set"));
-    let version = String::from_utf8(plain(&path).arg("--version").output().unwrap().stdout);
-    match version.unwrap().trim() {
-        "tern 0.1.0" => (path, RELEASED_LEVEL),
-        "tern 0.2.0" => (path, LEVEL_V0_2),
-        "tern 0.3.0" => (path, LEVEL_V0_3),
-        other => panic!("{other} is no released version"),
-    }
+/// Returns the program of the previous release, which `scripts/upgrade.sh` has built.
+pub(crate) fn released_program() -> PathBuf {
+    std::env::var_os("TERN_OLD").expect("TERN_OLD is set").into()
+}
+
+fn unix_seconds() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs().try_into().unwrap()
 }
 
 fn data(name: &str) -> PathBuf {
@@ -88,13 +88,15 @@ fn holds(then: &Value, today: &Value, place: &str) -> Result<(), String> {
 struct Released {
     tern: Tern,
     then: Value,
+    /// The node's clock, and by how many seconds it is ahead of the system's.
+    clock: Option<(WallClock, i64)>,
 }
 
 impl Released {
     fn prepare(name: &str) -> Self {
         let then = std::fs::read_to_string(data(&format!("{name}.json"))).unwrap();
         let tern = Tern::prepare(BINARY.as_ref(), "EU868", &[]);
-        Self { tern, then: serde_json::from_str(&then).unwrap() }
+        Self { tern, then: serde_json::from_str(&then).unwrap(), clock: None }
     }
 
     fn open(name: &str) -> Self {
@@ -113,13 +115,27 @@ impl Released {
         assert!(unpack.unwrap().success(), "tar unpacks {name}");
     }
 
-    /// Returns a clock that shows one minute after a time in the description of the folder.
-    fn clock_after(&self, field: &str) -> WallClock {
-        let now = i64::try_from(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs()).unwrap();
-        WallClock::ahead_by(self.then[field].as_i64().unwrap() + 60 - now)
+    /// Sets the node's clock to one minute after a time in the description of the folder.
+    fn set_clock_after(&mut self, field: &str) {
+        let ahead_s = self.then[field].as_i64().unwrap() + 60 - unix_seconds();
+        let clock = WallClock::ahead_by(ahead_s);
+        self.tern.use_clock(&clock);
+        self.clock = Some((clock, ahead_s));
     }
 
-    fn restore(&self, backup: &str, clock: &WallClock) {
+    /// Unpacks a folder of version 0.4.0 so that a node with a set clock takes it for the original,
+    /// as in a real upgrade, and not for a copy. Its boot marker names the storage's creation time.
+    fn unpack_in_place(&mut self, name: &str) {
+        self.unpack(name);
+        let born_us = std::fs::read_dir(self.tern.data()).unwrap().find_map(|entry| {
+            let name = entry.unwrap().file_name().into_string().unwrap();
+            Some(name.strip_prefix("boot.")?.split_once('.')?.0.to_owned())
+        });
+        self.tern.export("FILES_BORN_AT_US", &born_us.expect("a boot marker"));
+    }
+
+    fn restore(&self, backup: &str) {
+        let (clock, _) = self.clock.as_ref().expect("a set clock");
         let mut restore = plain(BINARY.as_ref());
         restore.arg("restore").arg(data(backup)).arg("--data").arg(self.tern.data());
         restore.env("TERN_PASSPHRASE", self.text("/passphrase")).envs(clock.environment());
@@ -167,6 +183,14 @@ impl Released {
     /// counter.
     fn goes_on_with_a_device(&self) {
         let device = &self.then["joined"];
+        let path = format!("/api/devices/{}/activation", device["devEui"].as_str().unwrap());
+        self.goes_on_with(device, &self.then["answers"][&path]["deviceActivation"]["nFCntDown"]);
+    }
+
+    /// Returns the FPort of the downlink that acknowledges the uplink.
+    ///
+    /// * `unused`: the first downlink frame counter that the device has not seen.
+    fn goes_on_with(&self, device: &Value, unused: &Value) -> Option<u8> {
         let key = |name: &str| device[name].as_str().unwrap().parse::<Key>().unwrap();
         let (nwk, app) = (Aes::new(&key("nwkSKey")), Aes::new(&key("appSKey")));
         let fcnt = u32::try_from(device["fCnt"].as_u64().unwrap()).unwrap();
@@ -195,16 +219,19 @@ impl Released {
         let answer = loop {
             let length = socket.recv(&mut buffer).expect("an answer");
             if buffer[3] == 3 {
+                let tx_ack = [&buffer[..3], &[5], &eui].concat();
+                socket.send_to(&tx_ack, self.tern.udp()).unwrap();
                 break serde_json::from_slice::<Value>(&buffer[4..length]).unwrap();
             }
         };
         let bytes = STANDARD.decode(answer["txpk"]["data"].as_str().unwrap()).unwrap();
         let Ok(Frame::Data(down)) = Frame::parse(&bytes) else { panic!("{answer}") };
         let path = format!("/api/devices/{}/activation", device["devEui"].as_str().unwrap());
-        let used = &self.then["answers"][&path]["deviceActivation"]["nFCntDown"];
-        assert!(down.fctrl.ack && u64::from(down.fcnt) >= used.as_u64().unwrap(), "{answer}");
+        assert_eq!(down.dev_addr, message.dev_addr, "{answer}");
+        assert!(down.fctrl.ack && u64::from(down.fcnt) >= unused.as_u64().unwrap(), "{answer}");
         let counts = || self.tern.call("GET", &path, "").1["deviceActivation"]["fCntUp"].as_u64();
         eventually("it counts", SOON, || (counts() == Some(u64::from(fcnt) + 1)).then_some(()));
+        down.f_port
     }
 
     /// Checks that a client receives the expected messages when it resumes its session, or when it
@@ -277,8 +304,8 @@ impl Released {
         self.tern.json(&["cluster", "upgrade", "status"])["featureLevel"].take()
     }
 
-    fn finish_the_upgrade_from(&self, level: u32) {
-        assert_eq!(self.level(), level);
+    fn finish_the_upgrade(&self) {
+        assert_eq!(self.level(), PREVIOUS_LEVEL);
         self.tern.ok(&["cluster", "upgrade", "finish"]);
         assert_eq!(self.level(), FEATURE_LEVEL);
     }
@@ -317,59 +344,25 @@ impl Released {
         writer.publish("wills/end", "no more", Qos::AtLeastOnce).unwrap();
         assert_eq!(watcher.take(1), ["no more"]);
     }
-
-    /// Logs in at the released program that runs now, and then upgrades the node.
-    fn keeps_a_login_across_the_upgrade(&mut self) {
-        let body = json!({"email": "admin", "password": self.text("/passwords/admin")});
-        let (_, login) = self.tern.call("POST", "/api/internal/login", &body.to_string());
-        let token = login["jwt"].as_str().unwrap();
-        self.tern.stop();
-        self.tern.use_binary(BINARY.as_ref());
-        self.tern.start_again();
-        assert_eq!(self.status_with(token, "/api/users"), 200);
-        self.finish_the_upgrade_from(LEVEL_V0_3);
-        assert_eq!(self.status_with(token, "/api/users"), 200);
-        self.lets_the_same_people_in();
-        self.tern.ok(&["user", "end-logins", "admin"]);
-        assert_eq!(self.status_with(token, "/api/users"), 401);
-    }
-
-    /// Checks that an MQTT session expires on time, even if nothing else is written to the Raft
-    /// log.
-    fn ends_a_session_in_time(&self) {
-        let config = ClientConfig::new(Version::V5, "brief").persistent(1);
-        let config = config.account("home", self.text("/mqttPasswords/home"));
-        let has_it = || {
-            self.tern
-                .call("GET", "/api/v1/mqtt/sessions?limit=100", "")
-                .1
-                .to_string()
-                .contains("brief")
-        };
-        let client = MqttClient::connect(self.tern.mqtt(), &config);
-        assert!(has_it());
-        drop(client);
-        eventually("the session ends", SOON, || (!has_it()).then_some(()));
-    }
 }
 
 #[test]
 fn the_feature_level_of_the_released_version_stays_until_the_finish() {
     let mut released = Released::open("stopped");
-    released.ends_a_session_in_time();
+    assert_eq!(released.level(), PREVIOUS_LEVEL);
     released.tern.stop();
     released.tern.start_again();
-    assert_eq!(released.level(), RELEASED_LEVEL);
-    let (tern, change) = (&released.tern, ["cluster", "set", "--autoclean", "10m"]);
+    assert_eq!(released.level(), PREVIOUS_LEVEL);
+    let tern = &released.tern;
+    // Version 0.1.0 had no settings of the cluster.
+    tern.ok(&["cluster", "set", "--autoclean", "10m"]);
     let errors = |arguments: &[&str]| String::from_utf8(tern.run(arguments).stderr).unwrap();
-    for text in [tern.log(), errors(&["cluster", "status"]), errors(&change)] {
+    for text in [tern.log(), errors(&["cluster", "status"])] {
         assert!(text.contains("`tern cluster upgrade finish`"), "{text}");
     }
-    assert!(tern.ok(&["cluster", "upgrade", "status"]).contains("shared subscriptions"));
     for _ in 0..2 {
         tern.ok(&["cluster", "upgrade", "finish"]);
     }
-    tern.ok(&change);
     assert_eq!(errors(&["cluster", "status"]), "");
     assert_eq!(released.level(), FEATURE_LEVEL);
     released.check();
@@ -379,16 +372,13 @@ fn the_feature_level_of_the_released_version_stays_until_the_finish() {
 /// traffic, and kills the server. After a downgrade, the previous release must still be able to
 /// open the data folder.
 #[test]
-#[ignore = "second tier: needs the released programs, which scripts/upgrade.sh builds"]
+#[ignore = "second tier: needs the released program, which scripts/upgrade.sh builds"]
 fn the_released_version_runs_again_until_the_finish() {
-    let (program, level) = released_program();
-    let mut released = Released::open(match level {
-        LEVEL_V0_3 => "level-10/stopped",
-        LEVEL_V0_2 => "level-9/stopped",
-        _ => "stopped",
-    });
+    let mut released = Released::prepare("level-11/stopped");
+    released.set_clock_after("endedAt");
+    released.unpack_in_place("level-11/stopped");
+    released.tern.start_again();
     released.goes_on_with_a_device();
-    released.ends_a_session_in_time();
     let config = TrafficConfig {
         devices: 7,
         joiners: 3,
@@ -413,33 +403,56 @@ fn the_released_version_runs_again_until_the_finish() {
     eventually("more uplinks", SOON, || (load.ledger().sent.len() > sent + 200).then_some(()));
     released.tern.kill();
     drop(load);
-    released.tern.use_binary(&program);
+    released.tern.use_binary(&released_program());
     released.tern.start_again();
     let events = released.tern.ok(&["events", "--after", "0", "--json"]);
     assert!(events.contains("/event/join") && events.contains("device-6"), "{events}");
     released.lets_the_same_people_in();
     let absent = ClientConfig::new(Version::V5, "absent-5").persistent(u32::MAX);
     released.client_gets(absent, None, &[("notes/one", "first"), ("notes/three", "third")]);
-    if level == LEVEL_V0_3 {
-        released.keeps_a_login_across_the_upgrade();
+}
+
+#[test]
+fn a_stopped_folder_of_level_2_is_whole_before_the_upgrade_is_finished() {
+    let mut released = Released::open("stopped");
+    released.check();
+    released.finish_the_upgrade();
+}
+
+#[test]
+fn a_killed_folder_of_level_2_is_whole_before_the_upgrade_is_finished() {
+    let mut released = Released::open("killed");
+    released.check();
+    released.finish_the_upgrade();
+}
+
+/// Each start lasts a little longer than the one before, so the kills pass through the replay, the
+/// rise of the level and all that follows it, until the node is ready.
+#[test]
+fn a_node_that_is_killed_again_and_again_while_its_level_rises_loses_nothing() {
+    for name in ["stopped", "killed"] {
+        let mut released = Released::prepare(name);
+        released.unpack(name);
+        let (mut lifetime, mut was_ready) = (Duration::from_millis(2), false);
+        while !was_ready {
+            assert!(lifetime < SOON, "never ready\n{}", released.tern.log());
+            released.tern.spawn();
+            std::thread::sleep(lifetime);
+            released.tern.kill();
+            was_ready = released.tern.log().contains(READY);
+            lifetime = lifetime.mul_f32(1.1) + Duration::from_millis(1);
+        }
+        released.tern.start_again();
+        assert_eq!(released.level(), PREVIOUS_LEVEL);
+        released.check();
     }
-}
-
-#[test]
-fn a_folder_of_the_released_version_that_was_stopped_opens_whole() {
-    Released::open("stopped").check();
-}
-
-#[test]
-fn a_folder_of_the_released_version_that_was_killed_opens_whole() {
-    Released::open("killed").check();
 }
 
 #[test]
 fn a_stopped_folder_of_level_9_is_whole_after_the_upgrade_is_finished() {
     let mut released = Released::open("level-9/stopped");
     released.answers_the_same();
-    released.finish_the_upgrade_from(LEVEL_V0_2);
+    released.finish_the_upgrade();
     released.keeps_rules_groups_and_wills(&[]);
     released.check();
 }
@@ -449,16 +462,15 @@ fn a_killed_folder_of_level_9_is_whole_before_the_upgrade_is_finished() {
     let mut released = Released::open("level-9/killed");
     released.keeps_rules_groups_and_wills(&["gone"]);
     released.check();
-    released.finish_the_upgrade_from(LEVEL_V0_2);
+    released.finish_the_upgrade();
 }
 
 #[test]
 fn a_backup_of_level_9_is_restored_whole() {
     let mut released = Released::prepare("level-9/killed");
     // A restore ends the devices' sessions if the backup is older than a week.
-    let clock = released.clock_after("backedUpAt");
-    released.restore("level-9/backup.bak", &clock);
-    released.tern.use_clock(&clock);
+    released.set_clock_after("backedUpAt");
+    released.restore("level-9/backup.bak");
     released.tern.start_again();
     released.keeps_rules_groups_and_wills(&[]);
     released.answers_the_same();
@@ -468,5 +480,5 @@ fn a_backup_of_level_9_is_restored_whole() {
     let session = &mut released.then["answers"]["/api/devices/70b3d57ed0001234/activation"];
     session["deviceActivation"]["nFCntDown"] = json!(4_096);
     released.goes_on_with_a_device();
-    released.finish_the_upgrade_from(LEVEL_V0_2);
+    released.finish_the_upgrade();
 }

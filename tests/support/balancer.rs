@@ -37,8 +37,6 @@ struct Shared {
     socket: UdpSocket,
     targets: Vec<Target>,
     ready: Vec<AtomicBool>,
-    /// The node that an operator has excluded from load balancing, if any.
-    taken_out: Mutex<Option<usize>>,
     /// Forwarded uplinks. Each uplink is keyed by its `tmst` field, the gateway's microsecond
     /// counter.
     uplinks: Mutex<BTreeMap<u32, Forwarded>>,
@@ -65,8 +63,7 @@ impl Balancer {
         let address = socket.local_addr().expect("it is bound");
         let ready = targets.iter().map(|_| AtomicBool::new(false)).collect();
         let (uplinks, stop) = (Mutex::default(), AtomicBool::new(false));
-        let taken_out = Mutex::default();
-        let shared = Arc::new(Shared { socket, targets, ready, taken_out, uplinks, stop });
+        let shared = Arc::new(Shared { socket, targets, ready, uplinks, stop });
         for node in 0..shared.targets.len() {
             let shared = Arc::clone(&shared);
             std::thread::spawn(move || look(&shared, node));
@@ -79,12 +76,6 @@ impl Balancer {
     /// Returns the address at which the balancer receives datagrams from gateways.
     pub fn address(&self) -> SocketAddr {
         self.address
-    }
-
-    /// Stops forwarding datagrams to `node`, regardless of the node's health checks. Pass `None` to
-    /// let the excluded node receive datagrams again.
-    pub fn take_out(&self, node: Option<usize>) {
-        *self.shared.taken_out.lock().unwrap_or_else(PoisonError::into_inner) = node;
     }
 
     /// Returns the number of ready nodes.
@@ -131,9 +122,7 @@ fn forward(shared: &Arc<Shared>) {
     while !shared.stop.load(Ordering::Acquire) {
         let Ok((length, gateway)) = shared.socket.recv_from(&mut buffer) else { continue };
         let count = shared.targets.len();
-        let taken_out = *shared.taken_out.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_ready =
-            |node: &usize| shared.ready[*node].load(Ordering::Acquire) && taken_out != Some(*node);
+        let is_ready = |node: &usize| shared.ready[*node].load(Ordering::Acquire);
         let Some(node) = (next..next + count).map(|at| at % count).find(is_ready) else { continue };
         next = node + 1;
         let way = ways.entry((gateway, node)).or_insert_with(|| open(shared, gateway, node));

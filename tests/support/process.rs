@@ -21,10 +21,11 @@ const STATIONS: Ipv4Addr = Ipv4Addr::new(127, 0, 77, 1);
 
 /// Settings for all tests: the server listens only on the loopback interface, and reserves little
 /// disk space.
-const LOOPBACK: [&str; 4] = [
+const LOOPBACK: [&str; 5] = [
     "listen.gateways=127.0.0.1:1700, 127.0.0.1:1680",
     "listen.mqtt=127.0.0.1:1883",
     "listen.http=127.0.0.1:8080",
+    "listen.station=",
     "storage.reserve=1MiB",
 ];
 
@@ -80,14 +81,6 @@ impl Tern {
     /// away. A running server keeps using the old binary until it is restarted.
     pub fn use_binary(&mut self, binary: &Path) {
         binary.clone_into(&mut self.binary);
-    }
-
-    /// Returns whether the selected binary is a release before version 0.3.0, which `TERN_OLD`
-    /// names. These have neither channel plans nor a listener for stations.
-    pub fn is_before_0_3(&self) -> bool {
-        let version = || plain(&self.binary).arg("--version").output().expect("tern runs").stdout;
-        std::env::var_os("TERN_OLD").is_some_and(|old| self.binary == old)
-            && matches!(&version()[..], b"tern 0.1.0\n" | b"tern 0.2.0\n")
     }
 
     /// Sets the wall clock that the server will use the next time it starts.
@@ -185,13 +178,12 @@ impl Tern {
     pub fn spawn(&mut self) {
         let log = self.folder.path().join("stderr.log");
         let log = std::fs::File::options().create(true).append(true).open(log).expect("a log file");
-        let stations = (!self.is_before_0_3()).then_some("listen.station=");
         let child = plain(&self.binary)
             .arg("serve")
             .arg("--data")
             .arg(self.data())
             .args(["--port-offset", &self.offset.to_string()])
-            .args(LOOPBACK.into_iter().chain(stations).flat_map(|set| ["--set", set]))
+            .args(LOOPBACK.into_iter().flat_map(|set| ["--set", set]))
             .args(&self.arguments)
             .envs(self.environment.iter().cloned())
             .stdin(Stdio::null())

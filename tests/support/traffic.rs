@@ -145,11 +145,10 @@ pub fn provision(tern: &Tern, gateways: &[String], config: TrafficConfig) -> Acc
     tern.ok(&["application", "add", "load"]);
     // These devices answer no MAC command, so a plan's NewChannelReq would fill the gateway.
     let add = ["profile", "add", "load", "--mac-version", "1.0.3", "--channel-plan", ""];
-    let add = if tern.is_before_0_3() { &add[..5] } else { &add[..] };
     if config.rx2_dr == 0 {
-        tern.ok(add);
+        tern.ok(&add);
     } else {
-        let made = tern.json(&[add, &["--abp"]].concat());
+        let made = tern.json(&[&add[..], &["--abp"]].concat());
         let path = format!("/api/device-profiles/{}", made["id"].as_str().expect("an id"));
         let mut profile = tern.call("GET", &path, "").1;
         profile["deviceProfile"]["abpRx2Dr"] = json!(config.rx2_dr);

@@ -2,7 +2,8 @@
 //! changed time. The test clock does not affect the monotonic clock of any process.
 //!
 //! A process that uses the test clock preloads a small library that overrides `clock_gettime`.
-//! Building the library requires the `cc` command, which Rust also needs for linking.
+//! Building the library requires the `cc` command, which Rust also needs for linking. If the process
+//! has the variable `FILES_BORN_AT_US`, the library also gives every file that creation time.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,5 +1,6 @@
 //! Tests the folders and the backup of version 0.3.0, with what feature level 10 has added.
 
+use store::SKIPPED_MIN;
 use tests::station::Files;
 use tests::webhook::Webhook;
 
@@ -20,36 +21,38 @@ fn forget_what_changes(value: &mut Value) {
     }
 }
 
-/// A node on the data of version 0.3.0. Its clock goes on where that server ended, because frames
-/// of the past, certificates and deployments age.
-struct Level10 {
-    released: Released,
-    _clock: WallClock,
-}
-
-impl Level10 {
-    fn start(name: &str, fill: impl FnOnce(&Released, &WallClock)) -> Self {
-        let mut released = Released::prepare(name);
-        let clock = released.clock_after("endedAt");
-        // `skips_multicast_f_cnts` checks this counter.
+impl Released {
+    /// Prepares a node for data of version 0.3.0 or later. Its clock goes on where that server
+    /// ended, because frames of the past, certificates and deployments age.
+    pub(super) fn prepare_with_history(name: &str) -> Self {
+        let mut released = Self::prepare(name);
+        released.set_clock_after("endedAt");
+        // `next_multicast_f_cnt` checks this counter.
         let group = &mut released.then["answers"]["/api/multicast-groups/street"]["multicastGroup"];
         assert_eq!(group.as_object_mut().unwrap().remove("fCnt").unwrap(), MULTICAST_F_CNT);
         forget_what_changes(&mut released.then);
-        fill(&released, &clock);
-        released.tern.use_clock(&clock);
         released.tern.take_stations();
-        released.tern.start_again();
-        Self { released, _clock: clock }
+        released
     }
 
-    fn open(name: &str) -> Self {
-        Self::start(name, |released, _| released.unpack(name))
+    /// Starts a node on the backup in `folder`. A restore stops the deployments that ran.
+    pub(super) fn restored_with_history(folder: &str) -> Self {
+        let mut released = Self::prepare_with_history(&format!("{folder}/killed"));
+        released.restore(&format!("{folder}/backup.bak"));
+        released.tern.start_again();
+        let (_, today) = released.tern.call("GET", "/api/fuota-deployments/v2", "");
+        let answers = released.then["answers"].as_object_mut().unwrap();
+        holds(&answers["/api/fuota-deployments/v2"]["deployment"], &today["deployment"], "v2")
+            .unwrap();
+        assert!(today["completedAt"].is_string(), "{today}");
+        answers.retain(|path, _| !path.starts_with("/api/fuota-deployments/"));
+        released
     }
 
     fn has_the_history(&self) {
-        for (path, then) in self.released.then["history"].as_object().unwrap() {
+        for (path, then) in self.then["history"].as_object().unwrap() {
             let today = eventually(path, SOON, || {
-                let (status, today) = self.released.tern.call("GET", path, "");
+                let (status, today) = self.tern.call("GET", path, "");
                 (status == 200 && today["incomplete"] == false).then_some(today)
             });
             holds(then, &today, path).unwrap();
@@ -58,7 +61,7 @@ impl Level10 {
 
     /// The stations trust the cluster's CA, and it knows their token and their certificate.
     fn lets_the_same_gateways_in(&self) {
-        let Released { tern, then } = &self.released;
+        let Self { tern, then, .. } = self;
         for (gateway, config) in then["credentials"].as_object().unwrap() {
             assert!(Files::of(tern.station(true), config).connect(gateway).is_some(), "{gateway}");
             assert!(Files::plain(tern.station(false)).connect(gateway).is_none(), "{gateway}");
@@ -68,10 +71,10 @@ impl Level10 {
     /// The paused integration delivers the four uplinks that waited, with their values, and a new
     /// one. The stored script still decodes.
     fn decodes_and_delivers(&self) {
-        let (tern, hook) = (&self.released.tern, Webhook::start(|_| 200));
+        let (tern, hook) = (&self.tern, Webhook::start(|_| 200));
         tern.ok(&["integration", "update", "hook", "--endpoint", &hook.url()]);
         tern.ok(&["integration", "resume", "hook"]);
-        self.released.goes_on_with_a_device();
+        self.goes_on_with_a_device();
         eventually("five uplinks", SOON, || (hook.endpoint().taken.len() >= 5).then_some(()));
         let posts = hook.endpoint().taken.clone();
         let mut bodies: Vec<_> = posts.iter().map(|post| &post.body).collect();
@@ -87,55 +90,54 @@ impl Level10 {
         assert!(posts.iter().all(|post| post.headers["authorization"] == "Bearer abc"));
     }
 
-    /// A node that starts on a copy or a backup skips downlink frame counters.
-    fn skips_multicast_f_cnts(&self) {
+    /// Checks the multicast group's next frame counter.
+    ///
+    /// * `skipped`: how many it has passed over. A node that starts on a copy or a backup does so.
+    fn next_multicast_f_cnt(&self, skipped: u32) {
         let item = json!({"queueItem": {"fPort": 10, "data": "Ag=="}}).to_string();
-        let (_, queued) =
-            self.released.tern.call("POST", "/api/multicast-groups/street/queue", &item);
-        let lowest = u64::from(MULTICAST_F_CNT + store::SKIPPED_MIN);
+        let (_, queued) = self.tern.call("POST", "/api/multicast-groups/street/queue", &item);
+        let lowest = u64::from(MULTICAST_F_CNT + skipped);
         assert!((lowest..lowest + 100).contains(&queued["fCnt"].as_u64().unwrap()), "{queued}");
     }
 
-    fn check(&self, wills: &[&str]) {
-        self.released.answers_the_same();
+    pub(super) fn check_level_10(&self, wills: &[&str], skipped: u32) {
+        self.answers_the_same();
         self.has_the_history();
-        self.released.lets_the_same_people_in();
+        self.lets_the_same_people_in();
         self.lets_the_same_gateways_in();
-        self.released.keeps_rules_groups_and_wills(wills);
-        self.released.delivers_what_waited();
+        self.keeps_rules_groups_and_wills(wills);
+        self.delivers_what_waited();
         self.decodes_and_delivers();
-        self.skips_multicast_f_cnts();
+        self.next_multicast_f_cnt(skipped);
     }
+}
+
+fn open(name: &str) -> Released {
+    let mut released = Released::prepare_with_history(name);
+    released.unpack(name);
+    released.tern.start_again();
+    released
 }
 
 #[test]
 fn a_stopped_folder_is_whole_after_the_upgrade_is_finished() {
-    let mut node = Level10::open("level-10/stopped");
-    node.released.finish_the_upgrade_from(LEVEL_V0_3);
-    node.released.tern.stop();
-    node.released.tern.start_again();
-    node.check(&[]);
+    let mut released = open("level-10/stopped");
+    released.finish_the_upgrade();
+    released.tern.stop();
+    released.tern.start_again();
+    released.check_level_10(&[], SKIPPED_MIN);
 }
 
 #[test]
 fn a_killed_folder_is_whole_before_the_upgrade_is_finished() {
-    let node = Level10::open("level-10/killed");
-    node.check(&["gone"]);
-    node.released.finish_the_upgrade_from(LEVEL_V0_3);
+    let released = open("level-10/killed");
+    released.check_level_10(&["gone"], SKIPPED_MIN);
+    released.finish_the_upgrade();
 }
 
 #[test]
 fn a_backup_is_restored_whole() {
-    let mut node = Level10::start("level-10/killed", |released, clock| {
-        released.restore("level-10/backup.bak", clock);
-    });
-    // A restore stops the deployments that ran.
-    let (_, deployment) = node.released.tern.call("GET", "/api/fuota-deployments/v2", "");
-    let answers = node.released.then["answers"].as_object_mut().unwrap();
-    holds(&answers["/api/fuota-deployments/v2"]["deployment"], &deployment["deployment"], "v2")
-        .unwrap();
-    assert!(deployment["completedAt"].is_string(), "{deployment}");
-    answers.retain(|path, _| !path.starts_with("/api/fuota-deployments/"));
-    node.check(&[]);
-    node.released.finish_the_upgrade_from(LEVEL_V0_3);
+    let released = Released::restored_with_history("level-10");
+    released.check_level_10(&[], SKIPPED_MIN);
+    released.finish_the_upgrade();
 }
