@@ -2,8 +2,9 @@
 //! changed time. The test clock does not affect the monotonic clock of any process.
 //!
 //! A process that uses the test clock preloads a small library that overrides `clock_gettime`.
-//! Building the library requires the `cc` command, which Rust also needs for linking. If the process
-//! has the variable `FILES_BORN_AT_US`, the library also gives every file that creation time.
+//! Building the library requires the `cc` command, which Rust also needs for linking.
+//!
+//! If the process has the variable `FILES_BORN_AT_US`, every file shows that creation time.
 
 use std::path::PathBuf;
 use std::process::Command;
