@@ -37,7 +37,7 @@ pub struct GapHorizon {
     /// Whether an earlier session may have had the uplinks that are skipped now. They are then not
     /// accepted from a gateway, because a recording of them would give a second event.
     pub may_repeat: bool,
-    /// Whether nodes may answer joins by themselves. More than four ended sessions are then awaited.
+    /// Whether the cluster has local joins. More than four ended sessions are then awaited.
     pub has_local_joins: bool,
 }
 

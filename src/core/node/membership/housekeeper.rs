@@ -157,9 +157,9 @@ impl Housekeeper {
             let old: Vec<&str> = old.map(|(_, member)| &*member.identity.name).collect();
             tracing::warn!(
                 members = old.join(","),
-                "this node cannot serve, because the upgrade to the previous release is unfinished: \
-                 start these members with this version, or take them out with `tern cluster \
-                 remove` on a node that serves"
+                "this node cannot serve, because the upgrade to the previous release is \
+                 unfinished: start these members with this version, or take them out with \
+                 `tern cluster remove` on a node that serves"
             );
         }
     }

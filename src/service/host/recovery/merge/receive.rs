@@ -19,8 +19,6 @@ const PAGE_EVENTS: usize = 1_000;
 
 impl MemberContext {
     /// Handles one step of a merge.
-    ///
-    /// * Errors: [`Rejection::Refused`] only if this cluster's feature level is too low.
     pub(crate) async fn merge(
         &self,
         peers: &Peers,
