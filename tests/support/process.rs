@@ -222,6 +222,18 @@ impl Tern {
         let pid = self.pid().to_string();
         let sent = Command::new("kill").args([&format!("-{name}"), &pid]).status().expect("kill");
         assert!(sent.success(), "kill -{name} {pid}");
+        if name == "STOP" {
+            // On a busy machine, threads run on for a moment after `kill` has returned.
+            eventually("all threads stand", READY_WITHIN, || self.is_stopped().then_some(()));
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("its threads");
+        threads.flatten().all(|thread| {
+            let status = std::fs::read_to_string(thread.path().join("status"));
+            status.ok().is_none_or(|status| status.contains("State:\tT"))
+        })
     }
 
     /// Stops the server with SIGTERM. The process must exit with a success status.
