@@ -25,7 +25,7 @@ pub struct DeliveryView {
     pub vault: Vault,
     /// Whether it leads.
     pub leads: bool,
-    /// The nodes that can deliver; empty during an upgrade, when the leader delivers everything.
+    /// The nodes that can deliver; empty while this node has no quorum.
     pub servers: BTreeSet<NodeId>,
     /// Its site, while it has no quorum. It then owns no integration.
     pub cut_off_site: Option<SiteName>,
@@ -34,7 +34,7 @@ pub struct DeliveryView {
 impl DeliveryView {
     /// Returns whether this node delivers an integration.
     pub fn owns(&self, one: &Integration) -> bool {
-        if self.servers.is_empty() { self.leads } else { one.progress.owner == Some(self.node) }
+        self.cut_off_site.is_none() && one.progress.owner == Some(self.node)
     }
 
     /// Returns whether this node sends early copies of events to an integration.

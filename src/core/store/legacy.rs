@@ -8,9 +8,10 @@
 //! These levels also store words in place of codes. Whoever rewords a refusal or a
 //! [`crate::Notice`] keeps the old words here, for the levels without [`crate::Feature::Codes`].
 
+use crate::levels::FINISH_FIRST;
 use crate::limits::PREVIOUS_LEVEL;
 use crate::table::Contents;
-use crate::{MqttLimit, State};
+use crate::{Command, MqttLimit, Refusal, State};
 
 /// The level of 0.1.0, which wrote none into the first entry of its log.
 pub(crate) const LEVEL_V0_1: u32 = 2;
@@ -159,7 +160,78 @@ pub(crate) const fn mqtt_limit(limit: MqttLimit) -> Option<u64> {
     }
 }
 
+/// The level from which a command exists.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no old log has a command that is added later")]
+const fn first_level(command: &Command) -> u32 {
+    use Command as C;
+    match command {
+        C::SetTimeBack(_) | C::SkipFCnts(_) | C::ImportDevices(_) | C::DeleteDevices { .. } => {
+            LEVEL_RESTORED
+        }
+        C::Settled { .. }
+        | C::SetClusterSettings(_)
+        | C::Dissolve { .. }
+        | C::SetWill { .. }
+        | C::EndWill { .. } => LEVEL_V0_2,
+        C::AdmitRamMember { .. }
+        | C::SetSchemaCopy { .. }
+        | C::RecordAlerts(_)
+        | C::RecordAlertDelivery(..)
+        | C::SetReplicationFactor(_)
+        | C::SetCopy { .. }
+        | C::UpdateLayout(_)
+        | C::MergeDevices(_)
+        | C::MergeEvents { .. }
+        | C::PutChannelPlan(_)
+        | C::DeleteChannelPlan(_)
+        | C::PutIntegration(_)
+        | C::DeleteIntegration(_)
+        | C::StepDelivery(..)
+        | C::SetGatewayCredentials(..)
+        | C::Multicast(_)
+        | C::Fuota(_)
+        | C::ForceRejoin(..)
+        | C::PutWithEqualName(_)
+        | C::LogOut { .. }
+        | C::UpdateIfUnchanged { .. }
+        | C::MoveDevices { .. }
+        | C::DeleteDeviceBatch(_)
+        | C::EndClientSessions(_)
+        | C::PublishQos2(_)
+        | C::AckQos2 { .. } => LEVEL_V0_3,
+        C::AcceptLocalJoin(_)
+        | C::AcceptLocalQueue(_)
+        | C::ReserveRanges(..)
+        | C::SetMemberSite(..)
+        | C::SetTimeForward(_)
+        | C::SetAlertRecipients(..)
+        | C::RecordTenantDelivery(..)
+        | C::SetBackupSchedule(_)
+        | C::PutJoinServer(_)
+        | C::DeleteJoinServer(_)
+        | C::AddRelayDevice(..)
+        | C::RemoveRelayDevice(..)
+        | C::Roaming(_)
+        | C::RelayGateway(_)
+        | C::FinishDecodes(_)
+        | C::ReportGateway(..)
+        | C::Access(_)
+        | C::Audit(_) => PREVIOUS_LEVEL,
+        _ => 0,
+    }
+}
+
 impl State {
+    /// Refuses a command that a release has logged before its level, as that release did. Not all
+    /// of their proposers asked first: `Dissolve` is one that did not.
+    pub(crate) fn check_old_level(&self, command: &Command) -> Result<(), Refusal> {
+        let level = first_level(command);
+        if self.core.feature_level >= level {
+            return Ok(());
+        }
+        Err(Refusal::Invalid(format!("this needs feature level {level}: {FINISH_FIRST}")))
+    }
+
     /// Returns whether `rule` holds at the level that the replay has reached.
     pub(crate) const fn is_under(&self, rule: OldRule) -> bool {
         rule.holds_at(self.core.feature_level)

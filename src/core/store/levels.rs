@@ -7,7 +7,7 @@
 use planted_bugs::Bug;
 
 use crate::limits::{FEATURE_LEVEL, PREVIOUS_LEVEL};
-use crate::{Command, NodeId, State};
+use crate::{Command, State};
 
 /// What an operator is told who wants something that is still switched off.
 pub const FINISH_FIRST: &str = "upgrade every node, then run `tern cluster upgrade finish`";
@@ -73,14 +73,27 @@ impl State {
     ///
     /// A member that is recorded with an older program need not be awaited: no link to that program
     /// exists, and the member replays the rise when it is upgraded. But the previous release cannot
-    /// read the command that says so. While it runs on a connected member, there is no command.
-    pub fn rise(&self, is_connected: impl Fn(NodeId) -> bool) -> Option<Command> {
-        if self.live_members().all(|(_, member)| member.feature_level >= PREVIOUS_LEVEL) {
+    /// read the command that says so. While a member is recorded with it, there is no command.
+    pub fn rise(&self) -> Option<Command> {
+        let levels = || self.live_members().map(|(_, member)| member.feature_level);
+        if levels().all(|level| level >= PREVIOUS_LEVEL) {
             return Some(Command::RaiseFeatureLevel(PREVIOUS_LEVEL));
         }
-        let runs_previous_release = self
-            .live_members()
-            .any(|(node, member)| member.feature_level == PREVIOUS_LEVEL && is_connected(node));
-        (!runs_previous_release).then_some(Command::RaiseWithoutOldMembers(PREVIOUS_LEVEL))
+        let has_previous_release = levels().any(|level| level == PREVIOUS_LEVEL);
+        (!has_previous_release).then_some(Command::RaiseWithoutOldMembers(PREVIOUS_LEVEL))
+    }
+
+    /// Says why old data cannot rise, and what to do. `None` if it can, or need not.
+    pub fn why_no_rise(&self) -> Option<String> {
+        if self.may_serve() || self.rise().is_some() {
+            return None;
+        }
+        let old = self.live_members().filter(|(_, member)| member.feature_level < PREVIOUS_LEVEL);
+        let old: Vec<&str> = old.map(|(_, member)| &*member.identity.name).collect();
+        Some(format!(
+            "this node cannot serve, because the upgrade to 0.4 is unfinished on {}: start each \
+             with this version, or take it out with `tern cluster remove` on a node that runs 0.4",
+            old.join(", ")
+        ))
     }
 }

@@ -45,7 +45,7 @@ impl Source {
         }
     }
 
-    /// An earlier version of Tern lacks some of ChirpStack's services.
+    /// Returns whether the source has a method. Not every server has all of ChirpStack's services.
     pub(super) fn implements(&self, method: &'static str, request: &Value) -> bool {
         !self.grpc.call(method, request).is_err_and(|status| status.code == UNIMPLEMENTED)
     }

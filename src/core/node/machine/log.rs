@@ -128,7 +128,7 @@ impl Node {
                 let taken = self.cx.broker.handle_reply(view, request, &reply)
                     || self.writes.handle_reply(request, &reply);
                 if !taken {
-                    self.housekeeper.handle_reply(&mut self.cx, request, &reply);
+                    self.housekeeper.handle_reply(&mut self.cx, now.instant, request, &reply);
                 }
             }
         }

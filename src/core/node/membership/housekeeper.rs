@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use clock::{Duration, Instant, Now, WallTime};
-use store::limits::{FEATURE_LEVEL, PREVIOUS_LEVEL};
+use store::limits::FEATURE_LEVEL;
 use store::{Command, MemberStatus, NodeId, Proposal, Reply, RequestId};
 
 use crate::config::BootstrapConfig;
@@ -22,7 +22,7 @@ pub(crate) enum Housekeeping {
     Bootstrap(Box<BootstrapConfig>),
     Boot,
     /// Take old data to the lowest feature level at which a node serves.
-    Rise(Box<Command>),
+    Rise,
     /// Skip ahead in the downlink frame counters. The node has booted from a copy of its data
     /// folder. The original node might have kept running after the copy was made, and used more
     /// downlink frame counters. The node cannot tell which counter values were used, so it skips
@@ -131,7 +131,7 @@ impl Housekeeper {
         let is_waiting = self
             .pending
             .values()
-            .any(|own| matches!(own, Housekeeping::Rise(_) | Housekeeping::SkipFCnts(_)));
+            .any(|own| matches!(own, Housekeeping::Rise | Housekeeping::SkipFCnts(_)));
         if matches!(self.step, StartStep::Unreported | StartStep::Done) || is_waiting {
             return;
         }
@@ -148,19 +148,9 @@ impl Housekeeper {
     }
 
     fn rise(&mut self, cx: &mut Context) {
-        if let Some(command) = cx.state.rise(|node| cx.peers.is_connected(node)) {
-            return self.start(cx, Housekeeping::Rise(Box::new(command)));
-        }
+        let Some(why) = cx.state.why_no_rise() else { return self.start(cx, Housekeeping::Rise) };
         if core::mem::replace(&mut self.step, StartStep::Blocked) != StartStep::Blocked {
-            let old =
-                cx.state.live_members().filter(|(_, member)| member.feature_level < PREVIOUS_LEVEL);
-            let old: Vec<&str> = old.map(|(_, member)| &*member.identity.name).collect();
-            tracing::warn!(
-                members = old.join(","),
-                "this node cannot serve, because the upgrade to the previous release is \
-                 unfinished: start these members with this version, or take them out with \
-                 `tern cluster remove` on a node that serves"
-            );
+            tracing::warn!("{why}");
         }
     }
 
@@ -182,7 +172,7 @@ impl Housekeeper {
         self.propose(cx, request);
     }
 
-    fn propose(&self, cx: &mut Context, request: RequestId) {
+    fn propose(&mut self, cx: &mut Context, request: RequestId) {
         let drawn = cx.random_id();
         let command = match self.pending.get(&request) {
             Some(Housekeeping::Bootstrap(bootstrap)) => Command::Bootstrap {
@@ -200,7 +190,11 @@ impl Housekeeper {
                 feature_level: FEATURE_LEVEL,
                 identity: Some(cx.identity.clone()),
             },
-            Some(Housekeeping::Rise(command)) => Command::clone(command),
+            // Each try decides anew, because members start and are upgraded meanwhile.
+            Some(Housekeeping::Rise) => match cx.state.rise().filter(|_| !cx.state.may_serve()) {
+                Some(command) => command,
+                None => return drop(self.pending.remove(&request)),
+            },
             Some(Housekeeping::SkipFCnts(copied_at)) => Command::SkipFCnts(*copied_at),
             // As a no-op, set the feature level to the value that it already has.
             Some(Housekeeping::Tick) => Command::RaiseFeatureLevel(cx.state.feature_level()),
@@ -215,7 +209,13 @@ impl Housekeeper {
     }
 
     /// Handles the result of one of this node's housekeeping proposals.
-    pub(crate) fn handle_reply(&mut self, cx: &mut Context, request: RequestId, reply: &Reply) {
+    pub(crate) fn handle_reply(
+        &mut self,
+        cx: &mut Context,
+        now: Instant,
+        request: RequestId,
+        reply: &Reply,
+    ) {
         match (self.pending.remove(&request), reply) {
             // The cluster now exists. It does not matter whether this node or another bootstrap
             // node created the cluster.
@@ -223,6 +223,12 @@ impl Housekeeper {
                 if self.step == StartStep::Unreported =>
             {
                 self.start(cx, Housekeeping::Boot)
+            }
+            // The same request would get the same refusal.
+            (Some(Housekeeping::Rise), Reply::Refused(_)) => {
+                let request = RequestId(cx.random_bytes());
+                self.pending.insert(request, Housekeeping::Rise);
+                self.retries.push_back((now + RETRY_AFTER, request));
             }
             (Some(Housekeeping::Boot), Reply::Refused(refusal)) => {
                 cx.effects.push_back(Effect::Fatal(refusal.to_string()));
@@ -235,7 +241,7 @@ impl Housekeeper {
             (
                 Some(
                     Housekeeping::Bootstrap(_)
-                    | Housekeeping::Rise(_)
+                    | Housekeeping::Rise
                     | Housekeeping::SkipFCnts(_)
                     | Housekeeping::Tick
                     | Housekeeping::Settled(_)

@@ -8,8 +8,8 @@
 //!
 //! All nodes must compute the same, so whatever is read outside the state and the entry is fixed
 //! for a feature level: limits, region tables, the rules of `mac::transition` and the topic rules
-//! of `mqtt`. Tests pin them for each released level. Words are not among these: the state keeps
-//! the code of a [`Refusal`] or a [`crate::Notice`].
+//! of `mqtt`. Tests pin them for each released level. So are the words of an audit record. Of a
+//! [`Refusal`] or a [`crate::Notice`], the state keeps only the code.
 
 mod broker;
 mod cluster;
@@ -243,6 +243,7 @@ impl State {
         let record = self.audit_record(proposal);
         let decision = self
             .check_not_dissolved(class)
+            .and_then(|()| self.check_old_level(command))
             .and_then(|()| self.apply_command(request, command, applied));
         if let (Ok(_), Some(record)) = (&decision, record) {
             self.append_audit_record(record, applied);

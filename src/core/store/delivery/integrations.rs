@@ -138,8 +138,6 @@ pub enum DeliveryStep {
     Redecode(#[n(0)] CodecSubject, #[n(1)] WallTime),
 }
 
-impl DeliveryStep {}
-
 impl State {
     /// Finds an integration.
     pub fn integration(&self, id: Id) -> Option<&Integration> {

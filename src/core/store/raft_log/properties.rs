@@ -5,6 +5,7 @@ use core::slice;
 use super::work::Work;
 use crate::audit::AuditCommand;
 use crate::integrations::DeliveryStep;
+use crate::limits::PREVIOUS_LEVEL;
 use crate::{Command, MemberStatus};
 
 /// When a command is accepted, and where its reply is cached for retries.
@@ -167,7 +168,12 @@ impl Command {
     pub fn passes_full_disks(&self) -> bool {
         match self.properties().class {
             Class::Maintenance | Class::Boot => true,
-            Class::Write | Class::Frame => false,
+            // Old data must rise before anybody can make room.
+            Class::Write => matches!(
+                self,
+                Self::RaiseFeatureLevel(PREVIOUS_LEVEL) | Self::RaiseWithoutOldMembers(_)
+            ),
+            Class::Frame => false,
         }
     }
 }
@@ -195,6 +201,7 @@ mod tests {
             (Command::DeleteApplication(Id::from_random([1; 16])), true),
             (status(MemberStatus::Leaving), true),
             (status(MemberStatus::Down), false),
+            (Command::RaiseFeatureLevel(PREVIOUS_LEVEL), true),
             (Command::RaiseFeatureLevel(crate::limits::FEATURE_LEVEL), false),
         ] {
             assert_eq!(command.passes_full_disks(), passes, "{command:?}");

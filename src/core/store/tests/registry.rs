@@ -389,12 +389,13 @@ fn old_data_rises_without_a_dead_member_unless_the_previous_release_runs() {
     boot(&mut log, 2, 1, PREVIOUS_LEVEL);
     assert!(!log.state.may_serve());
     assert!(!log.state.may_propose(&Command::SkipFCnts(wall(0))));
-    assert_eq!(log.state.rise(|_| true), Some(Command::RaiseFeatureLevel(PREVIOUS_LEVEL)));
+    assert_eq!(log.state.rise(), Some(Command::RaiseFeatureLevel(PREVIOUS_LEVEL)));
 
     boot(&mut log, 3, 1, crate::legacy::LEVEL_V0_2);
-    assert_eq!(log.state.rise(|node| node == NodeId(2)), None, "that node would stop");
+    assert_eq!(log.state.rise(), None, "that node would stop");
+    assert!(log.state.why_no_rise().unwrap().contains("tern cluster remove"));
     boot(&mut log, 2, 2, FEATURE_LEVEL);
-    let rise = log.state.rise(|node| node == NodeId(2)).unwrap();
+    let rise = log.state.rise().unwrap();
     assert!(log.state.may_propose(&rise));
     log.done(rise.clone());
     assert_eq!(log.state.feature_level(), PREVIOUS_LEVEL);
@@ -413,4 +414,13 @@ fn a_restore_of_old_data_ends_where_a_node_serves() {
     state.renew(&crate::Renewal::default()).unwrap();
     assert_eq!(state.feature_level(), PREVIOUS_LEVEL);
     assert_eq!(state.history_layout().members.len(), 1);
+}
+
+#[test]
+fn a_command_that_a_release_has_refused_for_its_level_is_refused_in_the_replay() {
+    let mut log = Log::bootstrapped();
+    log.state.core.feature_level = crate::legacy::LEVEL_V0_1;
+    let refusal = log.refused(Command::Dissolve { into: "a:1".into(), members: 1 });
+    assert!(refusal.to_string().starts_with("this needs feature level 9"), "{refusal}");
+    log.done(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));
 }

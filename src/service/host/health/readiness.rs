@@ -129,7 +129,8 @@ impl MemberContext {
     /// Returns the node's health, with what only the host knows. For example, [`node::Node`] calls
     /// itself ready also after it has left its cluster. Returns `None` if the node has stopped.
     pub(crate) async fn health(&self, peers: &Peers) -> Option<Health> {
-        let mut health = self.with_node(|node, now| node.health(now)).await?;
+        let (mut health, why_no_rise) =
+            self.with_node(|node, now| (node.health(now), node.state().why_no_rise())).await?;
         // Every start is recorded in the log, so a node with a full disk cannot finish its start.
         if health.state == NodeState::Starting && !self.consensus.has_space() {
             health.state = NodeState::DiskFull;
@@ -137,7 +138,7 @@ impl MemberContext {
         if health.ready && self.is_left().await {
             health = Health { ready: false, state: NodeState::Left, ..health };
         }
-        health.reason = self.reason(peers, health.state);
+        health.reason = why_no_rise.unwrap_or_else(|| self.reason(peers, health.state));
         health.load = self.load.percent(peers.now());
         Some(health)
     }

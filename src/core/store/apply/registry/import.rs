@@ -16,10 +16,10 @@ use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX};
 use crate::model::{Device, ItemState, QueueItem};
 use crate::{Id, Put, Refusal, Reply, State};
 
-/// One device in a [`Command::ImportDevices`] command.
+/// One device in a [`crate::Command::ImportDevices`] command.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct ImportedDevice {
-    /// The registration, as for [`Command::PutDevice`].
+    /// The registration, as for [`crate::Command::PutDevice`].
     #[n(0)]
     pub put: Put<Device>,
     /// The new root keys. `None` keeps the device's current keys.
@@ -64,7 +64,7 @@ impl ImportGuard {
     }
 }
 
-/// Root keys, as in [`Command::SetDeviceKeys`].
+/// Root keys, as in [`crate::Command::SetDeviceKeys`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ImportedKeys {
     /// The AppKey of LoRaWAN 1.0.x, or the NwkKey of LoRaWAN 1.1.

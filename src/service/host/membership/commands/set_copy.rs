@@ -86,9 +86,7 @@ impl MembershipApi {
 
 /// Returns the tables of the history that an operator's text names.
 fn named(info: &DbInfo, text: &str) -> Result<Vec<Table>, ApiError> {
-    let (text, mut all) = (text.trim(), history_tables());
-    // The audit log has no tables until an upgrade is finished.
-    all.retain(|table| info.epoch == 0 || info.tables.iter().any(|one| one.name == table.name));
+    let (text, all) = (text.trim(), history_tables());
     let is_meant = |table: &&Table| {
         text.strip_suffix('*').map_or(table.name == text, |start| table.name.starts_with(start))
     };

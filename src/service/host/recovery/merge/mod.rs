@@ -23,7 +23,6 @@ use crate::membership::bootstrap::{BootstrapError, Bootstrapped, RETRY_DELAY, in
 use crate::membership::discovery::Problem;
 use crate::membership::identity::PendingChange;
 use crate::peer::Dialled;
-use crate::peer::acceptor::UNKNOWN_REQUEST;
 use crate::peer::message::merge::{DataKey, MergeRequest};
 use crate::peer::message::{Rejection, Request, Response, encode};
 use crate::peer::rpc::PeerRpc;
@@ -55,9 +54,6 @@ async fn request(
 ) -> Result<Response, Interrupted> {
     match other.link.request(&Request::Merge { cluster, step }, STEP_MAX).await {
         Ok(Response::No(Rejection::Refused(_))) => Err(Interrupted::Unsupported),
-        Ok(Response::No(Rejection::Because(why))) if why == UNKNOWN_REQUEST => {
-            Err(Interrupted::Unsupported)
-        }
         Ok(Response::No(Rejection::Because(why))) => Err(Interrupted::Retry(why)),
         Ok(Response::No(_)) => {
             Err(Interrupted::Retry("it is not ready, or has no majority".into()))
