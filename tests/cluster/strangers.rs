@@ -405,7 +405,8 @@ fn a_node_of_version_0_3_is_told_how_to_upgrade() {
     let mut peer = PeerClient::connect(node.peers(), &cookie_key(COOKIE, "tern"));
     let (welcome, text) = peer.greet(&hello).expect("an answer");
     assert!(!welcome, "{text}");
-    for words in ["only from 0.4", "stop stub@127.0.0.1 and start it with Tern"] {
+    for words in ["stub@127.0.0.1 runs a version", "only from 0.4", "stop all such nodes together"]
+    {
         assert!(text.contains(words), "{words}: {text}");
     }
     assert_eq!(peer.receive(), None, "the connection ends");

@@ -23,7 +23,7 @@ use crate::membership::bootstrap::{BootstrapError, intent_of, random_id};
 use crate::membership::commands::{Handled, MembershipApi};
 use crate::membership::identity::{Identity, PendingChange};
 use crate::peer::Peers;
-use crate::peer::message::{Contact, Request, Response};
+use crate::peer::message::{Contact, Request, Response, hides_running_node};
 use crate::peer::rpc::MemberContext;
 use crate::raft::wire::WireVoteRequest;
 use crate::recovery::new_cluster::NewClusterBatches;
@@ -154,12 +154,17 @@ enum MemberProbe {
     Survivor(Option<(u64, u64)>),
     /// The node now belongs to the cluster with this id.
     Elsewhere(Id),
+    /// A node runs there, but no link to it is possible, for this reason.
+    Unlinked(String),
 }
 
 /// Asks another member for the position of its last log entry. Returns `None` if the node cannot be
 /// reached.
 async fn probe(peers: &Peers, contact: &Contact, request: &Request) -> Option<MemberProbe> {
-    let dialled = peers.dial(&contact.address, Some(contact.key)).await.ok()?;
+    let dialled = match peers.dial(&contact.address, Some(contact.key)).await {
+        Ok(dialled) => dialled,
+        Err(why) => return hides_running_node(&why).then_some(MemberProbe::Unlinked(why)),
+    };
     let cluster = dialled.hello.cluster?;
     if peers.hello().cluster != Some(cluster) {
         return Some(MemberProbe::Elsewhere(cluster));
@@ -245,6 +250,11 @@ impl MembershipApi {
                          recovered: let this node follow with `tern cluster join {} \
                          --discard-local`",
                         other.address
+                    ));
+                }
+                Some(MemberProbe::Unlinked(why)) => {
+                    return Err(format!(
+                        "{name} is alive, and may know more than this node: {why}"
                     ));
                 }
                 Some(MemberProbe::Survivor(_)) | None => {}

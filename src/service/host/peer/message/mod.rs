@@ -565,8 +565,8 @@ impl Hello {
     pub(crate) fn version_mismatch(&self, other: &Self) -> Option<String> {
         if other.feature_level < PREVIOUS_LEVEL {
             return Some(format!(
-                "{old} {TOO_OLD}, and a rolling upgrade works only from 0.4: stop {old} and start \
-                 it with Tern {}",
+                "{old} {TOO_OLD}, and a rolling upgrade works only from 0.4: stop all such \
+                 nodes together, and start them with Tern {}",
                 env!("CARGO_PKG_VERSION"),
                 old = other.name
             ));

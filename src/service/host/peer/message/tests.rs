@@ -29,6 +29,6 @@ fn a_program_below_the_previous_level_is_told_what_to_do() {
     let ours = first_hello("n1@h", store::limits::FEATURE_LEVEL);
     assert_eq!(ours.version_mismatch(&first_hello("n2@h", PREVIOUS_LEVEL)), None);
     let why = ours.version_mismatch(&first_hello("n2@h", PREVIOUS_LEVEL - 1)).unwrap();
-    assert!(why.contains("only from 0.4: stop n2@h and start it with Tern"), "{why}");
+    assert!(why.starts_with("n2@h ") && why.contains("stop all such nodes together"), "{why}");
     assert!(hides_running_node(&why), "a restore must notice that the node runs");
 }
