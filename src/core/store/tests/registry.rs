@@ -422,5 +422,5 @@ fn a_command_that_a_release_has_refused_for_its_level_is_refused_in_the_replay()
     log.state.core.feature_level = crate::legacy::LEVEL_V0_1;
     let refusal = log.refused(Command::Dissolve { into: "a:1".into(), members: 1 });
     assert!(refusal.to_string().starts_with("this needs feature level 9"), "{refusal}");
-    log.done(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));
+    log.done(Command::PutApplication(create(application(id(77), TENANT, "later"))));
 }
