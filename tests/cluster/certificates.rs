@@ -181,6 +181,22 @@ fn a_recovered_node_halts_while_an_old_node_demands_a_certificate() {
     logs(&n1, "gateways are served again");
 }
 
+#[test]
+#[ignore = "second tier: waits for a restart and the loss of a quorum"]
+fn no_node_is_recovered_beside_a_member_that_demands_a_certificate() {
+    reproduce("certificates::no_node_is_recovered_beside_a_member_that_demands_a_certificate");
+    let [n1, mut n2] = cluster_of();
+    n2.kill();
+    Authority::new().certify(&mut n2, 2);
+    n2.set("node.certificates", "required");
+    n2.spawn();
+    answers(&n1, 2, Some("n1@127.0.0.1 shows none"));
+    eventually("the recovery names the member", SOON, || {
+        let said = refused(&n1, &["cluster", "recover", "--accept-data-loss"]);
+        said.contains("n2@127.0.0.1 is alive, and may know more").then_some(())
+    });
+}
+
 /// Waits until a ping of the member `number` succeeds, or fails with `error`.
 #[track_caller]
 fn answers(node: &Tern, number: u8, error: Option<&str>) {

@@ -9,12 +9,14 @@ use backend::{ApiError, Unavailable};
 use cluster::upgrade::{FinishRefusal, MemberVersion, decide_finish};
 use reports::{MemberLevel, UpgradeInfo};
 use store::levels::switched_off;
-use store::limits::FEATURE_LEVEL;
+use store::limits::{FEATURE_LEVEL, PREVIOUS_LEVEL};
 use store::{Command, Reply, RequestId, State};
 
+use crate::env::net::ANOTHER_NODE;
 use crate::env::runtime::WatchReceiver;
 use crate::peer::Peers;
 use crate::peer::link::LinkState;
+use crate::peer::message::is_too_old;
 use crate::peer::rpc::MemberContext;
 
 /// The message shown to the operator when the upgrade is ready to be finalised.
@@ -58,12 +60,21 @@ impl Levels {
     }
 }
 
-/// Returns the highest feature level that a member's binary supports, as the member reported when
-/// the link connected. Returns `None` if the member is not responding.
+/// Returns the highest feature level that a member's binary can support, as its handshake shows.
+/// Returns `None` if the member is not responding.
 fn announced_level(peers: &Peers, raft_id: u64) -> Option<u32> {
-    let state = peers.link(raft_id).filter(|link| link.is_responsive())?.watch();
-    let LinkState::Up { hello, .. } = &*state.borrow_watched() else { return None };
-    Some(hello.feature_level)
+    let link = peers.link(raft_id)?;
+    level_of_link(&link.watch().borrow_watched(), link.is_responsive())
+}
+
+fn level_of_link(state: &LinkState, is_responsive: bool) -> Option<u32> {
+    match state {
+        LinkState::Up { hello, .. } => is_responsive.then_some(hello.feature_level),
+        LinkState::Down(why) if is_too_old(why) && !why.contains(ANOTHER_NODE) => {
+            Some(PREVIOUS_LEVEL - 1)
+        }
+        LinkState::Down(_) | LinkState::Removed => None,
+    }
 }
 
 /// Returns the next upgrade step for the operator, or `None` if no upgrade is in progress.
@@ -109,4 +120,20 @@ pub(crate) async fn respond(
         switched_off: switched_off(level).collect(),
         next_step,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::message::tests::first_hello;
+
+    #[test]
+    fn a_member_that_is_refused_for_its_age_runs_an_older_version() {
+        let ours = first_hello("n1@h", FEATURE_LEVEL);
+        let why = ours.version_mismatch(&first_hello("n3@h", PREVIOUS_LEVEL - 1)).unwrap();
+        let level = |why: &str| level_of_link(&LinkState::Down(why.into()), false);
+        assert_eq!(level(&why), Some(PREVIOUS_LEVEL - 1));
+        assert_eq!(level(&format!("{ANOTHER_NODE}: {why}")), None);
+        assert_eq!(level("connection refused"), None);
+    }
 }

@@ -10,7 +10,7 @@ pub(crate) mod log_state;
 pub(crate) mod member;
 pub(crate) mod merge;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clock::WallTime;
@@ -544,7 +544,12 @@ pub(crate) fn decode<'b, T: Decode<'b, ()>>(body: &'b [u8]) -> Option<T> {
 /// Returns whether the reason for a failed link shows that a node with this cluster's cookie runs
 /// there. Its cluster is then unknown.
 pub(crate) fn hides_running_node(why: &str) -> bool {
-    why.contains(NO_CERTIFICATE) || why.contains(TOO_OLD)
+    why.contains(NO_CERTIFICATE) || is_too_old(why)
+}
+
+/// Returns whether a link has failed because the other node's program is too old for it.
+pub(crate) fn is_too_old(why: &str) -> bool {
+    why.contains(TOO_OLD)
 }
 
 impl Hello {

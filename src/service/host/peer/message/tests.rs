@@ -3,7 +3,7 @@
 use super::*;
 
 /// Decodes a `Hello` with only the fields that Tern 0.1.0 sends.
-fn first_hello(name: &str, feature_level: u32) -> Hello {
+pub(crate) fn first_hello(name: &str, feature_level: u32) -> Hello {
     let nothing = None::<u8>;
     let (boot, members, devices, started) = (1, 3, 0, 5);
     let fields = (
