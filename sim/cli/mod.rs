@@ -12,6 +12,7 @@
 
 mod batch;
 mod bench;
+mod catches;
 mod load;
 mod meta;
 mod once;
@@ -236,8 +237,8 @@ pub fn main() -> ExitCode {
 fn dispatch(cli: Cli) -> ExitStatus {
     match cli.verb {
         Some(Verb::Meta { scenario, seed }) => meta::meta(&scenario, seed, &RunOptions::default()),
-        Some(Verb::Sabotage(ask)) => sabotage::run(&ask),
-        Some(Verb::Canary) => sabotage::canary(),
+        Some(Verb::Sabotage(ask)) => sabotage::run(&ask).unwrap_or_else(unusable),
+        Some(Verb::Canary) => sabotage::canary().unwrap_or_else(unusable),
         Some(Verb::Shrink { scenario, seed, bug, checker, out, runs }) => {
             shrink::run(&shrink::ShrinkArgs { scenario, seed, bug, checker, out, runs })
         }
@@ -294,6 +295,12 @@ fn simulate(run: Run) -> ExitStatus {
 /// if standard output is closed.
 fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
+}
+
+/// Says why a command cannot be carried out.
+fn unusable(why: impl AsRef<str>) -> ExitStatus {
+    complain(why.as_ref());
+    ExitStatus::Unusable
 }
 
 /// Prints an error message or a progress line to standard error.

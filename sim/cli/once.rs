@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use planted_bugs::Bug;
 use scenario::Scenario;
 
-use super::{ExitStatus, complain, load, print_line};
+use super::catches::Catch;
+use super::{ExitStatus, complain, load, print_line, unusable};
 use crate::trace::{Format, Lanes, Trace};
 use crate::world::{self, Record, Report};
 
@@ -63,7 +64,10 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &OutputOptio
         record.draw();
     }
     if let Some(bug) = bug.filter(|_| wanted.until_caught) {
-        record.end_after(bug.catchers());
+        match Catch::of(bug) {
+            Ok(catch) => record.end_after(catch.checkers),
+            Err(why) => return unusable(why),
+        }
     }
     let report = world::run(&scenario, seed, bug, &record);
     // Print the remaining events of the run before the report.

@@ -13,17 +13,16 @@
 //!
 //! `cargo sim sabotage --until-caught` is a quick mode that moves on as soon as each bug has been
 //! detected once. To save time, `--until-caught` starts with a seed that is known to expose the
-//! bug, and ends each run at the moment of detection. The file [`SEEDS`] lists one known seed for
-//! each bug.
+//! bug, and ends each run at the moment of detection. The module [`catches`] has that seed.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use clap::Args;
 use planted_bugs::Bug;
 use serde::Serialize;
 
+use super::catches::{self, Catch};
 use super::meta;
 use super::subprocess::{self, RunOptions};
 use super::{ExitStatus, complain, parse_bug, print_line};
@@ -39,10 +38,6 @@ const SEEDS_MAX: u64 = 40;
 /// The name of the determinism checker, which compares the output of two processes that use the
 /// same seed.
 const DETERMINISM: &str = "S23";
-/// The file that lists, for each planted bug, a random seed known to expose that bug.
-const SEEDS: &str = "sim/planted/seeds.txt";
-/// The folder that contains the scenario files.
-const FOLDER: &str = "scenarios";
 /// `cargo sim canary` enables this bug and runs the simulation with this seed. The checkers detect
 /// this bug with any seed.
 const CANARY: (Bug, u64) = (Bug::DedupOff, 1);
@@ -62,7 +57,7 @@ pub(super) struct SabotageArgs {
     /// in an earlier run.
     #[arg(long, conflicts_with = "tries")]
     until_caught: bool,
-    /// Save the seed that exposed each bug to sim/planted/seeds.txt.
+    /// Save the seed that exposed each bug to sim/planted/catches.txt.
     #[arg(long, requires = "until_caught")]
     record: bool,
     /// Print the results as JSON, with one object for each bug that was injected.
@@ -108,15 +103,15 @@ struct Detection {
 }
 
 impl Detection {
-    fn of(bug: Bug) -> Self {
+    fn of(catch: &Catch) -> Self {
         let blank =
-            |checker: &&str| CheckerDetection { checker: (*checker).to_owned(), seeds: Vec::new() };
+            |checker: &String| CheckerDetection { checker: checker.clone(), seeds: Vec::new() };
         Self {
-            bug: bug.name().to_owned(),
-            breaks: bug.breaks().to_owned(),
-            scenario: bug.scenario().to_owned(),
+            bug: catch.bug.name().to_owned(),
+            breaks: catch.bug.breaks().to_owned(),
+            scenario: catch.scenario.clone(),
             tries: 0,
-            checkers: bug.catchers().iter().map(blank).collect(),
+            checkers: catch.checkers.iter().map(blank).collect(),
             also: BTreeSet::new(),
             last_seed: 0,
         }
@@ -158,18 +153,18 @@ impl Detection {
     }
 }
 
-fn path_of(bug: Bug) -> PathBuf {
-    PathBuf::from(FOLDER).join(bug.scenario()).with_extension("toml")
-}
-
 /// Simulates one seed with a planted bug enabled. Returns the names of the checkers that reported a
 /// failure.
 ///
 /// Errors: the simulation exited without producing a report.
-fn violated_checkers(bug: Bug, seed: u64, until_caught: bool) -> Result<BTreeSet<String>, String> {
-    let path = path_of(bug);
-    let extras = RunOptions { bug: Some(bug.name().to_owned()), log: false, until_caught };
-    if bug.catchers().contains(&DETERMINISM) {
+fn violated_checkers(
+    catch: &Catch,
+    seed: u64,
+    until_caught: bool,
+) -> Result<BTreeSet<String>, String> {
+    let path = catch.path();
+    let extras = RunOptions { bug: Some(catch.bug.name().to_owned()), log: false, until_caught };
+    if catch.checkers == [DETERMINISM] {
         let (_, compared) = meta::compare(&path, seed, &extras)?;
         return Ok(if compared.is_ok() { [].into() } else { [DETERMINISM.to_owned()].into() });
     }
@@ -192,16 +187,16 @@ fn checkers_of(report: &Report) -> BTreeSet<String> {
 /// * `known`: a random seed that exposed this bug in the past. The first simulation run uses this
 ///   seed.
 /// * Errors: a simulation exited without producing a report.
-fn detect(bug: Bug, tries: u64, known: Option<u64>) -> Result<Detection, String> {
-    let mut detection = Detection::of(bug);
+fn detect(catch: &Catch, tries: u64, known: Option<u64>) -> Result<Detection, String> {
+    let mut detection = Detection::of(catch);
     let mut first = 0;
     while detection.tries < tries && detection.is_caught() {
         let known = known.filter(|_| detection.tries == 0);
         let others = (first..first + SEEDS_MAX).filter(|seed| Some(*seed) != known);
         let seeds = detection.try_with(known.into_iter().chain(others), |seed| {
-            violated_checkers(bug, seed, tries == 1)
+            violated_checkers(catch, seed, tries == 1)
         })?;
-        let (name, tried) = (bug.name(), detection.tries);
+        let (name, tried) = (catch.bug.name(), detection.tries);
         let outcome = if detection.is_caught() { "caught" } else { "NOT CAUGHT" };
         complain(&format!("{name}: try {tried} of {tries}: {outcome} after {seeds} seeds"));
         first += seeds;
@@ -209,62 +204,41 @@ fn detect(bug: Bug, tries: u64, known: Option<u64>) -> Result<Detection, String>
     Ok(detection)
 }
 
-/// Loads the file that lists, for each deliberately planted bug, a random seed known to trigger
-/// that bug. Each line of the file contains a bug name and a seed.
-fn known_seeds() -> BTreeMap<String, u64> {
-    let text = std::fs::read_to_string(SEEDS).unwrap_or_default();
-    let seed = |line: &str| {
-        let (name, seed) = line.split_once(' ')?;
-        Some((name.to_owned(), seed.trim().parse().ok()?))
-    };
-    text.lines().filter_map(seed).collect()
-}
-
 /// For each planted bug that was detected, saves the random seed that exposed it.
-fn record<'h>(detections: impl Iterator<Item = &'h Detection>) -> ExitStatus {
-    let mut seeds = known_seeds();
-    seeds.retain(|name, _| Bug::ALL.iter().any(|bug| bug.name() == name));
-    seeds.extend(
-        detections
-            .filter(|detection| detection.is_caught())
-            .map(|detection| (detection.bug.clone(), detection.last_seed)),
-    );
-    let lines: String = seeds.iter().map(|(name, seed)| format!("{name} {seed}\n")).collect();
-    match std::fs::write(SEEDS, lines) {
-        Ok(()) => ExitStatus::Fine,
-        Err(error) => {
-            complain(&format!("{SEEDS}: {error}"));
-            ExitStatus::Unusable
-        }
+fn record<'h>(detections: impl Iterator<Item = &'h Detection>) -> Result<(), String> {
+    let mut catches = catches::read()?;
+    for detection in detections.filter(|detection| detection.is_caught()) {
+        let own = catches.iter_mut().filter(|catch| catch.bug.name() == detection.bug);
+        own.for_each(|catch| catch.seed = detection.last_seed);
     }
+    catches::write(&catches)
 }
 
 /// Enables each planted bug in turn, and prints which checkers detected it.
-pub(super) fn run(args: &SabotageArgs) -> ExitStatus {
-    let bugs: Vec<Bug> = match &args.bug {
-        Some(bug) => vec![*bug],
-        None => Bug::ALL.to_vec(),
-    };
+///
+/// Errors: the file of [`catches`] cannot be used.
+pub(super) fn run(args: &SabotageArgs) -> Result<ExitStatus, String> {
+    let mut catches = catches::read()?;
+    catches.retain(|catch| args.bug.is_none_or(|bug| bug == catch.bug));
     let tries = if args.until_caught { 1 } else { args.tries };
-    let known = if args.until_caught { known_seeds() } else { BTreeMap::new() };
-    let next = Mutex::new(bugs.iter().enumerate());
+    let next = Mutex::new(catches.iter().enumerate());
     let detections = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..subprocess::workers() {
             scope.spawn(|| {
-                while let Some((place, bug)) = { locked(&next).next() } {
-                    let result = detect(*bug, tries, known.get(bug.name()).copied());
-                    locked(&detections).push((place, *bug, result));
+                while let Some((place, catch)) = { locked(&next).next() } {
+                    let result = detect(catch, tries, args.until_caught.then_some(catch.seed));
+                    locked(&detections).push((place, catch.bug, result));
                 }
             });
         }
     });
     let mut detections = locked(&detections);
     detections.sort_by_key(|(place, ..)| *place);
-    let mut code = match args.record {
-        true => record(detections.iter().filter_map(|(_, _, result)| result.as_ref().ok())),
-        false => ExitStatus::Fine,
-    };
+    if args.record {
+        record(detections.iter().filter_map(|(_, _, result)| result.as_ref().ok()))?;
+    }
+    let mut code = ExitStatus::Fine;
     let mut table = vec![head()];
     for (_, bug, result) in detections.iter() {
         match result {
@@ -286,7 +260,7 @@ pub(super) fn run(args: &SabotageArgs) -> ExitStatus {
     if !args.json {
         print(&table);
     }
-    code
+    Ok(code)
 }
 
 /// One row of the table that `cargo sim sabotage` prints.
@@ -330,31 +304,32 @@ fn print(table: &[Row]) {
 
 /// Runs one simulation with a deliberate bug ([`CANARY`]) enabled, and verifies that the expected
 /// checker reports it.
-pub(super) fn canary() -> ExitStatus {
+///
+/// Errors: the file of [`catches`] cannot be used, or the run has left no report.
+pub(super) fn canary() -> Result<ExitStatus, String> {
     let (bug, seed) = CANARY;
-    let checker = bug.catchers()[0];
-    let about = format!("{} in {}, seed {seed}", bug.name(), path_of(bug).display());
-    match violated_checkers(bug, seed, false) {
-        Ok(violated_checkers) if violated_checkers.contains(checker) => {
-            print_line(&format!("the checkers work: {checker} has caught {about}"));
-            ExitStatus::Fine
-        }
-        Ok(violated_checkers) => {
-            let heard = violated_checkers.into_iter().collect::<Vec<_>>().join(" ");
-            let heard = if heard.is_empty() { "none".to_owned() } else { heard };
-            complain(&format!("{checker} has missed {about}; checkers that failed: {heard}"));
-            ExitStatus::Violated
-        }
-        Err(why) => {
-            complain(&why);
-            ExitStatus::Unusable
-        }
+    let catch = Catch::of(bug)?;
+    let checker = &catch.checkers[0];
+    let about = format!("{} in {}, seed {seed}", bug.name(), catch.path().display());
+    let violated = violated_checkers(&catch, seed, false)?;
+    if violated.contains(checker) {
+        print_line(&format!("the checkers work: {checker} has caught {about}"));
+        return Ok(ExitStatus::Fine);
     }
+    let heard = violated.into_iter().collect::<Vec<_>>().join(" ");
+    let heard = if heard.is_empty() { "none".to_owned() } else { heard };
+    complain(&format!("{checker} has missed {about}; checkers that failed: {heard}"));
+    Ok(ExitStatus::Violated)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn awaiting(checkers: &[&str]) -> Detection {
+        let checkers = checkers.iter().map(|checker| (*checker).to_owned()).collect();
+        Detection::of(&Catch { bug: Bug::DedupOff, scenario: "s".to_owned(), seed: 0, checkers })
+    }
 
     /// Returns a mock simulation in which `checker` reports a failure for every seed that is a
     /// multiple of `n`.
@@ -367,7 +342,7 @@ mod tests {
 
     #[test]
     fn each_try_counts_from_where_the_last_one_ended() {
-        let mut detection = Detection::of(Bug::DedupOff);
+        let mut detection = awaiting(&["S6"]);
         let mut first = 1;
         for _ in 0..3 {
             first += detection.try_with(first.., every("S6", 5)).unwrap();
@@ -382,7 +357,7 @@ mod tests {
 
     #[test]
     fn a_bug_with_three_checkers_is_caught_when_all_have_seen_it() {
-        let mut detection = Detection::of(Bug::StaleDisk);
+        let mut detection = awaiting(&["S1", "S6", "S7"]);
         let each = |seed: u64| {
             Ok([["S1", "S6", "S7"][usize::try_from(seed % 3).unwrap()].to_owned()].into())
         };

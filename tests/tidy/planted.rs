@@ -17,8 +17,7 @@ pub(super) fn bugs() -> BTreeMap<String, String> {
     let table = fs::read_to_string(root().join("src/base/planted_bugs/lib.rs")).expect("the table");
     let row = |line: &str| {
         let (variant, rest) = line.trim().split_once(": \"")?;
-        let (name, rest) = rest.split_once("\", [")?;
-        rest.ends_with(';').then(|| (variant.to_owned(), name.to_owned()))
+        Some((variant.to_owned(), rest.strip_suffix("\";")?.to_owned()))
     };
     let bugs: BTreeMap<_, _> = table.lines().filter_map(row).collect();
     assert!(bugs.len() > 20, "the table is read: {bugs:?}");

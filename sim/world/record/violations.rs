@@ -15,7 +15,7 @@ const EACH_MAX: usize = 5;
 pub(super) struct Violations {
     pub(super) listed: Vec<Violation>,
     /// The checkers after whose violations the run ends. If there are none, it goes on.
-    awaited: &'static [&'static str],
+    awaited: Vec<String>,
     run: Option<Waker>,
 }
 
@@ -31,14 +31,14 @@ impl Violations {
     }
 
     fn is_caught(&self) -> bool {
-        let has = |checker: &&str| self.listed.iter().any(|one| one.invariant == *checker);
+        let has = |checker: &String| self.listed.iter().any(|one| one.invariant == checker);
         !self.awaited.is_empty() && self.awaited.iter().all(has)
     }
 }
 
 impl Record {
     /// Lets the run end as soon as each of these checkers has found a violation.
-    pub fn end_after(&self, checkers: &'static [&'static str]) {
+    pub fn end_after(&self, checkers: Vec<String>) {
         locked(&self.0).violations.awaited = checkers;
     }
 

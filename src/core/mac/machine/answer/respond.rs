@@ -534,6 +534,16 @@ impl Mac {
     ) -> Option<DownlinkContext<'a>> {
         let Body::Data(body) = &flow.body else { return None };
         let accept = &body.accept;
+        if planted_bugs::planted(Bug::SilentWithoutMember) && devices.misses_member() {
+            return None;
+        }
+        if planted_bugs::planted(Bug::DeafAfterHeal)
+            && let Some(since) = self.buffer.quorum_since
+            && let Some(at) = self.last_uplinks.heard_at(accept.dev_eui, accept.session_epoch)
+            && at < flow.received_wall.saturating_sub(flow.opened_at.since(since))
+        {
+            return None;
+        }
         let view = devices.session(accept.dev_eui, accept.session_epoch)?;
         let region = view.profile.region_table().ok()?;
         // A queue item is not risked on a guess.
