@@ -31,8 +31,8 @@ pub(crate) const BUFFER_AFTER: Duration = Duration::from_millis(50);
 /// Safety margin before a downlink's deadline. When only this much time remains, the node stops
 /// waiting for a Raft commit and responds to the device. The deadline is the latest time at which
 /// the node can pass the downlink to a gateway. This duration must be long enough to write the
-/// downlink's frame counter to disk.
-pub(crate) const RESPONSE_MARGIN: Duration = Duration::from_millis(60);
+/// downlink's frame counter to a disk that is busy.
+pub(crate) const RESPONSE_MARGIN: Duration = Duration::from_millis(200);
 /// A node that holds a backup copy of an uplink waits this long before proposing the uplink to the
 /// cluster. The delay gives the original node a chance to propose the uplink first.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);

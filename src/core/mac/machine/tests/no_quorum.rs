@@ -197,7 +197,7 @@ fn what_the_log_must_plan_waits_for_the_last_window_and_then_for_the_next_uplink
     world.enqueue(1, false, &[1]);
     world.hear_868(6_000, &confirmed_up(11));
     world.run_to(9_000);
-    assert_eq!(world.answered(), [7_740]);
+    assert_eq!(world.answered(), [7_600]);
     let (_, _, hex) = &world.downlinks()[1];
     assert_eq!(&hex[10..12], "b0", "ACK and FPending");
 }
@@ -222,7 +222,7 @@ fn no_acknowledgement_leaves_before_the_frame_is_on_the_disks() {
     // unreachable.
     world.hear_868(15_000, &confirmed_up(13));
     world.run_to(18_000);
-    assert_eq!(world.answered(), [10_500, 16_740]);
+    assert_eq!(world.answered(), [10_500, 16_600]);
 }
 
 #[test]
