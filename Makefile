@@ -101,7 +101,7 @@ screenshots: setup ## every view of the web page into target/screenshots, a few 
 explore: ## fresh seeds for SECONDS=600, on one core at the lowest priority; keeps what fails
 	@scripts/explore.sh $(SECONDS)
 
-soak: ## the long runs: hours; resumable; one table at the end
+soak: ## the long runs, on seeds that follow from the commit; resumable; one table at the end
 	@scripts/soak.sh
 
 sim-bench: ## simulated seconds per CPU second; how fast Chromium draws pictures (needs Python)

@@ -114,7 +114,9 @@ while ((SECONDS - paused < budget)); do
       *.toml) simulate "$subject" "$seed" ;;
       *) check "$subject" "$seed" ;;
     esac
-    runs=$((runs + 1))
+    # The swarm finds the most, so it gets every second run.
+    simulate scenarios/swarm.toml $((seed * 1000 + runs))
+    runs=$((runs + 2))
   done
   seed=$((seed + 1))
 done

@@ -67,8 +67,10 @@ simulator() {
   step_aside 'planted bugs' planted_bugs
   step_aside determinism determinism
   step_aside scenarios sim pinned scenarios/*.toml --seeds "${SEEDS:-0..1}" --tier first --floors
+  step_aside swarm sim scenarios/swarm.toml --seeds 0..60 --keep-going \
+    --baseline scenarios/baseline.json
   if [ "$tier" = full ]; then
-    step_aside 'long scenarios, all seeds' sim pinned scenarios/*.toml --seeds "${SEEDS:-0..1}" --tier second
+    step_aside 'long scenarios' sim pinned scenarios/*.toml --seeds "${SEEDS:-0..1}" --tier second
   fi
 }
 

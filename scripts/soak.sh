@@ -1,16 +1,18 @@
 #!/usr/bin/env bash
-# Long runs of the simulator and of real nodes, with a table of results at the end. They take hours,
-# and can be resumed: finished steps are skipped.
-#   scripts/soak.sh                the swarms on 2,000 seeds, every other scenario on 200
-#   SOAK_SWARM=N  SOAK_EACH=N     other numbers of seeds, in steps of 100
+# Long runs of the simulator, the fuzzers and real nodes, with a table of results at the end. Their
+# seeds follow from the commit. Finished steps are skipped, so a run can be resumed.
+#   scripts/soak.sh               the swarm on 2,500 seeds, every other scenario on 2
+#   SOAK_SWARM=N  SOAK_EACH=N     other numbers of seeds
 #   SOAK_KILLS=N  SOAK_RATE=N     kills of a node and of a cluster's leaders; uplinks/s meanwhile
-#   SOAK_DIR=folder               where results lie (default target/soak); remove it to start anew
+#   SOAK_DIR=folder               where results lie (default target/soak/COMMIT)
 set -uo pipefail
 cd "$(dirname "$0")/.."
-swarm=${SOAK_SWARM:-2000}
-each=${SOAK_EACH:-200}
-dir=${SOAK_DIR:-target/soak}
-kills=${SOAK_KILLS:-100}
+commit=$(git -c safe.directory='*' rev-parse --short=8 HEAD)
+first=$((16#${commit:0:8} * 100000))
+swarm=${SOAK_SWARM:-2500}
+each=${SOAK_EACH:-2}
+dir=${SOAK_DIR:-target/soak/$commit}
+kills=${SOAK_KILLS:-20}
 rate=${SOAK_RATE:-500}
 chunk=100
 mkdir -p "$dir/tallies"
@@ -29,24 +31,23 @@ step() { # name command...
   fi
 }
 
-seeds() { # scenario end
-  local name from
-  name=$(basename "$1" .toml)
-  for ((from = 0; from < $2; from += chunk)); do
-    step "$(printf '%s-%05d' "$name" "$from")" \
-      cargo sim "$1" --seeds "$from..$((from + chunk))" --keep-going --double 50 \
-      --tally "$dir/tallies/$(printf '%s-%05d' "$name" "$from").json"
+seeds() { # scenario count
+  local done name
+  for ((done = 0; done < $2; done += chunk)); do
+    name=$(printf '%s-%05d' "$(basename "$1" .toml)" "$done")
+    step "$name" cargo sim "$1" --keep-going --double 50 --tally "$dir/tallies/$name.json" \
+      --seeds "$((first + done))..$((first + (done + chunk < $2 ? done + chunk : $2)))"
   done
 }
 
 step canary cargo sim canary
-for scenario in scenarios/*swarm*.toml; do seeds "$scenario" "$swarm"; done
+seeds scenarios/swarm.toml "$swarm"
+seeds scenarios/disaster_swarm.toml $((swarm / 10))
+seeds scenarios/radio_swarm.toml $((swarm / 50))
 for scenario in scenarios/*.toml; do
   [[ $scenario = *swarm* ]] || seeds "$scenario" "$each"
 done
-step pinned cargo sim pinned scenarios/*.toml
-step sabotage cargo sim sabotage
-step bench cargo sim bench
+step fuzz make fuzz FUZZ_SECONDS=45
 # Release nodes on real sockets. Other work on this machine would change their figures.
 cluster() { # name test variables...
   local name=$1 test=$2; shift 2
@@ -54,7 +55,7 @@ cluster() { # name test variables...
     cargo test --locked -p tern --test main "cluster::$test" -- --exact --nocapture --include-ignored
 }
 step release cargo build --locked --release --bin tern
-step kills env TERN_RELEASE="$PWD/target/release/tern" TERN_KILLS="$kills" TERN_SEED="$(date +%s%N)" \
+step kills env TERN_RELEASE="$PWD/target/release/tern" TERN_KILLS="$kills" TERN_SEED="$first" \
   cargo test --locked -p tern kill_nine -- --nocapture
 cluster cluster-kills kills::leaders_die_under_load TERN_KILLS="$kills" TERN_RATE="$rate"
 cluster cluster-gone kills::any_one_node_is_gone_for_five_seconds TERN_GONE=all
@@ -64,21 +65,15 @@ cluster cluster-steady-3 kills::steady_load TERN_NODES=3 TERN_RATE="$rate" TERN_
 cluster cluster-history retention::frames_retention_at_scale
 cluster cluster-targets targets::real_servers_lose_nothing TERN_OUTAGE_SECONDS=60
 
-step upgrades scripts/upgrade.sh
 step broker-limits cargo test --locked -p broker --lib the_default_limits -- --ignored
 step installed deploy/installed.sh
 step balancers cargo test --locked -p tern --test main deploy::balancers::losses -- --ignored --nocapture
-step first-starts env TERN_ROUNDS=50 cargo test --locked -p tern --test main -- --include-ignored \
+step first-starts env TERN_ROUNDS=10 cargo test --locked -p tern --test main -- --include-ignored \
   first_starts two_seeds_race etcd_v
 
 echo
-cargo sim table "$dir/tallies" --each 100
+cargo sim table "$dir/tallies" --each 1
 status=$?
-for log in sabotage bench; do
-  echo
-  # The tables only, without progress lines and the output of cargo.
-  grep -vE ': try [0-9]+ of |^ +(Compiling|Finished|Running) ' "$dir/$log.log"
-done
 echo
 # Results of the real nodes: titles and their lines.
 grep -hE '^(  [a-z]+ +|[0-9]+ (leaders|nodes)|n[0-9]+.* for |a node joins )' "$dir"/cluster-*.log

@@ -7,7 +7,8 @@
 //!   cuts.
 //! * The module [`oracle`] defines the events (`Fact` values) that the simulator records. The
 //!   module [`invariants`] checks the recorded events against the server's guarantees. The module
-//!   [`marks`] counts how often a simulation reaches hard-to-trigger situations.
+//!   [`marks`] counts how often a simulation reaches hard-to-trigger situations, and
+//!   [`measures`] what its faults cost.
 //! * The module [`linearizability`] checks that the API's responses are linearizable.
 //! * The module [`world`] runs one simulation with nodes, gateways, devices, clients, an operator
 //!   and faults.
@@ -33,6 +34,8 @@ pub mod invariants;
 pub mod linearizability;
 #[cfg(madsim)]
 pub mod marks;
+#[cfg(madsim)]
+pub mod measures;
 #[cfg(madsim)]
 pub mod oracle;
 #[cfg(madsim)]

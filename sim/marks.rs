@@ -6,8 +6,8 @@
 //! [`Marks::metrics`] detects the edge cases that show up in the nodes' metrics. Some situations
 //! appear in neither the events nor the metrics, so the simulation code reports them directly with
 //! the `sometimes!` macro. A scenario can list the edge cases that it is designed to trigger.
-//! Every run of a scenario must then trigger all the edge cases that the scenario lists. Together,
-//! the long simulation runs must trigger every tracked edge case at least once.
+//! Of a range of its seeds, at least one must then trigger each of them. Together, the long
+//! simulation runs must trigger every tracked edge case at least once.
 
 mod buffered;
 

@@ -183,13 +183,9 @@ pub enum Fact {
     Network(NetworkFact),
     /// Something has happened on the air.
     Radio(RadioFact),
-    /// A node has acknowledged a PUSH_DATA that contains an uplink.
-    PushAcked {
-        /// The node that has acknowledged the PUSH_DATA.
-        node: String,
-        /// The uplink in the PUSH_DATA.
-        reading: Reading,
-    },
+    /// A node has acknowledged the PUSH_DATA with this uplink, or a gateway has written the uplink
+    /// to a connection that works.
+    Taken(Reading),
     /// A node has sent a data downlink to a gateway.
     DownlinkSent {
         /// The PULL_RESP that carried the downlink from the node to the gateway.
@@ -515,11 +511,6 @@ pub enum Fact {
         /// The node that has started.
         node: String,
     },
-    /// A node has completed a graceful shutdown, and its process is exiting.
-    Stopped {
-        /// The node that has shut down.
-        node: String,
-    },
     /// A node's process has terminated or has been paused.
     Down {
         /// The node that is down.
@@ -544,8 +535,6 @@ pub enum Fact {
         /// disk was not wiped completely, its remaining data might be corrupt.
         wiped: bool,
     },
-    /// A machine is suspended with its clocks, which lag behind from then on.
-    ClockStopped,
     /// The simulator has stopped injecting new faults. The simulator chooses a set of hosts that
     /// must be operational for the rest of the run, and clears all faults that affect those hosts.
     Calm,

@@ -3,12 +3,13 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use super::baseline::Baseline;
 use super::subprocess::{self, RunOptions};
 use super::tally::Tally;
-use super::{ExitStatus, complain, meta, print_line};
+use super::{ExitStatus, complain, meta, print_line, unusable};
 use crate::runtime::locked;
 use crate::world::Report;
 
@@ -28,7 +29,9 @@ pub(super) struct Options {
     /// compared.
     pub(super) double: Option<u64>,
     /// The file for the results, which `cargo sim table` reads.
-    pub(super) tally: Option<std::path::PathBuf>,
+    pub(super) tally: Option<PathBuf>,
+    /// The file with the sums of the measures, and whether it is written instead of compared.
+    pub(super) baseline: Option<(PathBuf, bool)>,
 }
 
 /// The result of the simulation with one seed.
@@ -49,7 +52,7 @@ pub(super) fn seeds(path: &Path, seeds: Range<u64>, options: &Options) -> ExitSt
     // that the compiler used. Read the initial value now, so that it can be subtracted later.
     let before = subprocess::cpu_of_children();
     let waiting: Mutex<VecDeque<u64>> = Mutex::new(seeds.clone().collect());
-    let tally = Mutex::new(Tally::new(path, seeds));
+    let tally = Mutex::new(Tally::new(path, seeds.clone()));
     std::thread::scope(|scope| {
         for _ in 0..subprocess::workers() {
             scope.spawn(|| {
@@ -75,7 +78,14 @@ pub(super) fn seeds(path: &Path, seeds: Range<u64>, options: &Options) -> ExitSt
         print_line(&tally.speed());
     }
     print_line(&tally.verdict());
-    tally.code()
+    let Some((file, record)) = &options.baseline else { return tally.code() };
+    let baseline = Baseline { seeds, sums: tally.sum.measures.clone() };
+    let compared = match (tally.code(), record) {
+        (ExitStatus::Fine, true) => baseline.record(file).map(|()| ExitStatus::Fine),
+        (ExitStatus::Fine, false) => baseline.compare(file),
+        (failed, _) => Ok(failed),
+    };
+    compared.unwrap_or_else(unusable)
 }
 
 fn next(waiting: &Mutex<VecDeque<u64>>) -> Option<u64> {
@@ -97,7 +107,7 @@ fn run_one(path: &Path, seed: u64, options: &Options) -> Run {
 /// Adds one seed's result to the totals, and prints any problems that the run found. Returns
 /// whether to continue with further seeds.
 fn count(tally: &mut Tally, run: Run, total: u64, options: &Options) -> bool {
-    let report = match run.result {
+    let mut report = match run.result {
         Ok(report) => report,
         Err(why) => {
             complain(&why);
@@ -113,11 +123,11 @@ fn count(tally: &mut Tally, run: Run, total: u64, options: &Options) -> bool {
             print_line(&why);
         }
     }
-    tally.take(&report);
+    tally.take(&mut report);
     if options.json {
         print_line(&serde_json::to_string(&report).unwrap_or_default());
     } else {
-        for text in report.violations.iter().map(|(_, text)| text).chain(&report.unmet) {
+        for text in report.failures() {
             print_line(&format!("seed {}: {text}", run.seed));
         }
         if tally.done.is_multiple_of((total / PROGRESS_LINES).max(1)) {

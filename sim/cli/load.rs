@@ -9,6 +9,7 @@ use planted_bugs::Bug;
 use scenario::Scenario;
 
 use crate::marks::Mark;
+use crate::measures::Measure;
 
 /// Loads a scenario file. The file is rejected if it names an unknown coverage mark (in
 /// `expect.marks`) or an unknown planted bug (in `plant`).
@@ -19,6 +20,11 @@ pub(super) fn load(path: &Path) -> Result<Scenario, String> {
     let file = path.display();
     if let Some(name) = scenario.expect.marks.iter().find(|name| Mark::named(name).is_none()) {
         return Err(format!("{file}: there is no mark `{name}`; `cargo sim marks` lists them"));
+    }
+    if let Some(name) = scenario.expect.at_most.keys().find(|name| Measure::named(name).is_none()) {
+        return Err(format!(
+            "{file}: there is no measure `{name}`; `cargo sim measures` lists them"
+        ));
     }
     if let Some(name) = scenario.plant.as_deref().filter(|name| bug(name).is_none()) {
         return Err(format!("{file}: there is no bug `{name}`; `cargo sim sabotage` lists them"));

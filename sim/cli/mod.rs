@@ -10,6 +10,7 @@
 //! Each seed is simulated in a separate process, because some libraries keep state in static
 //! variables.
 
+mod baseline;
 mod batch;
 mod bench;
 mod catches;
@@ -24,13 +25,14 @@ mod tally;
 
 use std::io::{self, Write as _};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 use planted_bugs::Bug;
 
 use crate::marks::Mark;
+use crate::measures::Measure;
 use subprocess::RunOptions;
 
 /// Runs complete Tern nodes in a simulated environment. The same scenario and seed always produce
@@ -94,6 +96,16 @@ enum Verb {
     /// run. Long simulations are expected to reach every coverage mark. The command prints the same
     /// names that appear in scenario files and reports.
     Marks,
+    /// List what a run measures.
+    Measures,
+    /// Print the scenario that a seed draws from a swarm.
+    Draw {
+        /// The scenario file.
+        scenario: PathBuf,
+        /// The random seed.
+        #[arg(long)]
+        seed: u64,
+    },
     /// Simulate several scenarios in parallel, each with the seeds listed under `seeds` in its
     /// scenario file.
     Pinned {
@@ -147,6 +159,12 @@ struct Run {
     /// With --seeds: write the results to a file for `cargo sim table`.
     #[arg(long, value_name = "FILE", requires = "seeds")]
     tally: Option<PathBuf>,
+    /// With --seeds: fail if a sum of the measures is clearly worse than in this file.
+    #[arg(long, value_name = "FILE", requires = "seeds")]
+    baseline: Option<PathBuf>,
+    /// With --baseline: write the file instead.
+    #[arg(long, requires = "baseline")]
+    record: bool,
     /// Print one JSON object per line. The last line of output contains the run's report.
     #[arg(long)]
     json: bool,
@@ -249,12 +267,26 @@ fn dispatch(cli: Cli) -> ExitStatus {
             }
             ExitStatus::Fine
         }
+        Some(Verb::Measures) => {
+            for measure in Measure::ALL {
+                print_line(&format!("{:<12} {}", measure.name(), measure.description()));
+            }
+            ExitStatus::Fine
+        }
+        Some(Verb::Draw { scenario, seed }) => draw(&scenario, seed).unwrap_or_else(unusable),
         Some(Verb::Pinned { scenarios, seeds, tier, floors }) => {
             pool::run(&scenarios, seeds, tier, floors)
         }
         Some(Verb::Table { folder, each }) => tally::table(&folder, each),
         None => simulate(cli.run),
     }
+}
+
+fn draw(path: &Path, seed: u64) -> Result<ExitStatus, String> {
+    let drawn = load::load(path)?.for_seed(seed).map_err(|error| error.to_string())?;
+    let pinned = crate::plan::pinned(&drawn, crate::rng::Seed(seed));
+    print_line(&pinned.to_toml().map_err(|error| error.to_string())?);
+    Ok(ExitStatus::Fine)
 }
 
 fn simulate(run: Run) -> ExitStatus {
@@ -278,6 +310,7 @@ fn simulate(run: Run) -> ExitStatus {
             keep_going: run.keep_going,
             double: run.double,
             tally: run.tally,
+            baseline: run.baseline.map(|file| (file, run.record)),
         };
         return batch::seeds(&scenario, seeds, &options);
     }

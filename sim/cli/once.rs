@@ -122,15 +122,11 @@ fn print_report(path: &Path, scenario: &Scenario, report: &Report) {
         report.events,
         &report.digest[..16.min(report.digest.len())]
     ));
+    report.measures.summary().iter().for_each(|line| print_line(&format!("  {line}")));
     print_line(&format!(
-        "  {} devices joined; {} uplinks in {} transmissions: {} accepted, {} delivered, \
+        "  in the whole run: {} devices joined; {} uplinks, {} accepted, {} delivered, \
          {} acknowledged",
-        counts.joined,
-        counts.uplinks,
-        counts.transmissions,
-        counts.accepted,
-        counts.delivered,
-        counts.acknowledged
+        counts.joined, counts.uplinks, counts.accepted, counts.delivered, counts.acknowledged
     ));
     let airtime_ms = f64::from(counts.airtime_ms) / f64::from(counts.uplinks.max(1));
     print_line(&format!("  {airtime_ms:.0} ms on air for each uplink, with its repeats"));
@@ -155,12 +151,7 @@ fn print_report(path: &Path, scenario: &Scenario, report: &Report) {
     if !faults.is_empty() {
         print_line(&format!("  faults: {}", faults.join(", ")));
     }
-    for (_, text) in &report.violations {
-        print_line(&format!("  {text}"));
-    }
-    for text in &report.unmet {
-        print_line(&format!("  not met: {text}"));
-    }
+    report.failures().iter().for_each(|text| print_line(&format!("  {text}")));
     if report.exit_code() != 0 {
         let (path, seed) = (path.display(), report.seed);
         print_line(&format!("  see it:    cargo sim {path} --seed {seed} --html run.html"));

@@ -18,15 +18,13 @@ use crate::runtime::locked;
 const PROGRESS_LINES: usize = 10;
 /// How many of the slowest runs are listed in the final summary.
 const LONGEST: usize = 5;
-/// The first tier has only so many of the pinned seeds of a scenario with several nodes.
-const NEWEST_SEEDS: usize = 2;
 
 /// Each run belongs to exactly one tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Tier {
     /// What `make test` runs.
     First,
-    /// What `make test-full` adds: long scenarios, and the older seeds of clusters.
+    /// What `make test-full` adds: the long scenarios.
     Second,
 }
 
@@ -128,19 +126,11 @@ fn jobs_of(path: &Path, scenario: &Scenario, seeds: Option<Range<u64>>) -> Vec<J
     let simulated = scenario.duration.0 + scenario.settle.0;
     let weight = simulated.as_secs() * u64::from(scenario.nodes.count);
     let range = seeds.unwrap_or(0..0);
-    let newest = if scenario.nodes.count > 1 { NEWEST_SEEDS } else { usize::MAX };
-    let tier_of = |seed: u64| {
-        let is_recent = scenario.seeds.iter().rev().take(newest).any(|pinned| *pinned == seed);
-        if !scenario.long && (is_recent || range.contains(&seed)) {
-            Tier::First
-        } else {
-            Tier::Second
-        }
-    };
-    let mut all: Vec<u64> = range.clone().chain(scenario.seeds.clone()).collect();
+    let tier = if scenario.long { Tier::Second } else { Tier::First };
+    let mut all: Vec<u64> = range.chain(scenario.seeds.clone()).collect();
     all.sort_unstable();
     all.dedup();
-    let job = |seed| Job { path: path.to_owned(), seed, weight, tier: tier_of(seed) };
+    let job = |seed| Job { path: path.to_owned(), seed, weight, tier };
     all.into_iter().map(job).collect()
 }
 
@@ -155,8 +145,7 @@ fn judge(job: &Job) -> (ExitStatus, Vec<String>, Cases) {
                 2 => ExitStatus::Violated,
                 _ => ExitStatus::Unmet,
             };
-            let violated = report.violations.into_iter().map(|(_, text)| text);
-            (code, violated.chain(report.unmet).collect(), report.cases)
+            (code, report.failures(), report.cases)
         }
     }
 }
@@ -198,18 +187,5 @@ mod tests {
         };
         assert_eq!(seeds(Some(0..3)), [0, 1, 2, 70]);
         assert_eq!(seeds(None), [1, 70]);
-    }
-
-    #[test]
-    fn the_second_tier_has_long_scenarios_and_the_older_seeds_of_clusters() {
-        let second = |more: &str| {
-            let text = format!("title = \"x\"\nduration = \"1m\"\nseeds = [9, 8, 7]\n{more}");
-            let scenario = Scenario::parse("x.toml", &text).unwrap();
-            let jobs = jobs_of(Path::new("x.toml"), &scenario, Some(0..1)).into_iter();
-            jobs.filter(|job| job.tier == Tier::Second).map(|job| job.seed).collect::<Vec<_>>()
-        };
-        assert!(second("").is_empty());
-        assert_eq!(second("[nodes]\ncount = 3"), [9]);
-        assert_eq!(second("long = true"), [0, 7, 8, 9]);
     }
 }

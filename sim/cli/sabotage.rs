@@ -26,6 +26,7 @@ use super::catches::{self, Catch};
 use super::meta;
 use super::subprocess::{self, RunOptions};
 use super::{ExitStatus, complain, parse_bug, print_line};
+use crate::measures::Measure;
 use crate::runtime::locked;
 use crate::world::Report;
 
@@ -171,14 +172,17 @@ fn violated_checkers(
     subprocess::run(&path, seed, &extras).map(|(_, report)| checkers_of(&report))
 }
 
-/// Returns the names of all checkers that reported a failure in a run, such as `S7` or `V1`. An
-/// unmet expectation from the scenario file is listed under the name `expect`.
+/// Returns the names of all checkers that reported a failure in a run, such as `S7` or `V1`, and
+/// of the measures beyond their limits. Any other unmet expectation is listed as `expect`.
 fn checkers_of(report: &Report) -> BTreeSet<String> {
     let unmet = report.unmet.iter().map(|text| match text.split_once(':') {
-        Some((name, _)) if name.starts_with('V') => name.to_owned(),
+        Some((name, _)) if name.starts_with('V') || Measure::named(name).is_some() => {
+            name.to_owned()
+        }
         Some(_) | None => "expect".to_owned(),
     });
-    report.violations.iter().map(|(name, _)| name.clone()).chain(unmet).collect()
+    let unreached = report.unreached.first().map(|_| "expect".to_owned());
+    report.violations.iter().map(|(name, _)| name.clone()).chain(unmet).chain(unreached).collect()
 }
 
 /// Runs up to `tries` trials to measure how quickly the checkers detect a planted bug. If one trial

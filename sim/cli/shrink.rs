@@ -72,7 +72,8 @@ fn shrink(args: &ShrinkArgs) -> Result<ExitStatus, String> {
     let folder = std::env::temp_dir().join(format!("tern-shrink-{}", std::process::id()));
     let describe = |error: std::io::Error| format!("{}: {error}", folder.display());
     fs::create_dir_all(&folder).map_err(describe)?;
-    let pinned = plan::pinned(&scenario.for_seed(args.seed), Seed(args.seed));
+    let drawn = scenario.for_seed(args.seed).map_err(|error| error.to_string())?;
+    let pinned = plan::pinned(&drawn, Seed(args.seed));
     let plain = Scenario { violates: None, plant: None, seeds: Vec::new(), ..pinned };
     let mut search = Search {
         folder,
@@ -241,7 +242,7 @@ fn first_checker(report: &Report) -> Option<String> {
         let text = report.unmet.first()?;
         Some(text.split_once(':').map_or("expect", |(name, _)| name).to_owned())
     };
-    violated.or_else(unmet)
+    violated.or_else(unmet).or_else(|| report.unreached.first().map(|_| "expect".to_owned()))
 }
 
 /// Wraps text into comment lines for a scenario file.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{ExitStatus, complain, print_line};
 use crate::invariants::Rule;
 use crate::marks::Mark;
+use crate::measures::Measure;
 use crate::world::Report;
 
 /// The results of simulating one scenario with a range of seeds.
@@ -26,6 +27,8 @@ pub(super) struct Tally {
     violated: Vec<u64>,
     /// The seeds of runs that violated no invariant but failed to produce an expected event.
     unmet: Vec<u64>,
+    /// The expected marks that no run has hit.
+    unreached: Vec<String>,
     /// The random seeds of the runs that exited without producing a report.
     pub(super) without_report: Vec<u64>,
     /// The number of seeds that were simulated twice, in separate processes, to check determinism.
@@ -35,7 +38,7 @@ pub(super) struct Tally {
     /// The total CPU time of all runs, in seconds.
     pub(super) cpu_s: f64,
     /// The statistics from all run reports, added together.
-    sum: Report,
+    pub(super) sum: Report,
 }
 
 impl Tally {
@@ -46,6 +49,7 @@ impl Tally {
             done: 0,
             violated: Vec::new(),
             unmet: Vec::new(),
+            unreached: Vec::new(),
             without_report: Vec::new(),
             doubles: 0,
             differ: Vec::new(),
@@ -54,8 +58,14 @@ impl Tally {
         }
     }
 
-    /// Adds the report of one run to the results.
-    pub(super) fn take(&mut self, report: &Report) {
+    /// Adds the report of one run to the results. Its unreached marks are taken out of it, because
+    /// they fail only if no seed reaches them.
+    pub(super) fn take(&mut self, report: &mut Report) {
+        let unreached = std::mem::take(&mut report.unreached);
+        match self.done {
+            0 => self.unreached = unreached,
+            _ => self.unreached.retain(|mark| unreached.contains(mark)),
+        }
         self.done += 1;
         self.sum.add(report);
         match report.exit_code() {
@@ -90,6 +100,9 @@ impl Tally {
                 line += &format!(", {count} {what}");
             }
         }
+        if !self.unreached.is_empty() {
+            line += &format!("; no seed has hit {}", self.unreached.join(", "));
+        }
         if self.doubles > 0 {
             line += &format!("; {} run twice", self.doubles);
         }
@@ -101,7 +114,7 @@ impl Tally {
             ExitStatus::Unusable
         } else if !self.violated.is_empty() || !self.differ.is_empty() {
             ExitStatus::Violated
-        } else if !self.unmet.is_empty() {
+        } else if !self.unmet.is_empty() || !self.unreached.is_empty() {
             ExitStatus::Unmet
         } else {
             ExitStatus::Fine
@@ -155,6 +168,10 @@ pub(super) fn table(folder: &Path, each: u64) -> ExitStatus {
             tally.sum.counts.accepted,
             tally.sum.simulated_s / tally.cpu_s.max(0.01)
         ));
+    }
+    print_line("");
+    for &measure in Measure::ALL {
+        print_line(&format!("{:>9} {}", sum.measures.get(measure), measure.description()));
     }
     print_line("");
     sum.cases.table().iter().for_each(|line| print_line(line));
@@ -212,4 +229,23 @@ fn read(folder: &Path) -> Result<Vec<Tally>, String> {
         serde_json::from_slice(&bytes).map_err(|error| format!("{}: {error}", path.display()))
     };
     files.iter().map(parsed).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expected_mark_fails_only_if_no_seed_hits_it() {
+        let after = |runs: &[&[&str]]| {
+            let mut tally = Tally::new(Path::new("s.toml"), 0..2);
+            for marks in runs {
+                let unreached = marks.iter().map(|mark| (*mark).to_owned()).collect();
+                tally.take(&mut Report { unreached, ..Report::default() });
+            }
+            tally.code()
+        };
+        assert_eq!(after(&[&["rx2"], &["restarted"]]), ExitStatus::Fine);
+        assert_eq!(after(&[&["rx2"], &["rx2", "restarted"]]), ExitStatus::Unmet);
+    }
 }

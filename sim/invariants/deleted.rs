@@ -14,9 +14,6 @@ pub(super) struct DeletedDevices(BTreeMap<DevEui, (u64, bool)>);
 
 impl DeletedDevices {
     pub(super) fn observe(&mut self, fact: &Fact) {
-        if let Fact::DiskLost { wiped: true, .. } = fact {
-            self.0.clear();
-        }
         let Fact::Logged { index, proposals, .. } = fact else { return };
         for proposal in proposals {
             if let Command::PutDevice(put) = &proposal.command {

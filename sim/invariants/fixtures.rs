@@ -20,7 +20,7 @@ use crate::oracle::{
     ResettingDevices, Setting, Transmission,
 };
 
-pub(super) fn device(number: u8) -> DevEui {
+pub(crate) fn device(number: u8) -> DevEui {
     DevEui::from_be_bytes([0, 0, 0, 0, 0, 0, 0, number])
 }
 
@@ -30,7 +30,7 @@ pub(super) fn gateway(number: u8) -> GatewayEui {
 
 /// Settings for a simulation that uses the EU868 region and LoRaWAN 1.0.3 and has no permanent
 /// faults.
-pub(super) const SETTING: Setting = Setting {
+pub(crate) const SETTING: Setting = Setting {
     region: &lorawan::EU868,
     dwell_time: false,
     moves_rx1: false,
@@ -39,16 +39,13 @@ pub(super) const SETTING: Setting = Setting {
     nonces_rise: false,
     resets: ResettingDevices { last: None },
     rough: false,
-    slow_network: false,
     twin: None,
     calm: Duration::from_secs(5),
     autoclean: Duration::from_secs(300),
     min_members: 2,
-    small_buffer: false,
     on_disk: 9,
     epoch: WallTime::from_unix_secs(crate::clocks::EPOCH_UNIX_SECS),
     ping_slot_periodicity: 7,
-    takes_backlogs: true,
 };
 
 pub(super) const ADDRESS: DevAddr = DevAddr::from_u32(0x0100_0001);
@@ -67,7 +64,7 @@ pub(crate) fn reading(f_cnt: u32, payload: &'static str) -> Reading {
     }
 }
 
-pub(super) fn event(id: &str, reading: Reading) -> Event {
+pub(crate) fn event(id: &str, reading: Reading) -> Event {
     Event { id: id.to_owned(), reading }
 }
 
@@ -101,7 +98,19 @@ pub(super) fn heard_at(gateway: GatewayEui, tmst: u32) -> Fact {
     }
 }
 
-pub(super) fn uplink_sent(f_cnt: u32, payload: &'static str) -> Fact {
+/// Builds the reception of a confirmed uplink.
+pub(crate) fn heard(reading: Reading) -> Fact {
+    Fact::GatewayReceived {
+        gateway: gateway(1),
+        tmst: 0,
+        device: reading.device,
+        reading: Some(reading),
+        wants_answer: true,
+        live: true,
+    }
+}
+
+pub(crate) fn uplink_sent(f_cnt: u32, payload: &'static str) -> Fact {
     Fact::UplinkSent { reading: reading(f_cnt, payload), confirmed: true }
 }
 
@@ -206,7 +215,7 @@ pub(super) fn reserved(owner: u64, owner_epoch: u32, lo: u32, hi: u32) -> Fact {
 
 /// Builds a dummy simulation event that the checkers ignore. Tests use the dummy event to tell a
 /// checker that simulated time has passed.
-pub(super) fn nothing() -> Fact {
+pub(crate) fn nothing() -> Fact {
     Fact::Disconnected { client: "nobody".to_owned() }
 }
 
@@ -283,7 +292,7 @@ fn heard_by(number: u8) -> Vec<Reception> {
 
 /// Returns the Raft command that accepts an uplink. The last argument is the ID of the simulated
 /// gateway that received the uplink.
-pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
+pub(crate) fn accept_uplink(reading: Reading, heard: u8) -> Command {
     Command::AcceptUplink(Box::new(AcceptUplink {
         dev_eui: reading.device,
         session_epoch: SessionEpoch(1),

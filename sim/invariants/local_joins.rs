@@ -10,15 +10,14 @@ use crate::oracle::{DeviceFact, Fact};
 #[derive(Debug, Default)]
 pub(crate) struct LocalJoins {
     owners: BTreeMap<(DevEui, DevNonce, JoinNonce), NodeId>,
-    /// The nodes that have written the join of each session.
-    disks: BTreeMap<(DevEui, DevAddr), BTreeSet<String>>,
+    sessions: BTreeSet<(DevEui, DevAddr)>,
 }
 
 impl LocalJoins {
     pub(crate) fn observe(&mut self, fact: &Fact) {
-        if let Fact::Device(device, DeviceFact::JoinBuffered(node, join)) = fact {
+        if let Fact::Device(device, DeviceFact::JoinBuffered(_, join)) = fact {
             self.owners.insert((*device, join.dev_nonce, join.expected_join_nonce), join.owner);
-            self.disks.entry((*device, join.dev_addr)).or_default().insert(node.clone());
+            self.sessions.insert((*device, join.dev_addr));
         }
     }
 
@@ -31,10 +30,6 @@ impl LocalJoins {
     }
 
     pub(crate) fn has_session(&self, device: DevEui, dev_addr: DevAddr) -> bool {
-        self.disks.contains_key(&(device, dev_addr))
-    }
-
-    pub(super) fn is_known_to(&self, node: &str, device: DevEui, dev_addr: DevAddr) -> bool {
-        self.disks.get(&(device, dev_addr)).is_some_and(|nodes| nodes.contains(node))
+        self.sessions.contains(&(device, dev_addr))
     }
 }

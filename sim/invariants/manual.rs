@@ -22,7 +22,11 @@ invariant that it is about, like `S1`.
 
 The checkers see what left a node, what reached a gateway and what was written to a disk. They do
 not rely on what a node believes. Each run counts the cases that a checker has judged, and those
-that an [exemption](#exemptions) has excused.
+that an [exemption](#exemptions) has excused. What faults cost, such as unanswered uplinks, is
+[measured](simulator.md#what-a-run-measures) and not judged.
+
+Only a scenario with `disaster = true` may destroy a majority of the copies. From then on S1, S4,
+S5, S14, S22 and S35 hold, and the nodes must serve a new device or stop with their reason.
 ";
 
 const HEAD_ELSEWHERE: &str = "
@@ -68,8 +72,9 @@ const ELSEWHERE: [(&str, &str, &str); 6] = [
     ),
     (
         "V7",
-        "a new device joins, is acknowledged and gets a downlink",
-        "sim/world/checks/liveness.rs",
+        "after the faults, and during a steady one, every device is acknowledged and takes a \
+         command within a fixed number of tries",
+        "sim/world/checks/devices.rs",
     ),
 ];
 

@@ -16,9 +16,6 @@ pub(crate) struct MembershipView {
     pub(super) index: u64,
     /// Term of the newest applied entry.
     pub(super) term: u64,
-    /// True after a majority of the disks has lost data. After a majority of the disks has lost
-    /// data, the cluster might start over with a new Raft log.
-    pub(super) is_void: bool,
     listed_at: Option<u64>,
     voters_at: Option<u64>,
 }
@@ -40,11 +37,6 @@ impl MembershipView {
     pub(crate) fn observe(&mut self, fact: &Fact) -> Vec<StatusChange> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
-            // The only node begins a new cluster.
-            Fact::DiskLost { wiped: true, .. } if self.members.len() == 1 => {
-                *self = Self::default()
-            }
-            Fact::DiskLost { .. } => self.is_void = true,
             Fact::Raft { step: RaftStep::Applied { index, term, .. }, .. }
                 if *index > self.index =>
             {

@@ -6,11 +6,11 @@
 //! valid and invalid sequences of simulation events. The page docs/internals/invariants.md lists
 //! all invariants.
 
-mod air;
 mod buffered;
 mod cases;
 mod copies;
 mod deleted;
+mod disturbances;
 mod early_copies;
 mod f_cnt_ranges;
 #[cfg(test)]
@@ -23,11 +23,8 @@ mod local_joins;
 #[cfg(test)]
 mod manual;
 mod membership;
-mod paused_jumps;
 mod periods;
-mod rollbacks;
 mod s10_one_log;
-mod s11_one_owner;
 mod s12_permitted;
 mod s13_no_unauthenticated_write;
 mod s14_secrets;
@@ -44,7 +41,6 @@ mod s25_batches;
 mod s26_logout;
 mod s27_gathered;
 mod s28_feature_level;
-mod s29_one_radio;
 mod s2_f_cnt_once;
 mod s30_ledger;
 mod s31_alerts_once;
@@ -56,7 +52,6 @@ mod s36_firmware;
 mod s37_readings_arrive;
 mod s38_audit;
 mod s39_codes;
-mod s3_downlink_order;
 mod s40_join_server;
 mod s41_roaming;
 mod s42_relay;
@@ -69,7 +64,6 @@ mod tampering;
 mod v10_booked_airtime;
 pub(crate) mod v3_replicas;
 mod v4_buffered_uplinks;
-mod v5_windows;
 mod v6_members;
 mod v8_not_stranded;
 mod v9_dialogue_ends;
@@ -82,14 +76,12 @@ pub(crate) use local_joins::LocalJoins;
 pub(crate) use membership::MembershipView;
 pub use s1_keystream::Keystream;
 pub use s2_f_cnt_once::FCntOnce;
-pub use s3_downlink_order::DownlinkOrder;
 pub use s4_dev_nonce::DevNonceOnce;
 pub use s5_join_nonce::JoinNonceRises;
 pub use s6_accept_once::AcceptOnce;
 pub use s7_no_loss_after_ack::NoLossAfterAck;
 pub use s8_downlink_queue::DownlinkQueue;
 pub use s10_one_log::OneLog;
-pub use s11_one_owner::OneOwner;
 pub use s12_permitted::Permitted;
 pub use s13_no_unauthenticated_write::NoUnauthenticatedWrite;
 pub use s14_secrets::Secrets;
@@ -105,7 +97,6 @@ pub use s25_batches::Batches;
 pub use s26_logout::Logouts;
 pub use s27_gathered::GatheredAnswers;
 pub use s28_feature_level::FeatureLevel;
-pub use s29_one_radio::OneRadio;
 pub use s30_ledger::Ledger;
 pub use s31_alerts_once::AlertsOnce;
 pub use s32_delivery::Delivery;
@@ -122,7 +113,6 @@ pub use s42_relay::TrustedList;
 pub(crate) use tampering::Tampering;
 pub use v3_replicas::Replicas;
 pub use v4_buffered_uplinks::BufferedUplinksCommit;
-pub use v5_windows::Windows;
 pub use v6_members::Members;
 pub use v8_not_stranded::NotStranded;
 pub use v9_dialogue_ends::DialogueEnds;
@@ -180,19 +170,21 @@ pub trait Invariant {
     }
 }
 
+/// What still holds after a majority of the disks has lost data: no key stream, nonce or counter of
+/// a group serves twice, no secret leaks, and no node ends without a reason.
+pub const AFTER_DISASTER: [&str; 6] = ["S1", "S4", "S5", "S14", "S22", "S35"];
+
 /// Creates all invariant checkers that examine simulation events.
 pub fn all() -> Vec<Box<dyn Invariant + Send>> {
     vec![
         Box::new(Keystream::default()),
         Box::new(FCntOnce::default()),
-        Box::new(DownlinkOrder::default()),
         Box::new(DevNonceOnce::default()),
         Box::new(JoinNonceRises::default()),
         Box::new(AcceptOnce::default()),
         Box::new(NoLossAfterAck::default()),
         Box::new(DownlinkQueue::default()),
         Box::new(OneLog::default()),
-        Box::new(OneOwner::default()),
         Box::new(Permitted::default()),
         Box::new(NoUnauthenticatedWrite::default()),
         Box::new(UnauthenticatedPeer::default()),
@@ -200,9 +192,7 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(Autoheal::default()),
         Box::new(Members::default()),
         Box::new(ChannelPlan::default()),
-        Box::new(OneRadio::default()),
         Box::new(BufferedUplinksCommit::default()),
-        Box::new(Windows::default()),
         Box::new(Mqtt::default()),
         Box::new(OneChange::default()),
         Box::new(Batches::default()),

@@ -21,20 +21,20 @@
 //! failure can undo the most recent disk writes, and the checker cannot tell which writes were
 //! lost. After a power failure, the checker's copy of a log might contain entries that the node has
 //! lost. Because of such lost entries, the checker might miss a violation, but it never reports a
-//! false one. A log of which a majority has lost data is no longer checked.
+//! false one.
 //!
 //! Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, figure 3.2.
 
 use std::collections::BTreeMap;
 
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{Fact, Observation, RaftStep};
 
 /// The Raft term of a log entry, and a hash of its content.
 type Entry = (u64, u64);
 
 /// The checker's view of one node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Node {
     /// The Raft id that the node had at its most recent boot.
     member: u64,
@@ -59,6 +59,8 @@ struct Node {
 #[derive(Debug, Default)]
 pub struct OneLog {
     nodes: BTreeMap<String, Node>,
+    /// The nodes as they were at the last snapshot of their disks.
+    copied: BTreeMap<String, Node>,
     leaders: BTreeMap<u64, u64>,
     /// Every Raft log entry that has ever been stored on a node, keyed by index and term. For each
     /// log entry, the map stores the entry's hash and the term of the preceding entry.
@@ -68,7 +70,6 @@ pub struct OneLog {
     /// For each Raft term, the highest log index that any node had applied before the term began. A
     /// Raft term is considered to begin with the first vote or log entry in that term.
     before_term: BTreeMap<u64, u64>,
-    void: bool,
     cases: Cases,
 }
 
@@ -122,6 +123,15 @@ impl OneLog {
             RaftStep::State { index, hash } => {
                 let known = *self.states.entry(index).or_insert(hash);
                 (known != hash).then(|| format!("another state than others have after {index}"))
+            }
+            RaftStep::DiskCopied => {
+                let node = self.node(name).clone();
+                self.copied.insert(name.to_owned(), node);
+                None
+            }
+            RaftStep::DiskSetBack => {
+                *self.node(name) = self.copied.remove(name).unwrap_or_default();
+                None
             }
             RaftStep::Wiped => {
                 self.nodes.remove(name);
@@ -242,17 +252,8 @@ impl Invariant for OneLog {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if let Fact::DiskLost { wiped, .. } = seen.fact {
-            self.void = true;
-            // The only node begins a new cluster.
-            if wiped && self.nodes.len() == 1 {
-                *self = Self { cases: std::mem::take(&mut self.cases), ..Self::default() };
-            }
-        }
         let Fact::Raft { node, step } = &seen.fact else { return Vec::new() };
-        if !self.cases.applies(Rule::Entries, Exemption::DamagedLog.when(self.void)) {
-            return Vec::new();
-        }
+        self.cases.judge(Rule::Entries);
         let wrong = self.step(node, step);
         let describe = |text| violation("S10", seen, format!("{node} {text}"));
         wrong.map(describe).into_iter().collect()

@@ -7,8 +7,7 @@
 //! client must be authorized by an entry in the replayed log. For example, if a node sent a
 //! join-accept, the log must show that the cluster accepted the join-request. If a message has no
 //! matching entry in the replayed log, the cluster might have lost the entry after a node acted on
-//! it. If the disks are wiped and a new cluster is created, the checker ignores all messages that
-//! the old cluster sent.
+//! it.
 //!
 //! During a network partition, a node is allowed to acknowledge an uplink that is buffered on disk
 //! but not yet committed. Such early acknowledgements are checked by invariant S7 instead. It may
@@ -22,7 +21,7 @@ use std::time::Duration;
 use lorawan::{DevAddr, DevEui, DevNonce, FCntKind, JoinEui, JoinNonce};
 
 use super::buffered::BufferedUplinks;
-use super::{Cases, Exemption, Invariant, LocalJoins, Rule, Violation, violation};
+use super::{Cases, Invariant, LocalJoins, Rule, Violation, violation};
 use crate::oracle::{Event, Fact, Observation, Permits, Reading};
 
 /// A message that a node sends to a gateway or client. A node is allowed to send the message only
@@ -42,12 +41,6 @@ enum Effect {
 pub struct Permitted {
     /// Maps each outgoing message to the time at which a node first sent it.
     effects: BTreeMap<Effect, Duration>,
-    /// The MQTT clients that have connected since the disks were wiped and a new cluster was
-    /// created. `None` if the simulation has not wiped the disks. A client that connected before
-    /// the disks were wiped might continue to receive events from the old cluster.
-    listening: Option<BTreeSet<String>>,
-    /// The node whose disk was wiped, until it starts. Its last requests may still be on the wire.
-    wiped: Option<String>,
     buffered: BufferedUplinks,
     local: LocalJoins,
     /// The sessions whose local join has values of AFCntDown, too.
@@ -98,11 +91,6 @@ impl Invariant for Permitted {
         self.buffered.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
-            Fact::DownlinkSent { how, .. } | Fact::JoinAcceptSent { how, .. }
-                if self.wiped.as_ref() == Some(&how.node) =>
-            {
-                self.cases.excuse(Rule::Effects, Exemption::WipedCluster);
-            }
             Fact::FCntsReserved {
                 index: 0,
                 counter: FCntKind::Application,
@@ -112,7 +100,6 @@ impl Invariant for Permitted {
             } => {
                 self.with_a_range.insert((*device, *dev_addr));
             }
-            Fact::Started { node } => drop(self.wiped.take_if(|wiped| wiped == node)),
             Fact::DownlinkSent { device, dev_addr, f_cnt, counter, acknowledges, .. } => {
                 let is_local = self.local.has_session(*device, *dev_addr)
                     && (*counter == FCntKind::Network
@@ -137,22 +124,7 @@ impl Invariant for Permitted {
                 let join = Effect::Join(*join_eui, *dev_eui, *dev_nonce, *join_nonce);
                 self.left(seen.at, join);
             }
-            Fact::Connecting { client, .. } => {
-                if let Some(listening) = &mut self.listening {
-                    listening.insert(client.clone());
-                }
-            }
-            Fact::Delivered { client, event }
-                if self.listening.as_ref().is_none_or(|some| some.contains(client)) =>
-            {
-                self.left(seen.at, Effect::Delivery(event.clone()));
-            }
-            Fact::DiskLost { wiped: true, node } => {
-                self.wiped = Some(node.clone());
-                self.cases.count(Rule::Effects, Some(Exemption::WipedCluster), self.effects.len());
-                self.effects.clear();
-                self.listening = Some(BTreeSet::new());
-            }
+            Fact::Delivered { event, .. } => self.left(seen.at, Effect::Delivery(event.clone())),
             Fact::Audited(permits) => {
                 self.cases.count(Rule::Effects, None, self.effects.len());
                 let wrong = self.judge(permits).into_iter();
@@ -167,7 +139,7 @@ impl Invariant for Permitted {
 #[cfg(test)]
 mod tests {
     use super::super::fixtures::{
-        ADDRESS, acknowledgement, device, disk_lost, event, join_accept, judge, reading, taken,
+        ADDRESS, acknowledgement, device, event, join_accept, judge, reading, taken,
     };
     use super::*;
 
@@ -200,9 +172,6 @@ mod tests {
     #[test]
     fn what_the_log_permits_passes() {
         assert!(found(permits()).is_empty());
-        let anew =
-            effects().into_iter().chain([disk_lost(true), Fact::Audited(Permits::default())]);
-        assert!(judge(&mut Permitted::default(), anew).is_empty());
     }
 
     #[test]
@@ -211,22 +180,6 @@ mod tests {
         let permits = Permits { uplinks: BTreeMap::new(), ..permits() };
         let history = before.into_iter().chain([Fact::Audited(permits)]);
         assert!(judge(&mut Permitted::default(), history).is_empty());
-    }
-
-    #[test]
-    fn what_the_old_cluster_has_said_passes_until_a_client_has_turned_to_the_new_one() {
-        let heard =
-            || Fact::Delivered { client: "app".to_owned(), event: event("a", reading(1, "21.5")) };
-        let connecting = Fact::Connecting {
-            client: "app".to_owned(),
-            node: "n1".to_owned(),
-            clean_start: false,
-            persistent: true,
-        };
-        let late = [disk_lost(true), heard(), Fact::Audited(Permits::default())];
-        assert!(judge(&mut Permitted::default(), late).is_empty());
-        let anew = [disk_lost(true), connecting, heard(), Fact::Audited(Permits::default())];
-        assert_eq!(judge(&mut Permitted::default(), anew).len(), 1);
     }
 
     #[test]

@@ -28,7 +28,7 @@ use std::time::Duration;
 use store::MemberStatus;
 
 use super::membership::{MembershipView, StatusChange};
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{Fact, MemberStep, Observation, RaftStep};
 
 /// A member has caught up if it is behind by fewer than this many log entries.
@@ -115,11 +115,7 @@ impl Invariant for Autoheal {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let turns = self.membership.observe(&seen.fact);
-        let exemption = Exemption::DamagedLog.when(self.membership.is_void);
-        self.cases.count(Rule::Healings, exemption, turns.len());
-        if exemption.is_some() {
-            return Vec::new();
-        }
+        self.cases.count(Rule::Healings, None, turns.len());
         let mut wrong: Vec<_> = turns.into_iter().filter_map(|turn| self.turned(turn)).collect();
         if let Fact::Raft { node, step } = &seen.fact
             && let RaftStep::Applied { index, .. } | RaftStep::Restored(index) = step

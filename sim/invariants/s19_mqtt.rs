@@ -104,10 +104,6 @@ pub struct Mqtt {
     /// The names of the hosts that must be operational when the simulation ends. Every MQTT client
     /// in this list must have received all of its messages by the end of the simulation.
     core: Option<Vec<String>>,
-    /// True if a majority of the disks have lost data, and the checker cannot tell how much. MQTT
-    /// checks are disabled after such a data loss, because it is unknown which sessions and
-    /// messages are still stored.
-    void: bool,
     cases: Cases,
 }
 
@@ -158,7 +154,6 @@ impl Mqtt {
             }
         }
         (client.clean_start, client.persistent) = (clean_start, persistent);
-        client.of_the_past = false;
         if clean_start {
             client.forget_session();
         }
@@ -175,9 +170,6 @@ impl Mqtt {
     fn connected(&mut self, name: &str, at: Duration, present: bool) -> Option<String> {
         let client = self.client(name);
         client.unanswered = false;
-        if client.of_the_past {
-            return None;
-        }
         let wrong = match (present, client.clean_start, client.stored) {
             (true, true, _) => Some("a clean start found a session"),
             (true, false, SessionStored::No) => Some("a session out of nothing"),
@@ -230,9 +222,6 @@ impl Mqtt {
     /// Checks a message that one client has published and a subscriber has now received.
     fn received(&mut self, at: Duration, name: &str, message: &Message) -> Vec<String> {
         let Some(published) = self.publications.find(&message.payload).cloned() else {
-            if self.publications.is_lost(&message.payload) {
-                return Vec::new();
-            }
             return vec![format!("phantom: {name} got {message:?}, which no client has published")];
         };
         let mut wrong = Vec::new();
@@ -359,11 +348,10 @@ impl Mqtt {
     /// Performs the checks that apply to every delivery to a client.
     fn came(&mut self, name: &str, delivery: &Delivery<'_>) -> Vec<String> {
         let client = self.clients.entry(name.to_owned()).or_default();
-        self.cases.count(Rule::Deliveries, Exemption::WipedCluster.when(client.link.is_none()), 1);
-        // The checker discards its connection records when the nodes' disks are wiped. Messages
-        // from the old cluster can still arrive after the disks are wiped, and the checker ignores
-        // these messages.
-        let Some(link) = client.link else { return Vec::new() };
+        self.cases.judge(Rule::Deliveries);
+        let Some(link) = client.link else {
+            return vec![format!("{name} gets a message without a connection")];
+        };
         let mut wrong: Vec<String> =
             [may_see(client, delivery), is_wanted(client, delivery), dup(client, delivery)]
                 .into_iter()
@@ -484,14 +472,6 @@ impl Mqtt {
             (later && !got).then(|| format!("{name} has not got event {event:?}"))
         })
     }
-
-    fn lose_all(&mut self) {
-        self.publications.lose_all();
-        for client in self.clients.values_mut() {
-            client.forget_session();
-            (client.link, client.stored, client.of_the_past) = (None, SessionStored::Maybe, true);
-        }
-    }
 }
 
 impl Mqtt {
@@ -514,8 +494,6 @@ impl Mqtt {
             Fact::Stalled { until, .. } => {
                 self.stalled_until = self.stalled_until.max(*until + FOLLOWS);
             }
-            Fact::DiskLost { wiped: false, .. } => self.void = true,
-            Fact::DiskLost { wiped: true, .. } => self.lose_all(),
             Fact::Account { client, sees } => self.account(client, sees),
             Fact::Connecting { client, node, clean_start, persistent } => {
                 self.connecting((at, client, node), *clean_start, *persistent);
@@ -572,18 +550,12 @@ impl Invariant for Mqtt {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         let at = seen.at;
-        if self.void {
-            if let Fact::Received { .. } | Fact::DeliveredAs { .. } = seen.fact {
-                self.cases.excuse(Rule::Deliveries, Exemption::DamagedLog);
-            }
-            return Vec::new();
-        }
         self.note(at, &seen.fact);
         let wrong = self.judge(at, &seen.fact);
         wrong.into_iter().map(|text| violation("S19", seen, text)).collect()
     }
 
     fn waiting(&self, core: &[String]) -> Option<String> {
-        if self.void { None } else { self.missing(core) }
+        self.missing(core)
     }
 }

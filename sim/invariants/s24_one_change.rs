@@ -9,17 +9,13 @@
 //! * A change that the API has refused never takes effect.
 //! * The API never shows two values of an object under one `updatedAt`.
 //!
-//! If a majority loses data from its disks, the versions before that are excused.
-//!
 //! Source: RFC 9110 §13.1.1; docs/reference/api.md.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use clock::WallTime;
 
-use super::rollbacks::Rollbacks;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{AdminStep, CallOutcome, Fact, Observation, Versioned};
 
 /// The name of an object, and one of its versions.
@@ -36,16 +32,10 @@ pub struct OneChange {
     shown: BTreeMap<Version, String>,
     /// The values of the changes that the API has refused.
     refused: BTreeSet<String>,
-    rollbacks: Rollbacks<Version>,
     cases: Cases,
 }
 
 impl OneChange {
-    /// Excuses a change whose version can have come back.
-    fn exemption(&mut self, value: &str, at: Duration) -> Option<Exemption> {
-        self.rollbacks.of(self.named.get(value)?.clone(), at)
-    }
-
     fn read(&mut self, Versioned { object, version, value }: &Versioned) -> Option<String> {
         let first = self.shown.entry((object.clone(), *version)).or_insert_with(|| value.clone());
         if first != value {
@@ -86,23 +76,16 @@ impl Invariant for OneChange {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        self.rollbacks.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         let wrong = match &seen.fact {
-            Fact::Admin(AdminStep::Read(read)) => {
-                let exemption = self.rollbacks.of((read.object.clone(), read.version), seen.at);
-                let exemption = exemption.or(self.exemption(&read.value, seen.at));
-                self.read(read).filter(|_| exemption.is_none())
-            }
+            Fact::Admin(AdminStep::Read(read)) => self.read(read),
             Fact::Admin(AdminStep::Updating(Versioned { object, version, value })) => {
                 self.named.insert(value.clone(), (object.clone(), *version));
-                self.rollbacks.of((object.clone(), *version), seen.at);
                 None
             }
             Fact::Admin(AdminStep::Updated(value, outcome)) => {
-                let exemption = self.exemption(value, seen.at);
-                let applies = self.cases.applies(Rule::Changes, exemption);
-                self.updated(value, *outcome).filter(|_| applies)
+                self.cases.judge(Rule::Changes);
+                self.updated(value, *outcome)
             }
             _ => None,
         };

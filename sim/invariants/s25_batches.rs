@@ -10,21 +10,14 @@
 //! * Once all nodes have applied the deletion, no node acknowledges a new uplink of the device. A
 //!   node that is cut off cannot know of the deletion, and may do so until then.
 //!
-//! If a majority loses data from its disks, the batches and deletions before that are excused.
-//!
 //! Source: docs/reference/api-devices.md.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use lorawan::DevEui;
 
-use super::rollbacks::Rollbacks;
 use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{AdminStep, CallOutcome, Fact, FrameStep, Observation, RaftStep, UplinkId};
-
-/// The longest time from a batch to the list that shows its outcome.
-const BATCH_MAX: Duration = Duration::from_secs(30);
 
 /// Checks that batches are atomic, and that a deletion ends the sessions (invariant S25).
 #[derive(Debug, Default)]
@@ -39,7 +32,6 @@ pub struct Batches {
     unwanted: BTreeSet<UplinkId>,
     /// Those of them that were sent when all nodes had applied the deletion.
     unanswerable: BTreeSet<UplinkId>,
-    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -77,16 +69,12 @@ impl Invariant for Batches {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if self.rollbacks.observe(seen) {
-            (self.deleted, self.unwanted, self.unanswerable) = Default::default();
-        }
         let mut wrong = None;
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Admin(AdminStep::Batch { name, outcome, changed }) => {
-                let exemption = self.rollbacks.since(seen.at.saturating_sub(BATCH_MAX));
-                let applies = self.cases.applies(Rule::Batches, exemption);
-                wrong = judge_batch(name, *outcome, *changed).filter(|_| applies);
+                self.cases.judge(Rule::Batches);
+                wrong = judge_batch(name, *outcome, *changed);
             }
             Fact::Admin(AdminStep::Deleted(devices)) => {
                 let index = self.applied.values().copied().max().unwrap_or(0);

@@ -9,28 +9,18 @@
 //!
 //! The same holds for the right to an application that is taken away.
 //!
-//! If a majority loses data from its disks, the logins before that are excused.
-//!
 //! Source: CWE-613; docs/reference/api.md.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use super::rollbacks::Rollbacks;
 use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{AdminStep, CallOutcome, Fact, Observation};
-
-/// The longest time from a login to the first answer about it.
-const FIRST_USE_MAX: Duration = Duration::from_secs(30);
 
 /// Checks that a logout holds on all nodes, and ends no other login (invariant S26).
 #[derive(Debug, Default)]
 pub struct Logouts {
     /// The outcome of each login's logout.
     outcomes: BTreeMap<String, CallOutcome>,
-    /// When each login was first named.
-    first_seen: BTreeMap<String, Duration>,
-    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -59,18 +49,14 @@ impl Invariant for Logouts {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        self.rollbacks.observe(seen);
         if let Fact::Admin(AdminStep::LoggedOut(login, outcome)) = &seen.fact {
             self.outcomes.insert(login.clone(), *outcome);
-            self.first_seen.entry(login.clone()).or_insert(seen.at);
         }
         let Fact::Admin(AdminStep::TokenUsed { login, node, is_accepted }) = &seen.fact else {
             return Vec::new();
         };
-        let since = *self.first_seen.entry(login.clone()).or_insert(seen.at);
-        let exemption = self.rollbacks.since(since.saturating_sub(FIRST_USE_MAX));
-        let applies = self.cases.applies(Rule::Tokens, exemption);
-        let wrong = self.used(login, *is_accepted).filter(|_| applies);
+        self.cases.judge(Rule::Tokens);
+        let wrong = self.used(login, *is_accepted);
         let describe = |what| violation("S26", seen, format!("{node} {what} {login}"));
         wrong.map(describe).into_iter().collect()
     }

@@ -11,8 +11,7 @@
 //! * An uplink has at most one record that shows it as accepted, and only if the cluster has
 //!   committed it. The traffic counts no more uplinks than the cluster has committed.
 //!
-//! The rules about uplinks do not apply if devices may reset their frame counters. If a majority
-//! loses data from its disks, the checker forgets the records and members before that.
+//! The rules about uplinks do not apply if devices may reset their frame counters.
 //!
 //! Source: docs/reference/api.md.
 
@@ -21,7 +20,6 @@ use std::time::Duration;
 
 use lorawan::DevAddr;
 
-use super::rollbacks::Rollbacks;
 use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{
     AdminStep, Fact, FrameRecord, FrameStep, Gathered, GatheredContent, MemberStep, Observation,
@@ -71,7 +69,6 @@ pub struct GatheredAnswers {
     records: BTreeMap<String, FirstSeen>,
     readers: BTreeMap<String, Reader>,
     resets: ResettingDevices,
-    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -162,9 +159,6 @@ impl Invariant for GatheredAnswers {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if self.rollbacks.observe(seen) {
-            (self.members, self.shown, self.records, self.readers) = Default::default();
-        }
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => self.resets = setting.resets,
@@ -189,9 +183,7 @@ impl Invariant for GatheredAnswers {
                 self.sessions.entry(reading.into()).or_default().insert(reading.dev_addr);
             }
             Fact::Admin(AdminStep::Gathered(call)) => {
-                if !self.cases.applies(Rule::Gathered, self.rollbacks.since(call.since)) {
-                    return Vec::new();
-                }
+                self.cases.judge(Rule::Gathered);
                 let describe = |text| violation("S27", seen, format!("{} {text}", call.node));
                 return self.gathered(seen.at, call).into_iter().map(describe).collect();
             }

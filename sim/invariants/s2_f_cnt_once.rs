@@ -18,8 +18,7 @@
 //!
 //! A network partition between two nodes can delay a downlink until its receive window has closed.
 //! The checker does not verify the order of downlinks that miss their receive window, because no
-//! device receives such downlinks. If a majority loses data from its disks, the sessions
-//! before that are excused.
+//! device receives such downlinks.
 //! A downlink over TCP leaves when its node writes it. For 30 s after a cut, the checker does not
 //! verify the order of those that name no time.
 //!
@@ -29,12 +28,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lorawan::{DevAddr, DevEui};
+use lorawan::DevEui;
 use mac::FCntRange;
 
 use super::f_cnt_ranges::{FCntRanges, Owner, SessionId, owner_of};
 use super::lateness::Lateness;
-use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{Ciphertext, Fact, FramePart, Judgement, Observation, Transmission};
 
@@ -60,7 +58,6 @@ pub struct FCntOnce {
     counters: BTreeMap<SessionId, SessionFCnts>,
     frames: BTreeMap<(DevEui, Bytes), (SessionId, u32)>,
     lateness: Lateness,
-    rollbacks: Rollbacks<(DevEui, DevAddr)>,
     cases: Cases,
 }
 
@@ -117,15 +114,6 @@ impl Invariant for FCntOnce {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        self.rollbacks.observe(seen);
-        if let Fact::FCntsReserved { device, dev_addr, .. }
-        | Fact::DownlinkSent { device, dev_addr, .. } = seen.fact
-            && let Some(exemption) = self.rollbacks.of((device, dev_addr), seen.at)
-        {
-            let is_case = matches!(seen.fact, Fact::DownlinkSent { .. });
-            self.cases.count(Rule::FCnts, Some(exemption), is_case.into());
-            return Vec::new();
-        }
         self.lateness.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         let wrong = match &seen.fact {
@@ -159,7 +147,7 @@ impl Invariant for FCntOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{device, disk_lost, frame, judge, reserved};
+    use super::super::fixtures::{device, frame, judge, reserved};
     use super::*;
 
     fn found(history: impl IntoIterator<Item = Fact>) -> Vec<String> {
@@ -195,8 +183,6 @@ mod tests {
         assert!(turned.len() == 1 && turned[0].contains("left after 1"), "{turned:?}");
         let two = found([reserved(1, 1, 0, 16), frame(0, b"zero"), frame(0, b"null")]);
         assert!(two.len() == 1 && two[0].contains("is two frames"), "{two:?}");
-        let anew = [reserved(1, 1, 0, 16), disk_lost(true), reserved(2, 1, 0, 16)];
-        assert!(found(anew).is_empty());
     }
 
     #[test]

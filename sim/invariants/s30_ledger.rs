@@ -43,8 +43,6 @@ pub struct Ledger {
     copies: Copies,
     /// When each uplink was first sent.
     sent: BTreeMap<Reading, Duration>,
-    /// Whether the event log may have lost records.
-    is_log_lost: bool,
     added: BTreeMap<Cell, Counts>,
     /// The additions that a crash may still undo.
     recent: Vec<Addition>,
@@ -69,7 +67,7 @@ impl Ledger {
         }
         let mut wrong = Vec::new();
         for ((f_cnt, _), [least, most, found]) in &counts {
-            if found < least || found > most && !self.is_log_lost {
+            if found < least || found > most {
                 wrong.push(format!(
                     "uplink {f_cnt} of {device}: {most} in the event log, {found} in the history"
                 ));
@@ -146,7 +144,6 @@ impl Invariant for Ledger {
         if let Fact::UplinkSent { reading, .. } = &seen.fact {
             self.sent.entry(reading.clone()).or_insert(seen.at);
         }
-        self.is_log_lost |= matches!(seen.fact, Fact::DiskLost { .. });
         let Fact::History(fact) = &seen.fact else { return Vec::new() };
         let wrong = self.history(seen.at, fact);
         wrong.into_iter().map(|text| violation("S30", seen, text)).collect()

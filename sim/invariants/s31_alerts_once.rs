@@ -106,7 +106,6 @@ impl Invariant for AlertsOnce {
             Fact::Fault { begins: true, .. } => self.faults += 1,
             Fact::Fault { begins: false, .. } => self.faults = self.faults.saturating_sub(1),
             Fact::Down { .. } => {}
-            Fact::DiskLost { .. } => (self.operator, self.tenant) = Default::default(),
             _ => return Vec::new(),
         }
         for (at, may_repeat) in self.operator.sent.values_mut().chain(self.tenant.sent.values_mut())

@@ -3,8 +3,7 @@
 //!
 //! An event that the target has refused may be set aside, and then comes out of order. At rest the
 //! targets take everything, an operator sends again what the integrations list, and the checker
-//! compares what the targets have taken with the event log. If a majority loses its disks, the
-//! sequence numbers before that are excused, as they are used again.
+//! compares what the targets have taken with the event log.
 //!
 //! An early copy from a node without a quorum is known by its event id. It has the id, the reading
 //! and the values of the final event, which must still come. With `integrations.local_within` it
@@ -18,8 +17,7 @@ use lorawan::DevEui;
 use store::Id;
 
 use super::early_copies::EarlyCopies;
-use super::rollbacks::Rollbacks;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{DeliveryFact, Fact, Observation};
 
 /// Checks the delivery of events (invariant S32).
@@ -31,9 +29,6 @@ pub struct Delivery {
     taken_over_at: BTreeMap<(Id, String), u64>,
     repeats: u64,
     early: EarlyCopies,
-    /// What has arrived before the log went back. These numbers can be used again.
-    reused: BTreeSet<(Id, u64)>,
-    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -91,19 +86,12 @@ impl Invariant for Delivery {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if self.rollbacks.observe(seen) {
-            self.reused.clone_from(&self.arrived);
-            (self.newest, self.taken_over_at) = Default::default();
-        }
         if let Some(text) = self.early.wrong(seen.at, &seen.fact) {
             return vec![violation("S32", seen, text)];
         }
         let Fact::Delivery(fact) = &seen.fact else { return Vec::new() };
-        if let DeliveryFact::Arrived { integration, sequence, .. } = fact {
-            let is_reused = self.reused.contains(&(*integration, *sequence));
-            if !self.cases.applies(Rule::Arrivals, Exemption::LostMajority.when(is_reused)) {
-                return Vec::new();
-            }
+        if let DeliveryFact::Arrived { .. } = fact {
+            self.cases.judge(Rule::Arrivals);
         }
         self.wrong(fact).into_iter().map(|text| violation("S32", seen, text)).collect()
     }

@@ -9,8 +9,6 @@
 //! * Each session in the event log comes from a join-request, or from a rejoin-request that has
 //!   begun no other. S13 checks that the device has sent it.
 //!
-//! If the disks are wiped and a new cluster is created, the checker forgets the earlier requests.
-//!
 //! Source: LoRaWAN 1.1 §4.3.1.5, §4.4 and §6.2.4.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,10 +95,6 @@ impl LoRaWan1_1 {
             }
             Fact::Device(device, DeviceFact::Rejoined(dev_addr)) => {
                 return self.rejoined(*device, *dev_addr);
-            }
-            Fact::DiskLost { wiped: true, .. } => {
-                self.accepts.clear();
-                self.sessions.clear();
             }
             _ => {}
         }

@@ -7,7 +7,7 @@
 //!   true GPS time. For 3 s after the next uplink, the one before it still counts.
 //!
 //! The last rule is not checked for a frame whose slot is over. It rests for 30 s after datagrams
-//! were forged or a node was paused, and from the loss of a majority to the next uplink.
+//! were forged or a node was paused.
 //!
 //! Source: LoRaWAN 1.0.4 §11.1 and §11.2.
 
@@ -19,7 +19,6 @@ use lorawan::{Aes, DevAddr, DevEui, GatewayEui, Key};
 use scenario::FaultKind;
 
 use super::periods::Periods;
-use super::rollbacks::Rollbacks;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{
     DeviceFact, Fact, FrameStep, MulticastFact, Observation, Setting, Transmission, UplinkId,
@@ -47,7 +46,6 @@ pub struct PingSlots {
     gps_scheduled: BTreeSet<DevAddr>,
     tampering: Tampering,
     pauses: Periods,
-    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -80,11 +78,6 @@ impl PingSlots {
             (is_over, Exemption::MissedWindow),
             (self.pauses.touch(now.saturating_sub(AFTER_PAUSE), now), Exemption::PausedNode),
         ])
-        .or_else(|| {
-            let last = self.accepted.get(&device).and_then(|all| all.last());
-            self.rollbacks
-                .since(last.map_or(Duration::ZERO, |(at, _)| at.saturating_sub(UNDER_WAY)))
-        })
         .or_else(|| self.tampering.of(how.gateway, now));
         if !self.cases.applies(Rule::ClassB, exemption) {
             return None;
@@ -102,7 +95,6 @@ impl PingSlots {
 
     fn judge(&mut self, seen: &Observation) -> Option<String> {
         self.tampering.observe(seen);
-        self.rollbacks.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => self.setting = Some(*setting),

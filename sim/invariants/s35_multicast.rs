@@ -11,8 +11,8 @@
 //! * If the cluster counts an item as sent to all, each member has been heard by a gateway that has
 //!   accepted the frame.
 //!
-//! The last two rules rest while datagrams are forged or corrupted. After a majority has lost its
-//! disks, the survivor may send its old queue again.
+//! The last two rules rest while datagrams are forged or corrupted. After a recovery, a node may
+//! send its old queue again.
 //!
 //! Source: LoRaWAN 1.0.4 §10.2.2; docs/guides/multicast.md.
 
@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, GatewayEui, TxStatus};
+use scenario::FaultKind;
 
 use super::gateway_queues::GatewayQueues;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
@@ -170,7 +171,7 @@ impl Multicast {
             Fact::GatewayReceived { gateway, device, .. } => {
                 self.heard.insert((*device, *gateway));
             }
-            Fact::DiskLost { .. } => {
+            Fact::DiskLost { .. } | Fact::Fault { kind: FaultKind::MistakenRecovery, .. } => {
                 self.groups.values_mut().for_each(|one| one.may_repeat = one.highest)
             }
             _ => {}

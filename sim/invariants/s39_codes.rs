@@ -1,25 +1,19 @@
 //! S39, second factor: a code gives at most one login in the whole cluster.
 //!
 //! The simulated users send each code of their app, and each recovery code, to two nodes at once,
-//! and then to a third. If a majority loses data from its disks meanwhile, the code is excused.
+//! and then to a third.
 //!
 //! Source: RFC 6238 §5.2.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use super::rollbacks::Rollbacks;
 use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{AdminStep, Fact, Observation};
-
-/// The longest time from the activation of a second factor to the last use of its codes.
-const ROUND_MAX: Duration = Duration::from_secs(30);
 
 /// Checks that a code of a second factor works once (invariant S39).
 #[derive(Debug, Default)]
 pub struct Codes {
     logins: BTreeMap<String, u32>,
-    rollbacks: Rollbacks<()>,
     cases: Cases,
 }
 
@@ -33,15 +27,14 @@ impl Invariant for Codes {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        self.rollbacks.observe(seen);
         let Fact::Admin(AdminStep::CodeUsed { code, is_accepted }) = &seen.fact else {
             return Vec::new();
         };
         let logins = self.logins.entry(code.clone()).or_default();
         *logins += u32::from(*is_accepted);
         let is_again = *is_accepted && *logins > 1;
-        let exemption = self.rollbacks.since(seen.at.saturating_sub(ROUND_MAX));
-        if self.cases.applies(Rule::Codes, exemption) && is_again {
+        self.cases.judge(Rule::Codes);
+        if is_again {
             return vec![violation("S39", seen, format!("{code} has given a second login"))];
         }
         Vec::new()

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use lorawan::{DevAddr, DevEui, DevNonce};
 use store::Command;
 
-use super::v5_windows::disturbances::Disturbances;
+use super::disturbances::Disturbances;
 use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{Fact, JoinServerFact, Observation};
 

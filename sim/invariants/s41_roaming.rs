@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lorawan::GatewayEui;
 
-use super::v5_windows::disturbances::Disturbances;
+use super::disturbances::Disturbances;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{Fact, Observation, PartnerFact};
 
@@ -47,8 +47,6 @@ pub struct Roaming {
     /// For each visit, the downlink that a gateway has been given.
     sent: BTreeMap<Bytes, Bytes>,
     nodes: BTreeSet<String>,
-    /// Whether the cluster was wiped, and has forgotten its partner for a while.
-    was_wiped: bool,
     disturbances: Disturbances,
     cases: Cases,
 }
@@ -76,7 +74,6 @@ impl Roaming {
                 self.cases.judge(Rule::PartnerMessages);
                 return wrong.clone();
             }
-            PartnerFact::DropsJoinAccept(_) => {}
         }
         None
     }
@@ -94,14 +91,10 @@ impl Roaming {
         let Visit { at, calls, reasons, .. } = *visit;
         let until = (at + FORWARDED_WITHIN).max(visit.last_call_at);
         let of_nodes = self.disturbances.of_nodes(at, until);
-        let mut paths = visit.gateways.iter().map(|it| self.disturbances.of_path(*it, at, until));
         let exemption = if calls == 0 {
-            let has_path = paths.any(|exemption| exemption.is_none());
-            Exemption::first([
-                (!has_path, Exemption::NoPath),
-                (self.was_wiped, Exemption::WipedCluster),
-            ])
-            .or(of_nodes)
+            let has_path =
+                visit.gateways.iter().any(|it| !self.disturbances.of_path(*it, at, until));
+            Exemption::NoPath.when(!has_path).or(of_nodes)
         } else {
             let most = self.nodes.len() + reasons + 2 * visit.answers_elsewhere;
             of_nodes.filter(|_| calls > 1 + reasons && calls <= most)
@@ -142,7 +135,6 @@ impl Invariant for Roaming {
             Fact::Partner(fact) => wrong = self.partner(now, fact),
             Fact::VisitorDownlinkSent(_, downlink) => wrong = self.handed(downlink),
             Fact::Started { node } => drop(self.nodes.insert(node.clone())),
-            Fact::DiskLost { wiped: true, .. } => self.was_wiped = true,
             Fact::Ended { .. } => now = Duration::MAX,
             _ => {}
         }

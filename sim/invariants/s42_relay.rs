@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use lorawan::{DevAddr, DevEui};
 
-use super::v5_windows::disturbances::Disturbances;
+use super::disturbances::Disturbances;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{DeviceFact, Fact, Observation};
 
@@ -58,7 +58,6 @@ impl Invariant for TrustedList {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => self.exemption = Exemption::NoAirtime.when(setting.duty_cycle),
-            Fact::DiskLost { .. } => self.exemption = Some(Exemption::WipedCluster),
             Fact::Device(_, DeviceFact::RelayAddressed)
                 if self.disturbances.of_nodes(seen.at, seen.at).is_none() =>
             {

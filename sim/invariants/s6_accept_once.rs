@@ -14,9 +14,6 @@
 //!   different times, because the device might have restarted in between. That is so if the device
 //!   has sent it again, a gateway has delayed it, or a fault has replayed frames or misled a clock.
 //!
-//! If the disks are wiped and a new cluster is created, the checker forgets the uplinks that the
-//! old cluster accepted.
-//!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,12 +86,6 @@ impl AcceptOnce {
             .then(|| format!("{counter:?} accepted at {first} and again at {index}"))
     }
 
-    fn reset(&mut self) {
-        self.accepted.clear();
-        self.readings.clear();
-        self.positions.clear();
-    }
-
     fn repeated(log: &[Event]) -> Option<String> {
         let mut ids = BTreeSet::new();
         let twice = log.iter().find(|event| !ids.insert(&event.id))?;
@@ -133,7 +124,6 @@ impl Invariant for AcceptOnce {
             } => self.replays.switch(seen.at, *begins),
             Fact::Fault { kind: FaultKind::ClockJump, .. } => self.has_wrong_clock = true,
             Fact::Begins(setting) => self.resets = setting.resets,
-            Fact::DiskLost { wiped: true, .. } => self.reset(),
             Fact::Accepted { index, session_epoch, event } => {
                 wrong.extend(self.genuine(event));
                 wrong.extend(self.accept(*index, *session_epoch, event));
@@ -151,7 +141,7 @@ impl Invariant for AcceptOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{SETTING, disk_lost, event, judge, reading, uplink_sent as sent};
+    use super::super::fixtures::{SETTING, event, judge, reading, uplink_sent as sent};
     use super::*;
     use crate::oracle::Setting;
 
@@ -188,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reading_accepted_in_two_epochs_is_caught_unless_the_cluster_is_another() {
+    fn a_reading_accepted_in_two_epochs_is_caught() {
         let again =
             Fact::Accepted { index: 8, session_epoch: 2, event: event("b", reading(1, "21.5")) };
         let first = accepted(7, event("a", reading(1, "21.5")));
@@ -203,10 +193,8 @@ mod tests {
         let after_replay = [replay(true), replay(false)].into_iter().chain(timely);
         assert_eq!(judge(&mut AcceptOnce::default(), after_replay).len(), 1);
         let delayed = Fact::ForwardsAgain((&reading(1, "21.5")).into());
-        let late = [may_reset, sent(1, "21.5"), delayed, first.clone(), again.clone()];
+        let late = [may_reset, sent(1, "21.5"), delayed, first, again];
         assert!(judge(&mut AcceptOnce::default(), late).is_empty());
-        let anew = [sent(1, "21.5"), first, disk_lost(true), again];
-        assert!(judge(&mut AcceptOnce::default(), anew).is_empty());
     }
 
     #[test]

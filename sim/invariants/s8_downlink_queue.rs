@@ -30,10 +30,6 @@
 //! frame counters are in queue order and only the transmissions are out of order. The same holds
 //! for a downlink of an earlier session, which a paused node sends late and the device cannot read.
 //!
-//! If a majority of the disks are wiped, the surviving disks might hold an outdated copy of the
-//! downlink queue. A server with an old copy of the queue cannot know which downlinks it has
-//! already sent, so it is allowed to send them again.
-//!
 //! Source: `api/proto/api/device.proto` of repository chirpstack/chirpstack.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,9 +69,6 @@ struct Item {
     ended: Option<(Duration, CallOutcome)>,
     cancelled: bool,
     confirmed: bool,
-    /// True if the downlink had already been sent when a majority of the disks were wiped. A
-    /// downlink that was sent before the data loss might still be in flight.
-    forgotten: bool,
     f_cnts: BTreeSet<(DevAddr, u32)>,
     arrived: usize,
     /// The node that has answered that the item is queued.
@@ -200,27 +193,13 @@ impl DownlinkQueue {
 
     fn arrived(&mut self, device: DevEui, payload: &Bytes) -> Option<String> {
         let item = self.items.get_mut(&(device, payload.clone()));
-        let Some(item) = item.filter(|item| item.forgotten || !item.f_cnts.is_empty()) else {
+        let Some(item) = item.filter(|item| !item.f_cnts.is_empty()) else {
             return Some(format!("phantom: {payload:02x?} reached {device} and was never sent"));
         };
-        if core::mem::take(&mut item.forgotten) {
-            return None;
-        }
         item.arrived += 1;
         let (arrived, tries) = (item.arrived, item.f_cnts.len());
         let text = || format!("{payload:02x?} reached {device} {arrived} times, sent {tries}");
         (arrived > tries).then(text)
-    }
-
-    /// Records that a majority of the disks have been wiped. After its disks are wiped, the server
-    /// might not remember which downlinks it has sent.
-    fn unsent(&mut self) {
-        self.latest.clear();
-        for item in self.items.values_mut() {
-            item.forgotten |= !item.f_cnts.is_empty();
-            let Item { since, forgotten, confirmed, .. } = *item;
-            *item = Item { since, forgotten, confirmed, ..Item::default() };
-        }
     }
 
     /// Records that a device has rebooted and lost its stored state. A device that has lost its
@@ -297,10 +276,6 @@ impl Invariant for DownlinkQueue {
                 let count = permits.vanished_items.len();
                 format!("{count} items left their queue without an event, such as {id} of {device}")
             }),
-            Fact::DiskLost { wiped: true, .. } => {
-                self.unsent();
-                None
-            }
             Fact::Rebooted { device, memory_lost: true } => {
                 self.forgotten(*device);
                 None
@@ -331,7 +306,7 @@ impl Invariant for DownlinkQueue {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{device, disk_lost, downlink, judge, transmission, uplink_sent};
+    use super::super::fixtures::{device, downlink, judge, transmission, uplink_sent};
     use super::*;
     use crate::oracle::{Permits, Reading};
 
@@ -430,8 +405,6 @@ mod tests {
         assert!(found([requested(A), sent(1, A), arrived(A), queued(A, Done)]).is_empty());
         let forgets = Fact::Rebooted { device: device(1), memory_lost: true };
         assert!(found([requested(A), sent(1, A), arrived(A), forgets, arrived(A)]).is_empty());
-        let lost = [requested(A), sent(1, A), arrived(A), disk_lost(true), sent(9, A), arrived(A)];
-        assert!(found(lost).is_empty(), "the survivor's queue may be old");
     }
 
     #[test]

@@ -24,7 +24,7 @@ use std::time::Duration;
 use store::MemberStatus;
 
 use super::membership::MembershipView;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{Fact, Observation};
 
 /// After the `cluster.autoclean` timeout expires, the leader has this long to mark the unreachable
@@ -109,11 +109,7 @@ impl Invariant for Members {
             }
         }
         if let Fact::Rested { core } = &seen.fact {
-            let exemption = Exemption::DamagedLog.when(self.membership.is_void);
-            self.cases.count(Rule::Voters, exemption, nodes(core).count());
-        }
-        if self.membership.is_void {
-            return Vec::new();
+            self.cases.count(Rule::Voters, None, nodes(core).count());
         }
         let mut wrong = Vec::new();
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
@@ -148,7 +144,7 @@ impl Invariant for Members {
 
     fn waiting(&self, core: &[String]) -> Option<String> {
         let node = nodes(core).find(|node| !self.voting.contains_key(*node))?;
-        (!self.membership.is_void).then(|| format!("{node} is not up and a voter"))
+        Some(format!("{node} is not up and a voter"))
     }
 }
 

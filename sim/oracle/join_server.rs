@@ -15,6 +15,4 @@ pub enum JoinServerFact {
     },
     /// The join server has made a join-accept with this address.
     Agreed(DevNonce, DevAddr),
-    /// The call about this request gets no usable answer, through no fault of the node.
-    Failed(DevNonce),
 }

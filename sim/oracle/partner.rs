@@ -1,7 +1,7 @@
 //! Observations of the roaming partner.
 
 use bytes::Bytes;
-use lorawan::{DevEui, GatewayEui};
+use lorawan::GatewayEui;
 
 /// Something that has happened between the cluster and its partner. A *visit* is an uplink of one
 /// of the partner's devices, and is named by its bytes.
@@ -17,8 +17,6 @@ pub enum PartnerFact {
     AnswersElsewhere(Bytes),
     /// The partner asks for a downlink, the second of the two, in answer to a visit.
     Answers(Bytes, Bytes),
-    /// It has been given a join-accept for this device, and has not sent it.
-    DropsJoinAccept(DevEui),
     /// A node has made a downlink request, or has answered a call under a false name. The text says
     /// what was wrong with that, if anything.
     Checked(Option<String>),

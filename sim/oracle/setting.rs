@@ -38,11 +38,9 @@ pub struct Setting {
     /// can miss its window if datagrams are lost, delayed or corrupted, if a gateway rejects it, or
     /// if gateways share an EUI.
     pub rough: bool,
-    /// True if the network is so slow that a response might be ready only after RX1.
-    pub slow_network: bool,
     /// The EUI that two gateways share, which nodes therefore mistake for each other.
     pub twin: Option<GatewayEui>,
-    /// The grace period after a fault ends, during which nodes are allowed to miss receive windows.
+    /// How long a cluster may take to recover from a fault.
     pub calm: Duration,
     /// How long a member is allowed to be unreachable before the cluster stops waiting for it. When
     /// this timeout expires, the leader gives up on the member and sets its status to `cleaned`. A
@@ -51,10 +49,6 @@ pub struct Setting {
     /// The leader gives up on an unreachable member only if at least this many members would
     /// remain.
     pub min_members: usize,
-    /// True if the buffer for uncommitted uplinks is so small that it might overflow.
-    pub small_buffer: bool,
-    /// Whether the cluster accepts an uplink that newer ones have long overtaken.
-    pub takes_backlogs: bool,
     /// The number of nodes that have a disk. Those behind them have `schema` in RAM.
     pub on_disk: u32,
     /// Whether a downlink may last at most 400 ms.

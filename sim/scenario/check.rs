@@ -25,6 +25,8 @@ const LATE_MAX: Duration = Duration::from_secs(120);
 const SEEDS_MAX: usize = 100;
 /// Maximum number of faults in one scenario, and also the maximum number of links.
 const TABLES_MAX: usize = 5_000;
+/// Each feature is tried out when the file is read.
+const FEATURES_MAX: u64 = 200;
 /// Maximum length of an error message from another crate, in characters.
 const WHY_MAX: usize = 240;
 /// Minimum number of nodes in a scenario in which a node leaves the cluster. A cluster with only
@@ -64,7 +66,12 @@ pub(crate) fn scenario(
             })?;
         }
     }
+    let variants = scenario.variants(file)?;
     for (place, fault) in scenario.fault.iter().enumerate() {
+        if !scenario.fault_counts.is_empty() && variants.iter().any(|variant| fits(variant, fault))
+        {
+            continue;
+        }
         check_fault(scenario, &names, fault).map_err(|why| {
             let line = lines.faults.get(place).copied().unwrap_or(1);
             let why = format!("fault {} ({}): {why}", place + 1, fault.kind);
@@ -72,6 +79,11 @@ pub(crate) fn scenario(
         })?;
     }
     Ok(())
+}
+
+/// Returns whether a scenario has all that a fault needs.
+pub(crate) fn fits(scenario: &Scenario, fault: &Fault) -> bool {
+    check_fault(scenario, &Names::of(scenario), fault).is_ok()
 }
 
 fn within(key: &str, number: u64, allowed: RangeInclusive<u64>) -> Result<(), String> {
@@ -85,7 +97,7 @@ fn within(key: &str, number: u64, allowed: RangeInclusive<u64>) -> Result<(), St
 fn numbers(scenario: &Scenario) -> Result<(), String> {
     let (gateways, devices) = (&scenario.gateways, &scenario.devices);
     let (clients, callers) = (&scenario.clients, &scenario.callers);
-    let allowed: [(&str, u64, RangeInclusive<u64>); 23] = [
+    let allowed: [(&str, u64, RangeInclusive<u64>); 25] = [
         ("nodes.count", scenario.nodes.count.into(), 1..=9),
         (
             "nodes.in_ram",
@@ -93,6 +105,7 @@ fn numbers(scenario: &Scenario) -> Result<(), String> {
             0..=scenario.nodes.count.saturating_sub(1).into(),
         ),
         ("nodes.snapshot_every", scenario.nodes.snapshot_every, 10..=1_000_000),
+        ("nodes.chunk_kib", scenario.nodes.chunk_kib.into(), 1..=1_024),
         ("nodes.hold_kib", scenario.nodes.hold_kib.into(), 1..=1_048_576),
         ("network.queue", scenario.network.queue.into(), 1..=1_000_000),
         ("gateways.count", gateways.count.into(), 1..=100),
@@ -109,9 +122,10 @@ fn numbers(scenario: &Scenario) -> Result<(), String> {
         ("history.operators", scenario.history.operators.into(), 0..=20),
         ("integrations.count", scenario.integrations.count.into(), 0..=4),
         ("workload.tries", scenario.workload.tries.into(), 1..=8),
-        ("bounds.probe_tries", scenario.bounds.probe_tries.into(), 1..=100),
+        ("bounds.tries", scenario.bounds.tries.into(), 1..=100),
         ("bounds.memory_mib", scenario.bounds.memory_mib.into(), 16..=16_384),
         ("the number of faults", scenario.fault.len() as u64, 0..=TABLES_MAX as u64),
+        ("the number of features", scenario.feature.len() as u64, 0..=FEATURES_MAX),
         ("the number of seeds", scenario.seeds.len() as u64, 0..=SEEDS_MAX as u64),
     ];
     allowed.into_iter().try_for_each(|(key, number, allowed)| within(key, number, allowed))?;
@@ -228,6 +242,9 @@ fn check_fault(scenario: &Scenario, names: &Names, fault: &Fault) -> Result<(), 
     );
     if leaves && scenario.nodes.on_disk() < LEAVES_MIN {
         return Err(format!("it takes {LEAVES_MIN} nodes or more, there are fewer"));
+    }
+    if fault.kind.ends_majority() && !scenario.disaster {
+        return Err("it takes `disaster = true`".to_owned());
     }
     if fault.kind.needs_history() && !scenario.history.enabled {
         return Err("it takes `history.enabled`".to_owned());
@@ -355,8 +372,8 @@ mod tests {
         assert!(text.contains("did you mean `count`?"), "{text}");
         let text = error("[[fault]]\nkind = \"powercut\"\nnode = \"n1\"\nat = \"1s\"\n");
         assert!(text.contains(":4:") && text.contains("did you mean `power_cut`?"), "{text}");
-        let text = error("[weather]\nrain = 1\n");
-        assert!(text.contains("s.toml:3: there is no key `weather` here; known: title"), "{text}");
+        let text = error("[humidity]\nrain = 1\n");
+        assert!(text.contains("s.toml:3: there is no key `humidity` here; known: title"), "{text}");
     }
 
     #[test]

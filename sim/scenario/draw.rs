@@ -1,63 +1,45 @@
-//! The table `[draw]` of a scenario: the features that only some seeds of a swarm have.
+//! Draws the scenario of one seed from a swarm: its features, the number of its faults, and their
+//! kinds.
+//!
+//! The faults keep a budget: outside a disaster, they destroy no majority of the copies. Each draw
+//! depends only on the seed and its own name, so a new feature leaves the others as they were.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
 
-use crate::value::{NumberRange, Share, Span, SpanRange};
-use crate::{FaultKind, Network, Scenario};
+use crate::error::{ScenarioError, quote};
+use crate::value::Share;
+use crate::{Fault, Scenario, check};
 
-/// The table `[draw]` of a scenario. Each key is the share of the seeds that have a feature, and
-/// each is drawn by itself.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Draw {
-    /// Sets `devices.adr`.
-    pub adr: Share,
-    /// Sets `devices.class_c`.
-    pub class_c: Share,
-    /// Sets `gateways.duty_cycle`.
-    pub duty_cycle: Share,
-    /// The region AS923, with `devices.dwell_time`.
-    pub dwell_time: Share,
-    /// The region US915 with ADR and its second sub-band, unless the seed has a dwell time.
-    pub us915: Share,
-    /// Gives the first half of the devices old firmware, and the last one incomplete firmware.
-    pub firmware: Share,
-    /// Sets `nodes.alerts`.
-    pub alerts: Share,
-    /// One uplink in twenty waits in the backlogs of the gateways.
-    pub backlogs: Share,
-    /// Sets `devices.skip_fcnt_check`.
-    pub skip_fcnt_check: Share,
-    /// Adds an administrator. A single node then keeps its disk, which has the account.
-    pub admin: Share,
-    /// Gives the root keys of two devices in three to a join server.
-    pub join_server: Share,
-    /// Adds a roaming partner. Only its gateway hears the last device.
-    pub partner: Share,
-    /// Adds a relay with two end devices.
-    pub relay: Share,
-    /// Seeds that draw neither of these two, because they were pinned without them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub direct_seeds: Vec<u64>,
-    /// Adds a node that has `schema` in RAM.
-    pub in_ram: Share,
-    /// The nodes stand at two sites, with local downlinks and an integration of the smaller site.
-    pub sites: Share,
-    /// Three times as many devices send as often as they can, which is too much for the gateways.
-    /// In class C they together get as many queue items as before.
-    pub overload: Share,
-    /// Outside its faults, the network loses nothing, no disk stalls, and gateways have no defect.
-    pub quiet: Share,
-    /// Seeds that draw nothing, because they were pinned without it.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub except_seeds: Vec<u64>,
+/// A table `[[feature]]` of a scenario: settings that only some seeds have.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Feature {
+    /// The title of a run names its features.
+    pub name: String,
+    /// The share of the seeds that have it, among those that have what it needs.
+    pub share: Share,
+    /// A seed has at most one feature of a group.
+    pub group: Option<String>,
+    /// Earlier features or groups that the seed must all have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needs: Vec<String>,
+    /// The keys of the scenario that it replaces, like `set.devices.adr = true`.
+    #[schemars(with = "serde_json::Map<String, serde_json::Value>")]
+    pub set: Table,
 }
 
-/// Returns whether a seed has the feature of this name. The mixing is that of SplitMix64.
-fn is_drawn(seed: u64, name: &str, share: Share) -> bool {
+impl Feature {
+    fn is(&self, name: &str) -> bool {
+        self.name == name || self.group.as_deref() == Some(name)
+    }
+}
+
+/// Returns the 16 random bits that a seed has for this name. The mixing is that of SplitMix64.
+fn bits(seed: u64, name: &str) -> u16 {
     let mix = |state: u64, byte: u8| {
         let mut x = state.wrapping_add(0x9E37_79B9_7F4A_7C15) ^ u64::from(byte);
         x = (x ^ (x >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -65,97 +47,196 @@ fn is_drawn(seed: u64, name: &str, share: Share) -> bool {
         x ^ (x >> 31)
     };
     let [.., high, low] = name.bytes().fold(seed, mix).to_be_bytes();
-    f64::from(u16::from_be_bytes([high, low])) < share.0 * 65_536.0
+    u16::from_be_bytes([high, low])
+}
+
+fn pick<'a, T>(seed: u64, name: &str, among: &'a [T]) -> Option<&'a T> {
+    among.get(usize::from(bits(seed, name)).checked_rem(among.len())?)
+}
+
+fn overlay(table: &mut Table, set: &Table) {
+    for (key, value) in set {
+        match (table.get_mut(key), value) {
+            (Some(Value::Table(inner)), Value::Table(set)) => overlay(inner, set),
+            _ => drop(table.insert(key.clone(), value.clone())),
+        }
+    }
 }
 
 impl Scenario {
-    /// Replaces the table `[draw]` by what this seed draws.
-    pub(crate) fn draw_features(&mut self, seed: u64) {
-        let draw = std::mem::take(&mut self.draw);
-        let has = |name, share| !draw.except_seeds.contains(&seed) && is_drawn(seed, name, share);
-        self.devices.adr |= has("adr", draw.adr);
-        self.devices.class_c |= has("class_c", draw.class_c);
-        self.gateways.duty_cycle |= has("duty_cycle", draw.duty_cycle);
-        self.nodes.alerts |= has("alerts", draw.alerts);
-        self.devices.skip_fcnt_check |= has("skip_fcnt_check", draw.skip_fcnt_check);
-        if has("backlogs", draw.backlogs) {
-            self.gateways.backlog_share = Share(0.05);
+    /// Returns the scenario as this seed runs it, with the features and faults that the seed draws.
+    ///
+    /// Errors: these features do not fit together.
+    pub fn for_seed(&self, seed: u64) -> Result<Self, ScenarioError> {
+        let features = self.draw_features(seed);
+        let mut drawn = self.with_features("the swarm", &features)?;
+        let own_faults = features.iter().any(|feature| feature.set.contains_key("fault"));
+        if !own_faults {
+            drawn.fault.clone_from(&self.fault);
+            let longer_by = drawn.duration.0.saturating_sub(self.duration.0);
+            drawn.fault.iter_mut().for_each(|fault| fault.at.0.end += longer_by);
         }
-        if has("dwell_time", draw.dwell_time) {
-            (self.nodes.region, self.devices.dwell_time) = ("AS923".to_owned(), true);
-        } else if has("us915", draw.us915) {
-            // DR13 is its SF7 for downlinks.
-            (self.nodes.region, self.fuota.data_rate) = ("US915".to_owned(), 13);
-            self.devices.adr = true;
+        if let Some(count) = pick(seed, "faults", &std::mem::take(&mut drawn.fault_counts)) {
+            drawn.fault = drawn.draw_faults(seed, *count);
         }
-        if has("firmware", draw.firmware) {
-            let count = u64::from(self.devices.count);
-            self.devices.old_firmware = Some(NumberRange(1..=count.div_ceil(2)));
-            self.devices.incomplete_firmware = Some(NumberRange::fixed(count));
+        if drawn.fuota.devices.is_some() {
+            drawn.fuota.version.get_or_insert(if seed.is_multiple_of(2) { 1 } else { 2 });
         }
-        if has("admin", draw.admin) {
-            (self.admins.count, self.admins.every) = (1, SpanRange::ms(4_000, 12_000));
-            self.fault.retain(|fault| self.nodes.count > 1 || fault.kind != FaultKind::WipeDisk);
+        if !features.is_empty() {
+            let names: Vec<&str> = features.iter().map(|feature| feature.name.as_str()).collect();
+            drawn.title = format!("{}: {}", drawn.title, names.join(", "));
         }
-        self.admins.access &= !std::mem::take(&mut self.admins.except_seeds).contains(&seed);
-        let is_pinned = std::mem::take(&mut self.join_server.except_seeds).contains(&seed);
-        if has("join_server", draw.join_server) && !is_pinned {
-            let count = u64::from(self.devices.count);
-            self.join_server.devices = Some(NumberRange(1..=(2 * count).div_ceil(3)));
-        }
-        if has("in_ram", draw.in_ram) {
-            (self.nodes.count, self.nodes.in_ram) = (self.nodes.count + 1, self.nodes.in_ram + 1);
-        }
-        if has("sites", draw.sites) {
-            let sites = ["north", "south"].into_iter().cycle().take(self.nodes.count as usize);
-            self.nodes.sites = sites.map(str::to_owned).collect();
-            self.integrations.site = Some("south".to_owned());
-            self.devices.local_downlinks = true;
-        }
-        if has("overload", draw.overload) {
-            self.devices.count *= 3;
-            // Longer class C queues would keep a station busy long after the run.
-            if let Some(SpanRange(every)) = &mut self.workload.downlink_every
-                && self.devices.class_c
-            {
-                *every = every.start * 3..every.end * 3;
-            }
-            self.workload.uplink_every = SpanRange::ms(100, 2_000);
-        }
-        let is_direct = draw.direct_seeds.contains(&seed);
-        if has("partner", draw.partner) && !is_direct {
-            self.partner.enabled = true;
-            self.partner.abroad = Some(NumberRange::fixed(self.devices.count.into()));
-        }
-        if has("relay", draw.relay) && !is_direct {
-            (self.devices.count, self.devices.behind_relay) = (self.devices.count + 3, 2);
-        }
-        if has("quiet", draw.quiet) {
-            self.calm_down();
-        }
+        Ok(drawn)
     }
 
-    fn calm_down(&mut self) {
-        let (none, gateways) = (Share(0.0), &mut self.gateways);
-        self.network = Network { latency: self.network.latency.clone(), ..Network::default() };
-        (gateways.late_share, gateways.tx_ack_lost, gateways.tx_refused) = (none, none, none);
-        (gateways.twins, gateways.tx_ack_late) = (0, Span(Duration::ZERO));
-        self.disk.stall_share = none;
+    fn draw_features(&self, seed: u64) -> Vec<&Feature> {
+        let mut drawn: Vec<&Feature> = Vec::new();
+        // The features of a group lie side by side on the range from 0 to 1.
+        let mut positions: BTreeMap<&str, f64> = BTreeMap::new();
+        for feature in &self.feature {
+            let group = feature.group.as_ref().unwrap_or(&feature.name);
+            let position =
+                positions.entry(group).or_insert(f64::from(bits(seed, group)) / 65_536.0);
+            let is_drawn = (0.0..feature.share.0).contains(position);
+            *position -= feature.share.0;
+            let has = |name: &String| drawn.iter().any(|earlier| earlier.is(name));
+            if is_drawn && feature.needs.iter().all(has) {
+                drawn.push(feature);
+            }
+        }
+        drawn
+    }
+
+    fn draw_faults(&self, seed: u64, count: u8) -> Vec<Fault> {
+        let mut pool: Vec<&Fault> = self.fault.iter().filter(|it| check::fits(self, it)).collect();
+        let mut budget =
+            if self.disaster { u32::MAX } else { self.nodes.on_disk().saturating_sub(1) / 2 };
+        let cost =
+            |fault: &Fault| u32::from(fault.kind.destroys_a_copy()) * fault.times.unwrap_or(1);
+        let mut faults = Vec::new();
+        for number in 0..count {
+            pool.retain(|fault| cost(fault) <= budget);
+            let Some(&fault) = pick(seed, &format!("fault {number}"), &pool) else { break };
+            budget -= cost(fault);
+            faults.push(fault.clone());
+        }
+        faults
+    }
+
+    /// Returns the scenario with these features, and with no faults but theirs.
+    ///
+    /// * `place`: what an error begins with.
+    fn with_features(&self, place: &str, features: &[&Feature]) -> Result<Self, ScenarioError> {
+        let plain = Self { feature: Vec::new(), fault: Vec::new(), ..self.clone() };
+        let Some(last) = features.last() else { return Ok(plain) };
+        let refused = |why: String| ScenarioError::Value {
+            file: place.to_owned(),
+            why: format!("with the feature `{}`: {why}", quote(&last.name)),
+        };
+        let mut table = Table::try_from(plain).map_err(|error| refused(error.to_string()))?;
+        features.iter().for_each(|feature| overlay(&mut table, &feature.set));
+        if table.contains_key("feature") {
+            return Err(refused("a feature cannot have features".to_owned()));
+        }
+        Self::parse("", &table.to_string()).map_err(|error| {
+            let text = error.to_string();
+            // The line is one of the merged text, which nobody sees.
+            refused(text.split_once(": ").map_or(&*text, |(_, why)| why).to_owned())
+        })
+    }
+
+    /// Returns the scenario with each of its features, and with what that feature needs.
+    ///
+    /// Errors: a feature has a key or a value that no scenario may have, or needs an unknown one.
+    pub(crate) fn variants(&self, file: &str) -> Result<Vec<Self>, ScenarioError> {
+        let variant = |(place, last): (usize, &Feature)| {
+            let (mut features, mut needs) = (vec![last], last.needs.clone());
+            for earlier in self.feature[..place].iter().rev() {
+                if needs.extract_if(.., |name| earlier.is(name)).count() > 0 {
+                    needs.extend_from_slice(&earlier.needs);
+                    features.insert(0, earlier);
+                }
+            }
+            let Some(name) = needs.first() else { return self.with_features(file, &features) };
+            let why = format!("no feature `{}` precedes `{}`", quote(name), quote(&last.name));
+            Err(ScenarioError::Value { file: file.to_owned(), why })
+        };
+        self.feature.iter().enumerate().map(variant).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::FaultKind;
+
+    const SWARM: &str = r#"
+        title = "a"
+        duration = "9s"
+        fault_counts = [1, 4]
+        fault = [
+            { kind = "wipe_disk", node = "any", at = "1s..8s" },
+            { kind = "kill", node = "n2", at = "1s..8s" },
+            { kind = "reboot", device = "any", at = "1s..8s" },
+        ]
+        feature = [
+            { name = "two", group = "cluster", share = 0.25, set.nodes.count = 2 },
+            { name = "three", group = "cluster", share = 0.5, set.nodes.count = 3 },
+            { name = "ring", needs = ["cluster"], share = 0.5, set.nodes.ring = true },
+        ]
+    "#;
+
+    fn drawn(text: &str) -> Vec<Scenario> {
+        let swarm = Scenario::parse("a.toml", text).unwrap();
+        (0..400).map(|seed| swarm.for_seed(seed).unwrap()).collect()
+    }
 
     #[test]
-    fn features_are_drawn_by_their_shares_and_apart() {
-        let text = "title = 'a'\nduration = '1s'\n[draw]\nadr = 0.5\nclass_c = 0.5\nalerts = 1.0\n\
-            except_seeds = [7]\n";
-        let scenario = Scenario::parse("a.toml", text).unwrap();
-        let both = (0..1_000).map(|seed| scenario.for_seed(seed).devices);
-        let both = both.filter(|devices| devices.adr && devices.class_c).count();
-        assert!((200..300).contains(&both), "{both}");
-        assert_eq!([6, 7].map(|seed| scenario.for_seed(seed).nodes.alerts), [true, false]);
+    fn features_are_drawn_by_their_shares_groups_and_needs() {
+        let all = drawn(SWARM);
+        let count = |nodes, ring| {
+            all.iter().filter(|one| (one.nodes.count, one.nodes.ring) == (nodes, ring)).count()
+        };
+        assert_eq!(count(1, true), 0);
+        for (found, expected) in
+            [(count(1, false), 100), (count(2, true), 50), (count(3, true), 100)]
+        {
+            assert!(found.abs_diff(expected) < 25, "{found} instead of {expected}");
+        }
+    }
+
+    #[test]
+    fn only_a_disaster_destroys_a_majority_of_the_copies() {
+        let most_wiped = |all: &[Scenario], nodes| {
+            let wiped = |one: &Scenario| {
+                one.fault.iter().filter(|fault| fault.kind == FaultKind::WipeDisk).count()
+            };
+            all.iter().filter(|one| one.nodes.count == nodes).map(wiped).max().unwrap()
+        };
+        let all = drawn(SWARM);
+        assert!(all.iter().all(|one| [1, 4].contains(&one.fault.len())));
+        assert_eq!([1, 2, 3].map(|nodes| most_wiped(&all, nodes)), [0, 0, 1]);
+        assert!(most_wiped(&drawn(&format!("disaster = true{SWARM}")), 3) > 1);
+    }
+
+    #[test]
+    fn what_is_drawn_is_a_scenario_that_draws_nothing() {
+        for scenario in drawn(SWARM).iter().take(50) {
+            let read = Scenario::parse("drawn.toml", &scenario.to_toml().unwrap()).unwrap();
+            assert_eq!(read.for_seed(1).as_ref(), Ok(scenario));
+        }
+    }
+
+    #[test]
+    fn a_mistake_in_a_swarm_is_named_before_any_seed_draws_it() {
+        for (right, wrong, said) in [
+            ("nodes.ring", "nodes.rng", "feature `ring`: there is no key `rng`"),
+            ("count = 3", "count = 30", "feature `three`: nodes.count is 30"),
+            (r#"["cluster"]"#, r#"["clusters"]"#, "no feature `clusters` precedes `ring`"),
+            ("\"n2\"", "\"n4\"", "fault 2 (kill): there is no `n4`"),
+        ] {
+            let error = Scenario::parse("a.toml", &SWARM.replace(right, wrong)).unwrap_err();
+            assert!(error.to_string().contains(said), "{error}");
+        }
     }
 }

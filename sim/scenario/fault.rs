@@ -40,6 +40,9 @@ pub enum FaultKind {
     /// again. The node keeps running for the duration of the fault. The operator then overwrites
     /// the node's data with the old backup and restarts the node.
     RestoreFolder,
+    /// A snapshot is taken of the disk of the running machine. When the fault ends, the machine is
+    /// switched off, and boots from that snapshot.
+    DiskSetBack,
     /// The operator tells the node to leave the cluster. The node hands its work over to other
     /// nodes and exits. The node's disk is wiped after the process has exited. When the fault ends,
     /// the node rejoins the cluster with an empty disk. The fault is skipped if the remaining nodes
@@ -76,6 +79,8 @@ pub enum FaultKind {
     MisdirectedWrite,
     /// Each fsync of the node takes `factor` times as long as usual while the fault lasts.
     SlowDisk,
+    /// No fsync of the node ends while the fault lasts.
+    HungDisk,
     /// The node's disk has room for its log while the fault lasts, but not for more history.
     DiskLow,
     /// Like `bit_rot`, but in the history's file, and nothing repairs it.
@@ -264,8 +269,7 @@ pub struct Fault {
     pub after: Option<Promise>,
     /// Delay between the triggering message (see `after`) and the fault (default `0ms..2ms`).
     pub aim: Option<SpanRange>,
-    /// Probability that the fault occurs in a run (default 1). If you list many faults and give
-    /// each a low `chance`, every run tests a small random subset of them.
+    /// Probability that the fault occurs in a run (default 1).
     pub chance: Option<Share>,
     /// The number of times that the fault occurs in a run (1 to 1,000; default 1). The time of each
     /// occurrence is chosen at random.
@@ -451,7 +455,7 @@ const NOISE_KEYS: &[Key] = &[
 
 impl FaultKind {
     /// All kinds of faults, in the order in which scenarios/KEYS.md lists them.
-    pub const ALL: [Self; 49] = [
+    pub const ALL: [Self; 51] = [
         Self::PowerCut,
         Self::Kill,
         Self::Stop,
@@ -460,6 +464,7 @@ impl FaultKind {
         Self::WipeDisk,
         Self::CloneDisk,
         Self::RestoreFolder,
+        Self::DiskSetBack,
         Self::Leave,
         Self::Remove,
         Self::MajorityLost,
@@ -470,6 +475,7 @@ impl FaultKind {
         Self::BitRot,
         Self::MisdirectedWrite,
         Self::SlowDisk,
+        Self::HungDisk,
         Self::DiskLow,
         Self::HistoryRot,
         Self::HistoryDeleted,
@@ -503,6 +509,26 @@ impl FaultKind {
         Self::Malformed,
     ];
 
+    /// Returns whether the fault can destroy what one node has stored.
+    pub const fn destroys_a_copy(self) -> bool {
+        matches!(
+            self,
+            Self::WipeDisk
+                | Self::RestoreFolder
+                | Self::DiskSetBack
+                | Self::BitRot
+                | Self::MisdirectedWrite
+                | Self::HistoryRot
+                | Self::HistoryDeleted
+                | Self::HistoryFsyncError
+        )
+    }
+
+    /// Returns whether the fault leaves one node without the others, for good.
+    pub const fn ends_majority(self) -> bool {
+        matches!(self, Self::MajorityLost | Self::MistakenRecovery)
+    }
+
     /// Returns whether the fault affects a running node's history and nothing else.
     pub const fn harms_only_history(self) -> bool {
         matches!(
@@ -532,6 +558,8 @@ impl FaultKind {
             | Self::WipeDisk
             | Self::CloneDisk
             | Self::RestoreFolder
+            | Self::DiskSetBack
+            | Self::HungDisk
             | Self::Leave
             | Self::Remove
             | Self::MajorityLost => (&[K::Node], &[K::Lasts]),

@@ -11,10 +11,6 @@ use crate::value::{Share, Span, SpanRange};
 pub struct Integrations {
     /// Number of integrations (0 to 4). With any, the devices also have a payload codec.
     pub count: u32,
-    /// Seeds that run without integrations. A seed that was pinned without them takes another
-    /// course with them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub except_seeds: Vec<u64>,
     /// Share of the requests that fail: before or after the event has arrived, or by hanging.
     pub failures: Share,
     /// Time between two outages of a target.
@@ -35,7 +31,6 @@ impl Default for Integrations {
     fn default() -> Self {
         Self {
             count: 0,
-            except_seeds: Vec::new(),
             failures: Share(0.05),
             away_every: SpanRange::ms(10_000, 60_000),
             away_for: SpanRange::ms(1_000, 15_000),

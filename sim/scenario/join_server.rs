@@ -19,19 +19,11 @@ pub struct JoinServer {
     /// Share of the calls that fail: refused, with an error, without an answer, or with the answer
     /// to another call.
     pub failures: Share,
-    /// Seeds that run without it, because they were pinned without it.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub except_seeds: Vec<u64>,
 }
 
 impl Default for JoinServer {
     fn default() -> Self {
-        Self {
-            devices: None,
-            takes: SpanRange::ms(20, 2_500),
-            failures: Share(0.1),
-            except_seeds: Vec::new(),
-        }
+        Self { devices: None, takes: SpanRange::ms(20, 2_500), failures: Share(0.1) }
     }
 }
 

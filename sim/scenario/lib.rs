@@ -54,7 +54,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 pub use capabilities::{Capabilities, ClassB, Fuota, LoRaWan1_1, Multicast, selects};
-pub use draw::Draw;
+pub use draw::Feature;
 pub use error::ScenarioError;
 pub use fault::{Fault, FaultKind, Promise, Reach, Shape};
 pub use fault_key::Key;
@@ -87,8 +87,18 @@ pub struct Scenario {
     /// Whether a run takes so long that `make test` leaves the scenario to `make test-full`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub long: bool,
-    /// Seeds that have each exposed a bug. `make test-full` runs all of them. So does `make test`,
-    /// but of a scenario with several nodes only the last two.
+    /// Whether the faults that are in force at the end of `duration` stay while every device is
+    /// called for the first time (invariant V7).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub steady: bool,
+    /// Whether the faults may destroy a majority of the copies. Few invariants hold after that.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub disaster: bool,
+    /// Each seed draws one of these numbers, and then so many of the faults that fit its features.
+    /// By default, a run has all faults.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fault_counts: Vec<u8>,
+    /// Seeds that `cargo sim pinned` runs, too. `cargo sim shrink` notes its seed here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<u64>,
     /// The name of a deliberate bug to enable in the server for this scenario. Run
@@ -150,9 +160,9 @@ pub struct Scenario {
     /// Specifies which messages the devices and applications send, and how often.
     #[serde(default, skip_serializing_if = "is_default")]
     pub workload: Workload,
-    /// The features that only some seeds have.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub draw: Draw,
+    /// The features that only some seeds have. They are applied in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub feature: Vec<Feature>,
     /// Overrides of the `[network]` settings for individual links.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub link: Vec<Link>,

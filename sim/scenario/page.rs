@@ -122,6 +122,7 @@ fn kind_of(field: &Value) -> String {
         "string" => "text",
         "boolean" => "true or false",
         "array" => "list",
+        "object" => "table",
         _ => "",
     }
     .to_owned()

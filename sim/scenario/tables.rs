@@ -1,6 +1,7 @@
 //! Defines the TOML tables in which a scenario file describes the simulated environment. This
 //! module also provides the default value of each setting.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -27,6 +28,9 @@ pub struct Nodes {
     pub deduplication: Span,
     /// Number of Raft log entries after which a node writes a new snapshot.
     pub snapshot_every: u64,
+    /// Size of the chunks in which a snapshot is sent, in KiB. Small ones let a fault interrupt
+    /// even a small snapshot.
+    pub chunk_kib: u32,
     /// Maximum total size of the uplinks that a node buffers until the cluster can commit them, in
     /// KiB.
     pub hold_kib: u32,
@@ -65,6 +69,7 @@ impl Default for Nodes {
             region: "EU868".to_owned(),
             deduplication,
             snapshot_every: 150,
+            chunk_kib: 2,
             hold_kib: 262_144,
             autoclean: Span(Duration::from_secs(300)),
             min_members: 2,
@@ -345,10 +350,6 @@ pub struct Devices {
     pub snr_db: Option<[i8; 2]>,
     /// The slowest data rate that a device draws for its uplinks.
     pub min_data_rate: u8,
-    /// Seeds that run without `[lorawan_1_1]`, `[class_b]`, `[multicast]` and `[fuota]`. A seed
-    /// that was pinned without them takes another course with them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub except_seeds: Vec<u64>,
 }
 
 impl Default for Devices {
@@ -373,7 +374,6 @@ impl Default for Devices {
             class_c: false,
             snr_db: None,
             min_data_rate: 0,
-            except_seeds: Vec::new(),
         }
     }
 }
@@ -471,9 +471,6 @@ pub struct Admins {
     pub upgrade_at: Option<SpanRange>,
     /// Whether they also try second factors, and take rights by application away.
     pub access: bool,
-    /// Seeds that run without `access`, because they were pinned without it.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub except_seeds: Vec<u64>,
 }
 
 impl Default for Admins {
@@ -484,7 +481,6 @@ impl Default for Admins {
             delete_at: None,
             upgrade_at: None,
             access: false,
-            except_seeds: Vec::new(),
         }
     }
 }
@@ -555,14 +551,18 @@ pub struct Expect {
     pub departed: u32,
     /// The run passes only if at least this many nodes leave the cluster and later rejoin it.
     pub readmitted: u32,
-    /// Names of edge cases that the run must trigger in order to pass. Run `cargo sim marks` to
-    /// list all the edge cases that the simulator can detect.
+    /// Names of edge cases that the run must trigger, or with `--seeds` one of the runs.
+    /// `cargo sim marks` lists them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub marks: Vec<String>,
     /// Names of edge cases that must not occur. The run fails if it triggers any of the listed
     /// cases.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub never: Vec<String>,
+    /// Upper limits for what a run measures, like `at_most.lost = 0`. `cargo sim measures` lists
+    /// the names.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub at_most: BTreeMap<String, u64>,
 }
 
 /// The table `[bounds]` of a scenario: limits for recovery time and memory.
@@ -572,11 +572,10 @@ pub struct Bounds {
     /// Maximum time that a node can take from boot until it serves gateways and clients (invariant
     /// V1).
     pub ready_within: Span,
-    /// After the faults have ended, the simulator runs a health check on the server. This setting
-    /// limits how many times the simulator tries each step of the health check. To pass the check,
-    /// a new device must join, get an uplink acknowledged, and receive a downlink (invariant V7).
-    pub probe_tries: u32,
-    /// After this long without faults, the server must not miss any receive window (invariant V5).
+    /// How many frames a device that is called may need for its join, for an acknowledgement, and
+    /// for a command (invariant V7). A confirmed uplink with its retransmissions is one.
+    pub tries: u32,
+    /// How long a cluster may take to recover from a fault (invariants S19, S40, S41 and S42).
     pub calm: Span,
     /// Maximum memory of the whole simulation in MiB (invariant S21).
     pub memory_mib: u32,
@@ -585,6 +584,6 @@ pub struct Bounds {
 impl Default for Bounds {
     fn default() -> Self {
         let secs = |secs| Span(Duration::from_secs(secs));
-        Self { ready_within: secs(10), probe_tries: 3, calm: secs(5), memory_mib: 512 }
+        Self { ready_within: secs(10), tries: 3, calm: secs(5), memory_mib: 512 }
     }
 }

@@ -212,13 +212,10 @@ impl Link {
         let Ok(Frame::JoinRequest(signed)) = Frame::parse(&frame) else {
             return Err("this is no join-request".to_owned());
         };
-        let JoinRequest { dev_eui, dev_nonce, .. } = signed.fields;
+        let JoinRequest { dev_eui, .. } = signed.fields;
         let observe = |fact| server.record.observe(Fact::JoinServer(dev_eui, fact));
         observe(JoinServerFact::Asked { node: node.clone(), frame: frame.into() });
         let (takes, failure) = server.draw();
-        if failure.is_some() {
-            observe(JoinServerFact::Failed(dev_nonce));
-        }
         Runtime::sleep(takes / 2).await;
         let (status, body) = match failure {
             Some(Failure::NoConnection) => return Err("the connection is refused".to_owned()),

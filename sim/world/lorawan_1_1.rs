@@ -47,7 +47,7 @@ impl World {
         let mut rng = self.seed.stream(&format!("rejoin-requests {name}"));
         for turn in place + self.seed.stream("rejoin types").index(5).. {
             sleep_virtual(rng.between(&every.0)).await;
-            while self.fleet.look(place).0 {
+            while self.fleet.look(place).is_busy {
                 sleep_virtual(Duration::from_millis(500)).await;
             }
             if virtual_now() >= end {

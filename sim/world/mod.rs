@@ -4,18 +4,14 @@
 //!    the MQTT clients subscribe. No faults are injected during the setup.
 //! 2. *Safety phase*: Devices send uplinks while the simulator injects faults and checks the safety
 //!    invariants. This phase lasts for the scenario's `duration`.
-//! 3. *Liveness*: The simulator checks that the cluster recovers from the faults. The simulator
-//!    randomly picks some gateways, some clients, and a majority of the nodes. The chosen nodes,
-//!    gateways and clients are known as the *core*. The simulator heals only the faults that affect
-//!    the chosen hosts, and leaves all other faults active. The chosen nodes must accept API calls
-//!    again within the time limit `ready_within`. The chosen MQTT clients must receive every event
-//!    before the `settle` timeout expires. Finally, a new device must join, receive an
-//!    acknowledgement and receive a downlink (invariant V7). The scenario key `probe_tries` limits
-//!    the number of attempts for each step.
-//! 4. *Final check*: The simulator cuts the power of all nodes. The simulator then restarts only
-//!    the *core* nodes, which form a majority of the cluster. The simulator then compares the
-//!    nodes' event log with its own observations from the run.
-//! 5. *History*, if the nodes keep one: All faults are healed, and the copies are compared.
+//!    In a steady run, every device is then called while the faults are still in force.
+//! 3. *The core*: The simulator picks some gateways, some clients, and a majority of the nodes, and
+//!    heals only their faults. These nodes must serve again, every device is called (invariant V7),
+//!    and these clients must receive every event.
+//! 4. *All hosts*: The other faults are healed, and the same must hold for all hosts.
+//! 5. *Final check*: The simulator cuts the power of all nodes, and restarts only those of the
+//!    core. It compares their event log with its own observations from the run.
+//! 6. *History*, if the nodes keep one: All nodes start, and the copies are compared.
 
 mod admin;
 mod adversary;
@@ -55,6 +51,7 @@ use openraft_rt::AsyncRuntime;
 use planted_bugs::Bug;
 use scenario::{Fault, Network, Scenario};
 
+pub(crate) use fleet::device::PORT as READINGS_PORT;
 pub use observers::decoder::{AbpSession, Decoder, FrameContent, RegisteredKeys};
 pub use record::Record;
 pub use record::counts::Counts;
@@ -103,7 +100,12 @@ fn bounds(scenario: &Scenario) -> Bounded {
 /// * `bug`: the planted bug to activate during the run, if any.
 pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) -> Report {
     let _planted = bug.map(planted_bugs::plant);
-    let (story, shared_record) = (scenario.for_seed(seed), record.clone());
+    let story = match scenario.for_seed(seed) {
+        Ok(story) => story,
+        Err(why) => return Report { seed, unmet: vec![why.to_string()], ..Report::default() },
+    };
+    let (title, mut unreached) = (story.title.clone(), story.expect.marks.clone());
+    let shared_record = record.clone();
     let panics = Panics::listen();
     let ended = catch_unwind(AssertUnwindSafe(|| {
         tracing::subscriber::with_default(LogScanner::new(record), || {
@@ -117,7 +119,9 @@ pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) ->
         record.violate_at_end("S22", format!("panic: {text}"));
     }
     drop(panics);
-    record.report(&scenario.title, seed)
+    let report = record.report(&title, seed);
+    unreached.retain(|mark| !report.marks.contains_key(mark));
+    Report { unreached, ..report }
 }
 
 /// Captures panic messages, so that they do not appear in the middle of the printed trace.
@@ -198,8 +202,12 @@ async fn run_in_runtime(scenario: Scenario, seed: Seed, record: Record) {
         locked(&world.bounded).set_up(machine.name(), resources::tasks_of(machine));
     }
     world.suffer().await;
-    let core = world.come_to_rest().await;
-    world.judge(&core).await;
+    if world.scenario.steady {
+        world.call_under_faults().await;
+    }
+    let (core, serves) = world.come_to_rest().await;
+    let sound = if serves { world.heal_rest(&core).await } else { None };
+    world.judge(&core, sound).await;
 }
 
 /// Returns the scenario's quality settings for all network links, such as latency and loss.

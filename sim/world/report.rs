@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::record::counts::Counts;
 use crate::invariants::Cases;
+use crate::measures::Measures;
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -19,8 +20,12 @@ pub struct Report {
     pub violations: Vec<(String, String)>,
     /// The expectations that the run has not met.
     pub unmet: Vec<String>,
+    /// The marks that the scenario expects, and that the run has not hit. Of many seeds, one must.
+    pub unreached: Vec<String>,
     /// How often certain events have happened in the run.
     pub counts: Counts,
+    /// What the faults have cost.
+    pub measures: Measures,
     /// What the checkers have judged and excused.
     pub cases: Cases,
     /// How many faults of each kind have begun.
@@ -41,17 +46,26 @@ pub struct Report {
 impl Report {
     /// Returns the exit code: 2 after a violation, 3 after an unmet expectation, and 0 otherwise.
     pub fn exit_code(&self) -> u8 {
-        match (self.violations.is_empty(), self.unmet.is_empty()) {
+        match (self.violations.is_empty(), self.unmet.is_empty() && self.unreached.is_empty()) {
             (false, _) => 2,
             (true, false) => 3,
             (true, true) => 0,
         }
     }
 
+    /// Returns a line for each violation, unmet expectation and unreached mark.
+    pub fn failures(&self) -> Vec<String> {
+        let violated = self.violations.iter().map(|(_, text)| text.clone());
+        let unmet = self.unmet.iter().map(|text| format!("not met: {text}"));
+        let unreached = self.unreached.iter().map(|mark| format!("the mark {mark} was not hit"));
+        violated.chain(unmet).chain(unreached).collect()
+    }
+
     /// Returns whether a checker has reported a violation or an unmet expectation.
     pub fn blames(&self, checker: &str) -> bool {
         self.violations.iter().any(|(name, _)| name == checker)
             || self.unmet.iter().any(|text| text.starts_with(&format!("{checker}:")))
+            || checker == "expect" && !self.unreached.is_empty()
     }
 
     /// Adds the counts of another run, so that one table can describe many runs.
@@ -62,6 +76,7 @@ impl Report {
         for (mark, count) in &other.marks {
             *self.marks.entry(mark.clone()).or_default() += count;
         }
+        self.measures.add(&other.measures);
         self.cases.add(&other.cases);
         self.counts.add(&other.counts);
         self.simulated_s += other.simulated_s;

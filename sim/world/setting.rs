@@ -7,8 +7,7 @@ use scenario::Scenario;
 use super::fleet;
 use crate::oracle::{ResettingDevices, Setting};
 
-/// Highest network latency at which nodes are expected to meet every receive window. If a scenario
-/// allows a network latency above `LATENCY_MAX`, a late downlink is not a violation.
+/// Highest network latency at which nodes are expected to meet every receive window.
 const LATENCY_MAX: Duration = Duration::from_millis(20);
 
 /// Returns the scenario's settings that the checkers need, such as the region.
@@ -28,13 +27,10 @@ pub(super) fn setting(scenario: &Scenario) -> Setting {
         nonces_rise: scenario.devices.version == scenario::DeviceVersion::V1_0_4,
         resets: ResettingDevices { last: last_resetting.map(fleet::device_setup::dev_eui) },
         rough,
-        slow_network: network.latency.0.end > LATENCY_MAX,
         twin: super::gateways(scenario).last().map(|(_, eui)| *eui).filter(|_| gateways.twins > 0),
         calm: scenario.bounds.calm.0,
         autoclean: scenario.nodes.autoclean.0,
         min_members: scenario.nodes.min_members as usize,
-        takes_backlogs: scenario.nodes.takes_backlogs,
-        small_buffer: scenario.nodes.hold_kib < 1_024,
         on_disk: scenario.nodes.on_disk(),
         dwell_time: scenario.devices.dwell_time,
         moves_rx1: scenario.devices.moves_rx1,

@@ -189,6 +189,7 @@ fn is_known_to_the_simulator(word: &str, page: &[Block]) -> bool {
     };
     is_number
         || word.ends_with(".html")
+        || word.ends_with(".json") && root().join(word).exists()
         || command_line.lines().any(is_verb)
         || text_of("src/base/planted_bugs/lib.rs").contains(&format!(": \"{word}\", ["))
 }

@@ -45,6 +45,8 @@ use volume::Volume;
 /// The indexes of a disk's volumes.
 const LOG: usize = 0;
 const HISTORY: usize = 1;
+/// How often a task that waits for a hung disk looks whether it goes on.
+const HUNG_LOOKS: Duration = Duration::from_millis(50);
 
 /// The durable content of a simulated disk at some moment.
 #[derive(Clone, Debug)]
@@ -302,6 +304,9 @@ impl Disk {
         if virtual_now() < flush.done_at {
             sleep_virtual_until(flush.done_at).await;
         }
+        while self.with(|volume| volume.is_hung) {
+            sleep_virtual_until(virtual_now() + HUNG_LOOKS).await;
+        }
         let mut state = locked(&self.state);
         if state.boot != flush.boot {
             return Err(io::ErrorKind::NotConnected.into());
@@ -474,6 +479,14 @@ impl Disk {
     /// already queued keep their original completion times.
     pub fn slow_by(&self, factor: u32) {
         self.with(|volume| volume.slow = factor.max(1));
+    }
+
+    /// Lets no fsync of the whole disk end, or lets them go on.
+    pub fn hang(&self, is_hung: bool) {
+        for volume in &mut locked(&self.state).volumes {
+            volume.settle(virtual_now());
+            volume.is_hung = is_hung;
+        }
     }
 
     /// Registers the callback `tap`, which receives the data of every write at the moment the write

@@ -28,6 +28,8 @@ pub(super) struct Volume {
     in_progress: VecDeque<(Duration, u64)>,
     pub(super) full: FullWrites,
     pub(super) fail_sync: bool,
+    /// While this is set, no fsync ends.
+    pub(super) is_hung: bool,
     /// Separate random number generators for fsync durations, power cuts, bit rot and misdirected
     /// writes.
     times: Rng,
@@ -46,6 +48,7 @@ impl Volume {
             in_progress: VecDeque::new(),
             full: FullWrites::default(),
             fail_sync: false,
+            is_hung: false,
             times: seed.stream(&format!("disk times {name}")),
             cuts: seed.stream(&format!("disk cuts {name}")),
             rot: seed.stream(&format!("disk rot {name}")),
@@ -84,6 +87,7 @@ impl Volume {
     pub(super) fn settle(&mut self, now: Duration) {
         while let Some(&(done_at, mark)) = self.in_progress.front()
             && done_at <= now
+            && !self.is_hung
         {
             self.in_progress.pop_front();
             self.storage.settle(mark, done_at);

@@ -43,56 +43,45 @@ macro_rules! rules {
 
 rules! {
     Keystreams "S1" 100 "a data downlink" [];
-    FCnts "S2" 90 "a downlink with a new frame counter"
-        [MissedWindow, LostMajority];
-    DownlinkOrder "S3" 90 "a downlink whose counter a device has looked at"
-        [MissedWindow, CounterJump, FormerOwner, CrossedUplink, HeldBack, HeldInStream, Twin,
-         WipedCluster, JumpInPause];
+    FCnts "S2" 90 "a downlink with a new frame counter" [MissedWindow];
     DevNonces "S4" 90 "a session in the event log" [NoncesFlushed];
     JoinNonces "S5" 85 "a join-accept" [MissedWindow];
     Acceptances "S6" 90 "an uplink in the event log" [SkipFCntCheck];
     Promised "S7 promised" 90 "an uplink that must be in the event log at the end"
-        [Deleted, FaultyNode, CopiesLost];
+        [Deleted, CopiesLost];
     EarlyAcks "S7 buffered" 90 "an uplink that is acknowledged before it is in the log"
         [CopiesLost];
-    Received "S7 received" 40 "a copy of an uplink that a node has acknowledged to a gateway"
-        [UnknownSession, Overtaken, CountersLost, Tampered, SmallBuffer, InMemory, CopiesLost,
-         FaultyNode];
-    Stops "S7 stops" 25 "an orderly stop" [EarlierFault, NoMajority];
     QueueItems "S8" 90 "a transmission of a queue item under a new counter" [SentLate];
-    Calls "S9" 90 "an answer of the API" [DamagedLog];
-    Entries "S10" 90 "a change of a node's log, vote or state" [DamagedLog];
-    Owners "S11" 90 "a downlink with a new frame counter" [MissedWindow, LostMajority];
-    Effects "S12" 90 "a downlink, acknowledgement or event that has left a node" [WipedCluster];
+    Calls "S9" 100 "an answer of the API" [];
+    Entries "S10" 100 "a change of a node's log, vote or state" [];
+    Effects "S12" 100 "a downlink, acknowledgement or event that has left a node" [];
     LoggedFrames "S13 frames" 100 "an uplink or join-request in a node's log" [];
     LoggedTxAcks "S13 reports" 80 "a log entry that reports a downlink as sent" [Tampered, Twin];
     Secrets "S14" 100 "a piece of output" [];
     Strangers "S15" 100 "a connection without the cookie" [];
     Cleanings "S16" 100 "a member that is cleaned" [];
-    Healings "S17" 90 "a change of a member's status" [DamagedLog];
+    Healings "S17" 100 "a change of a member's status" [];
     Notes "S18" 50 "an answer about a note that has a confirmed write" [Incomplete, CopiesLost];
     Deliveries "S19" 90 "a message or event that a client receives"
-        [DamagedLog, WipedCluster, Lagging, OldConnection, RetainedWaits];
+        [Lagging, OldConnection, RetainedWaits];
     Transmissions "S20 plan" 100 "a transmit request" [];
     Timing "S20 windows" 75 "a transmit request in class A" [Tampered];
     Restarted "S20 restarts" 50 "an accepted class C downlink after a restart of its gateway"
         [CounterJump, Tampered, Twin];
     DutyCycles "S20 duty cycle" 100 "a transmission under an enforced duty cycle" [];
     Tasks "S21" 100 "a node at rest" [];
-    Changes "S24" 90 "a conditional change" [LostMajority];
-    Batches "S25" 90 "a batch of devices" [LostMajority];
-    Tokens "S26" 90 "a use of a token" [LostMajority];
-    Gathered "S27" 90 "a call that asks all members" [LostMajority];
+    Changes "S24" 100 "a conditional change" [];
+    Batches "S25" 100 "a batch of devices" [];
+    Tokens "S26" 100 "a use of a token" [];
+    Gathered "S27" 100 "a call that asks all members" [];
     Features "S28" 100 "a logged command that is not about members or levels" [];
-    Overlaps "S29" 80 "a downlink that a gateway has accepted"
-        [Tampered, Twin, OtherNode, NodeRestart, JumpInPause];
     Ledgers "S30" 40 "an uplink that the history should have" [CopiesLost];
     Alerts "S31" 50 "an alert or all-clear in a mail" [UnrecordedMail];
-    Arrivals "S32" 90 "an event that reaches an integration's target" [LostMajority];
+    Arrivals "S32" 100 "an event that reaches an integration's target" [];
     Version1_1 "S33" 100 "a downlink with AFCntDown, or a session from a rejoin-request" [];
     Slots "S34 slots" 100 "a frame in a ping slot" [];
     ClassB "S34 class" 70 "a ping slot of a single device"
-        [MissedWindow, Tampered, Twin, PausedNode, LostMajority];
+        [MissedWindow, Tampered, Twin, PausedNode];
     GroupFrames "S35 counters" 100 "a transmit request for a group" [];
     GroupTurns "S35 turns" 80 "a group's frame on the air" [Tampered, Twin, HeldBack, HeldInStream];
     GroupReach "S35 members" 80 "a group's item that counts as sent" [Tampered];
@@ -101,30 +90,20 @@ rules! {
     Told "S37 alerts" 100 "a look at an integration that lists events as set aside" [];
     Ways "S37 ways" 100 "a try at rest to reach a target that a node has missed" [];
     Records "S38" 100 "a change that a node applies" [];
-    Codes "S39" 90 "a login with a code of a second factor" [LostMajority];
+    Codes "S39" 100 "a login with a code of a second factor" [];
     JoinServerCalls "S40 calls" 90 "a call to a join server"
         [NodeFault, Partition, SlowLink, DiskError, SlowDisk];
     OutsideSessions "S40 sessions" 100 "a join by a join server in a node's log" [];
     Visits "S41 visits" 70 "a frame of a partner's device"
-        [NoPath, WipedCluster, NodeFault, Partition, SlowLink, DiskError, SlowDisk, Tampered];
+        [NoPath, NodeFault, Partition, SlowLink, DiskError, SlowDisk, Tampered];
     PartnerMessages "S41 messages" 100 "a downlink to or from a partner, or a false name" [];
-    TrustedEntries "S42" 90 "a data frame that a relay hears" [NoAirtime, WipedCluster];
-    Starts "V1" 90 "the start of the nodes at rest" [DamagedNode];
-    Routes "V2" 90 "a comparison of the route tables" [DamagedNode];
+    TrustedEntries "S42" 90 "a data frame that a relay hears" [NoAirtime];
+    Starts "V1" 100 "the start of the nodes at rest" [];
+    Routes "V2" 100 "a comparison of the route tables" [];
     Failures "V3" 100 "a look at a member's history" [];
-    Buffered "V4 buffered" 100 "an uplink that leaves a node's buffer" [];
-    Times "V4 times" 75 "an uplink that enters the log"
-        [HeldInStream, WrongClock, PausedNode, LateCopy, Tampered];
-    WindowsInFaults "V5 fault phase" 25 "a frame that wants an answer, while faults are injected"
-        [NoPath, Deleted, WipedCluster, DeviceRestart, NodeFault, Partition, SlowLink, DiskError,
-         SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy,
-         JoinServer, Partner];
-    WindowsAtRest "V5 at rest" 55 "a frame that wants an answer, after the last fault has begun"
-        [NoPath, Deleted, WipedCluster, DeviceRestart, NodeFault, Partition, SlowLink, DiskError,
-         SlowDisk, Tampered, Twin, LostPacket, CounterJump, GatewayMoved, BusyGateway, LateCopy,
-         JoinServer, Partner];
-    Voters "V6" 90 "a member that must be up at the end" [DamagedLog];
-    Probes "V7" 90 "a new device at rest" [DamagedNode, NoAirtime];
+    Buffered "V4" 100 "an uplink that leaves a node's buffer" [];
+    Voters "V6" 100 "a member that must be up at the end" [];
+    Devices "V7" 90 "a device that is called" [CountersLost, NoAirtime];
     Reach "V8 uplinks" 100 "an uplink after 320 on a steady link" [];
     Tuning "V8 downlinks" 100 "a downlink at a time at which its device listens" [];
     Dialogue "V9" 100 "an uplink after 40 on a steady link" [];

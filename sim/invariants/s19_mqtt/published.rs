@@ -42,9 +42,6 @@ pub(super) struct Publications {
     by_payload: BTreeMap<Bytes, Publication>,
     /// For each topic, the payloads of the messages that were published with the retain flag.
     retained: BTreeMap<TopicName, Vec<Bytes>>,
-    /// The payloads of the messages that were published before the nodes' disks were wiped. A
-    /// message that was in flight when the disks were erased can still reach a client.
-    lost: BTreeSet<Bytes>,
     numbers: u64,
 }
 
@@ -96,20 +93,9 @@ impl Publications {
         }
     }
 
-    /// Records that all nodes have lost their data.
-    pub(super) fn lose_all(&mut self) {
-        self.lost.extend(std::mem::take(&mut self.by_payload).into_keys());
-        self.retained.clear();
-    }
-
     /// Finds a published message by its payload.
     pub(super) fn find(&self, payload: &Bytes) -> Option<&Publication> {
         self.by_payload.get(payload)
-    }
-
-    /// Returns whether a message was published before the nodes lost their data.
-    pub(super) fn is_lost(&self, payload: &Bytes) -> bool {
-        self.lost.contains(payload)
     }
 
     /// Returns all published messages with their payloads.

@@ -110,10 +110,6 @@ pub(super) struct Client {
     /// messages is lost when the client's node restarts, or when the client connects to another
     /// node.
     pub(super) memories: u64,
-    /// True if the simulation has wiped the nodes' disks since the client last sent a CONNECT. The
-    /// checker ignores the CONNACK for that CONNECT, because the CONNACK describes the broker's
-    /// state before the disks were wiped.
-    pub(super) of_the_past: bool,
     pub(super) link: Option<Connection>,
     /// The number of times the client has connected.
     pub(super) connections: u64,

@@ -363,16 +363,8 @@ fn a_kept_session_is_there_and_a_clean_start_finds_none() {
     let begin = listener("app1", UP);
     let gone =
         vec![disconnected("app1"), connecting("app1", false, true), connected("app1", false)];
-    let text = violated([begin.clone(), gone.clone()].concat());
+    let text = violated([begin.clone(), gone].concat());
     assert!(text.contains("the persistent session is gone"), "{text}");
-    let lost = vec![Fact::DiskLost { node: owned("n1"), wiped: true }];
-    passes([begin.clone(), lost.clone(), gone].concat());
-    // A CONNACK and an uplink event are still in flight to the client when the simulation wipes the
-    // nodes' disks.
-    let late = [disconnected("app1"), connecting("app1", false, true)];
-    let answer = vec![connected("app1", true)];
-    let facts = delivered("app1", "e1", 1, (1, false));
-    passes([begin.clone(), late.to_vec(), lost, answer, facts].concat());
     let clean = vec![disconnected("app1"), connecting("app1", true, true), connected("app1", true)];
     let text = violated([begin, clean].concat());
     assert!(text.contains("a clean start found a session"), "{text}");

@@ -10,15 +10,14 @@ use std::time::Duration;
 use madsim::task::NodeId;
 use scenario::{Fault, FaultKind};
 
-use super::airtime::{USED_UP_FOR_ANSWERS, USED_UP_FOR_ITEMS};
 use crate::clocks::virtual_now;
-use crate::invariants::{Exemption, Rule};
+use crate::invariants::Rule;
 use crate::marks::Mark;
+use crate::measures::Measure;
 use crate::net::Quality;
 use crate::oracle::{Event, Fact};
 use crate::runtime::{locked, sleep_virtual};
 use crate::sometimes;
-use crate::world::fleet::device::{DeviceAction, Outcomes};
 use crate::world::machine::{Machine, PORT_MQTT};
 use crate::world::mqtt_client::ClientRole;
 use crate::world::observers::event_log::{self, EventReader};
@@ -30,92 +29,87 @@ use crate::world::{Counts, World};
 const IN_CORE: f64 = 0.75;
 /// Polling interval while the simulator waits for a condition.
 const LOOKS: Duration = Duration::from_millis(100);
-/// The windows of the last uplink close after 4 s; the rest is for a gateway that is busy.
-const CLASS_C_WITHIN: Duration = Duration::from_secs(15);
-/// Together with the probe's join, this is longer than the time between two PULL_DATA.
-const PATHS_KNOWN_AFTER: Duration = Duration::from_secs(5);
+/// After the devices have been called, what they have sent needs this long to arrive everywhere.
+const AFTER_CALL: Duration = Duration::from_secs(30);
 
 impl World {
-    /// Stops injecting faults, and waits until the nodes have recovered. The simulator picks a
-    /// random subset of the hosts and clears their faults. Only the chosen hosts (the *core*) are
-    /// expected to work normally again. Faults on the remaining hosts stay active until the end of
-    /// the run. Returns the names of the chosen hosts.
-    pub(crate) async fn come_to_rest(&self) -> Vec<String> {
+    /// Calls every device that has been at work, while the faults of a steady run are in force.
+    pub(crate) async fn call_under_faults(&self) {
+        self.fleet.rest();
+        let mut places = self.registered_devices();
+        places.pop();
+        self.call_devices(&self.scenario.hosts(), places).await;
+    }
+
+    /// Heals the faults of a random subset of the hosts, the *core*, which must then serve although
+    /// the other faults stay. Returns the names of the core, and whether it serves.
+    pub(crate) async fn come_to_rest(&self) -> (Vec<String>, bool) {
         let core = self.draw_core();
         self.record.fact("world", &format!("calm; the core: {}", core.join(" ")), Fact::Calm);
         self.heal(&core).await;
         self.net.set_quality(Quality::default());
-        let nodes = self.machines_of(&core);
-        self.fleet.rest(&nodes.iter().map(Machine::id).collect());
+        self.fleet.rest();
+        let (healed_at, nodes) = (virtual_now(), self.machines_of(&core));
         let addresses: Vec<_> = nodes.iter().map(|machine| machine.socket(PORT_MQTT)).collect();
         self.clients.iter().for_each(|(_, client)| client.rest(&addresses));
-        let (healed_at, end) = (virtual_now(), virtual_now() + self.scenario.settle.0);
-        let ready_within = self.scenario.bounds.ready_within.0;
         nodes.iter().for_each(Machine::start);
+        self.fleet.stay_with(&nodes.iter().map(Machine::id).collect());
         self.operator.stay_with(nodes);
+        let ready_within = self.scenario.bounds.ready_within.0;
         let inside = |machine: &Machine| core.iter().any(|name| name == machine.name());
-        let served = self.serve_within(ready_within, inside).await;
-        let unserved = served.err().map(|why| format!("{why} after {ready_within:?}"));
-        if !self.conclude(&core, Rule::Starts, unserved, None) {
-            return core;
+        self.record.judged(Rule::Starts);
+        if let Err(why) = self.serve_within(ready_within, inside).await {
+            self.unmet(&core, format!("V1: {why} after {ready_within:?}"));
+            return (core, false);
         }
-        self.conclude(&core, Rule::Routes, self.agree_on_routes(&core).await.err(), None);
-        while self.fleet.is_busy() && virtual_now() < end {
-            sleep_virtual(LOOKS).await;
+        self.record.judged(Rule::Routes);
+        if let Err(why) = self.agree_on_routes(&core).await {
+            self.unmet(&core, format!("V2: {why}"));
         }
-        let tries = self.scenario.bounds.probe_tries;
-        let step = self.probe(tries).await.err();
-        let is_acknowledged = self.fleet.look(self.devices.len() - 1).1.acknowledged > 0;
-        let share = if is_acknowledged { USED_UP_FOR_ITEMS } else { USED_UP_FOR_ANSWERS };
-        let exemption =
-            Exemption::NoAirtime.when(step.is_some() && self.lacks_airtime(&core, share).await);
-        let why = step.map(|step| format!("a fresh device has not {step} within {tries} tries"));
-        self.conclude(&core, Rule::Probes, why, exemption);
-        // The probe can take all of the limit, and the operator resends events only now.
-        let end = end.max(virtual_now() + Duration::from_secs(30));
-        let mut waits = self.nobody_waits(&core).await;
-        while waits.is_err() && virtual_now() < end {
-            sleep_virtual(LOOKS).await;
-            waits = self.nobody_waits(&core).await;
-        }
-        if let Err(why) = waits {
-            self.unmet(&core, format!("after {:?} of rest {why}", self.scenario.settle.0));
-        }
-        // The probe can take most of the limit, and its last rows need their time, too.
-        let since = healed_at.max(virtual_now().saturating_sub(Duration::from_secs(30)));
+        self.call_devices(&core, self.registered_devices()).await;
+        self.settle(&core, healed_at).await;
+        let since = healed_at.max(virtual_now().saturating_sub(AFTER_CALL));
         if let Err(why) = self.equal_histories(&core, since).await {
             self.unmet(&core, format!("V3: {why}"));
         }
         self.record.fact("world", "at rest", Fact::Rested { core: core.clone() });
-        core
+        (core, true)
     }
 
-    /// Counts a check at rest, and reports its failure unless that is excused. Returns whether the
-    /// check has passed.
-    fn conclude(
-        &self,
-        core: &[String],
-        rule: Rule,
-        failure: Option<String>,
-        exemption: Option<Exemption>,
-    ) -> bool {
-        let is_damaged = self.machines_of(core).iter().any(Machine::is_damaged);
-        let exemption = exemption.or(Exemption::DamagedNode.when(is_damaged));
-        self.record.count_case(rule, exemption);
-        let Some(why) = failure else { return true };
-        let text = format!("{}: {why}", rule.name());
-        match exemption {
-            Some(one) => self.record.note("world", &format!("excused as {}: {text}", one.name())),
-            None => self.record.unmet(text),
+    /// Heals the faults outside the core. If there were any, the gateways return to their first
+    /// nodes, and every device is called again. Returns the nodes that are not lost for good.
+    pub(crate) async fn heal_rest(&self, core: &[String]) -> Option<Vec<Machine>> {
+        let had_faults = !locked(&self.unhealed).is_empty();
+        let healed = self.heal_all(core).await;
+        let nodes = healed.map_err(|why| self.unmet(core, format!("V1: {why}"))).ok()?;
+        let (healed_at, mut hosts) = (virtual_now(), self.scenario.hosts());
+        let outside = hosts.split_off(self.machines.len());
+        hosts.retain(|name| nodes.iter().any(|machine| machine.name() == name));
+        hosts.extend(outside);
+        if had_faults {
+            self.fleet.stay_with(&nodes.iter().map(Machine::id).collect());
+            self.call_devices(&hosts, self.registered_devices()).await;
         }
-        false
+        self.settle(&hosts, healed_at).await;
+        Some(nodes)
     }
 
-    /// Reports that a check at the end of the run has failed. The check is allowed to fail if a
-    /// corrupted disk has stopped one of the given nodes. The simulator then only writes a note to
-    /// the trace.
+    /// Waits until these hosts have handed on all that they hold, and have got all that is theirs.
+    async fn settle(&self, hosts: &[String], healed_at: Duration) {
+        let limit = self.scenario.settle.0;
+        let end = (healed_at + limit).max(virtual_now() + AFTER_CALL);
+        while let Err(why) = self.nobody_waits(hosts).await {
+            if virtual_now() >= end {
+                return self.unmet(hosts, format!("after {limit:?} of rest {why}"));
+            }
+            sleep_virtual(LOOKS).await;
+        }
+    }
+
+    /// Reports that a check at the end of the run has failed. In a disaster, one of these nodes may
+    /// instead have stopped for its corrupted disk, and have said so.
     pub(super) fn unmet(&self, core: &[String], text: String) {
-        if self.machines_of(core).iter().any(Machine::is_damaged) {
+        if self.scenario.disaster && self.machines_of(core).iter().any(Machine::is_damaged) {
             self.record.note("world", &format!("excused by a doubtful disk: {text}"));
         } else {
             self.record.unmet(text);
@@ -193,7 +187,6 @@ impl World {
             let laid = locked(&self.laid).remove(&number).unwrap_or_default();
             self.end(&fault, laid).await;
         }
-        // All remaining faults stay active until the audit is over.
         for (number, fault) in std::mem::take(&mut *locked(&self.active)) {
             let laid = locked(&self.laid).remove(&number).unwrap_or_default();
             locked(&self.unhealed).push((fault, laid));
@@ -224,11 +217,7 @@ impl World {
     /// Only clients in the `Listener` role are checked for missing events. These clients have had a
     /// persistent subscription since before the first event.
     async fn nobody_waits(&self, core: &[String]) -> Result<(), String> {
-        if self.record.was_bootstrapped_again() {
-            // A new cluster has replaced the original one during this run, so the MQTT clients lost
-            // their subscriptions and might have missed events. Skip the check here, because a
-            // separate checker (invariant S19) works out which events each client should have
-            // received.
+        if self.record.is_ruined() {
             return Ok(());
         }
         let events = self.operator.events(0).await?;
@@ -245,65 +234,6 @@ impl World {
         }
         self.finish_deliveries(&events).await?;
         self.record.waiting(core).map_or(Ok(()), Err)
-    }
-
-    /// Runs an end-to-end test with a new device. The device must join, receive an acknowledgement
-    /// and receive a downlink.
-    ///
-    /// Errors: the device failed to join, or did not receive the acknowledgement or the downlink.
-    /// The error message says which step failed.
-    async fn probe(&self, tries: u32) -> Result<(), &'static str> {
-        let place = self.devices.len() - 1;
-        let dev_eui = self.devices[place].1;
-        self.within_tries(tries, place, DeviceAction::Join, |now, _| now.joined > 0)
-            .await
-            .ok_or("joined")?;
-        self.within_tries(tries, place, DeviceAction::Uplink, |now, _| now.acknowledged > 0)
-            .await
-            .ok_or("been acknowledged")?;
-        if self.scenario.class_b.devices.is_some() {
-            // Ping slots go on at rest, so only a gateway that has just moved may hear the probe.
-            sleep_virtual(PATHS_KNOWN_AFTER).await;
-        }
-        let mut rng = self.seed.stream("downlinks probe");
-        self.operator.enqueue(dev_eui, 0, 0.0, &mut rng).await;
-        if self.scenario.devices.class_c {
-            // A class C frame is sent once, and the radio may lose it.
-            for number in 1..=tries {
-                sleep_virtual(CLASS_C_WITHIN).await;
-                if self.fleet.look(place).1.downlinks > 0 {
-                    return Ok(());
-                }
-                self.operator.enqueue(dev_eui, number, 0.0, &mut rng).await;
-            }
-            return Err("got its downlink without an uplink");
-        }
-        self.within_tries(tries, place, DeviceAction::Uplink, |now, before| {
-            now.downlinks > before.downlinks
-        })
-        .await
-        .ok_or("got its downlink")
-    }
-
-    async fn within_tries(
-        &self,
-        tries: u32,
-        place: usize,
-        order: DeviceAction,
-        reached: impl Fn(Outcomes, Outcomes) -> bool,
-    ) -> Option<()> {
-        let (_, before) = self.fleet.look(place);
-        for _ in 0..tries {
-            self.fleet.order(place, order);
-            while self.fleet.look(place).0 {
-                sleep_virtual(LOOKS).await;
-            }
-            if reached(self.fleet.look(place).1, before) {
-                return Some(());
-            }
-            sleep_virtual(Duration::from_secs(1)).await;
-        }
-        None
     }
 
     /// Checks how many tasks and how much memory the idle nodes use (invariant S21).
@@ -337,7 +267,9 @@ impl World {
     /// Runs the final check of a simulation. The check begins with a power cut on all nodes, after
     /// which only the given nodes are restarted. The check then compares the cluster's event log
     /// with the simulator's own record of the run.
-    pub(crate) async fn judge(&self, core: &[String]) {
+    ///
+    /// * `sound`: the nodes whose histories are compared, if all faults have been healed.
+    pub(crate) async fn judge(&self, core: &[String], sound: Option<Vec<Machine>>) {
         self.record.judge_histories();
         self.count_at_rest(core).await;
         self.ask_for_airtime(core).await;
@@ -367,7 +299,9 @@ impl World {
         self.record.fact("world", &text, Fact::Ended { log });
         let counts = self.record.counts();
         self.audit(core, &events);
-        self.judge_history(core).await;
+        if let Some(nodes) = sound {
+            self.judge_history(core, nodes).await;
+        }
         self.compare(counts);
         for (name, words) in self.record.summaries() {
             self.record.note("world", &format!("{name}: {words}"));
@@ -407,11 +341,12 @@ impl World {
                 self.record.unmet(format!("expect: at least {wanted} {what}, saw {seen}"));
             }
         }
-        for name in &wanted.marks {
-            match Mark::named(name) {
-                Some(mark) if self.record.marked(mark) > 0 => {}
-                Some(_) => self.record.unmet(format!("expect: the mark {name} was not hit")),
-                None => self.record.unmet(format!("expect: there is no mark {name}")),
+        let measures = self.record.measures();
+        for (name, most) in &wanted.at_most {
+            match Measure::named(name).map(|measure| measures.get(measure)) {
+                Some(seen) if seen <= *most => {}
+                Some(seen) => self.record.unmet(format!("{name}: {seen}, more than {most}")),
+                None => self.record.unmet(format!("expect: there is no measure {name}")),
             }
         }
         for name in &wanted.never {

@@ -4,6 +4,7 @@ mod airtime;
 pub(super) mod api_calls;
 pub(super) mod audit;
 mod convergence;
+mod devices;
 mod ledger;
 mod liveness;
 mod replicas;

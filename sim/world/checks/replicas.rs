@@ -1,5 +1,5 @@
-//! The last phase of a run with history: all faults are healed, and the copies must come to rest
-//! (invariant V3). Then one node is lost for good, and they must come to rest again.
+//! The last phase of a run with history: the copies must come to rest (invariant V3).
+//! Then one node is lost for good, and they must come to rest again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,16 +44,17 @@ impl World {
     }
 
     /// Runs the last phase. All machines are off before it.
-    pub(super) async fn judge_history(&self, core: &[String]) {
+    pub(super) async fn judge_history(&self, core: &[String], nodes: Vec<Machine>) {
         if self.scenario.history.enabled
-            && let Err(why) = self.rest_history(core).await
+            && let Err(why) = self.rest_history(nodes).await
         {
             self.unmet(core, format!("V3: {why}"));
         }
     }
 
-    async fn rest_history(&self, core: &[String]) -> Result<(), String> {
-        let mut nodes = self.heal_all(core).await?;
+    async fn rest_history(&self, mut nodes: Vec<Machine>) -> Result<(), String> {
+        nodes.iter().for_each(Machine::start);
+        self.serve_within(MEMBERS_WITHIN, |one| nodes.iter().any(|of| of.id() == one.id())).await?;
         let healed_at = virtual_now();
         self.reach(&nodes, are_equal, (healed_at, EQUAL_WITHIN)).await?;
         self.reach(&nodes, are_placed, (healed_at, PLACED_WITHIN)).await?;
@@ -72,13 +73,12 @@ impl World {
 
     /// Heals the remaining faults and starts all nodes. A node whose log may be corrupt is removed.
     /// Returns the others, when they are members.
-    async fn heal_all(&self, core: &[String]) -> Result<Vec<Machine>, String> {
+    pub(super) async fn heal_all(&self, core: &[String]) -> Result<Vec<Machine>, String> {
         self.record.note("world", "all faults are healed");
         let is_sound = |one: &Machine| {
             core.iter().any(|name| name == one.name()) || !one.may_be_corrupt() && !one.is_damaged()
         };
         self.machines.iter().for_each(|one| one.disk().set_capacity(None));
-        self.machines_of(core).iter().for_each(Machine::start);
         let mut unhealed = std::mem::take(&mut *locked(&self.unhealed));
         // A node that returns as a new member needs its links first.
         unhealed

@@ -132,6 +132,8 @@ impl World {
             FaultKind::WipeDisk => machine.wipe(),
             FaultKind::CloneDisk => machine.replace(),
             FaultKind::RestoreFolder => machine.back_up().await,
+            FaultKind::DiskSetBack => machine.take_snapshot(),
+            FaultKind::HungDisk => machine.disk().hang(true),
             FaultKind::Leave => self.have_leave(machine, fault).await,
             FaultKind::Remove => self.have_removed(machine, fault).await,
             FaultKind::MajorityLost => self.lose_majority(machine, fault).await,
@@ -208,6 +210,8 @@ impl World {
             FaultKind::RestoreFolder => {
                 machine.restore_backup(|| self.may_copy(machine, fault)).await;
             }
+            FaultKind::DiskSetBack => machine.set_back(),
+            FaultKind::HungDisk => machine.disk().hang(false),
             FaultKind::WipeDisk => self.bootstrap_again(machine).await,
             FaultKind::MajorityLost => self.others(machine).for_each(Machine::start),
             FaultKind::Pause => machine.resume(),

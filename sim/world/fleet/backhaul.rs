@@ -50,6 +50,8 @@ struct Route {
     socket: Arc<UdpSocket>,
     /// The index of the node to which the socket sends.
     target: usize,
+    /// The node to which it has sent at the start of the run.
+    first: usize,
     /// The time at which the load balancer will next redirect this socket's traffic to a randomly
     /// chosen node.
     hops_at: Option<Instant>,
@@ -96,6 +98,7 @@ impl Backhaul {
         let route = |socket, target, kind: &str| Route {
             socket,
             target,
+            first: target,
             hops_at: None,
             given_up_at: None,
             hops: seed.stream(&format!("hops {name} {kind}")),
@@ -288,20 +291,19 @@ impl Backhaul {
         if at > now || live.is_empty() { None } else { self.move_among(socket, &live) }
     }
 
-    /// Routes the gateway's PUSH and PULL traffic only to the nodes listed in the argument `core`.
-    /// After this call, the load balancer no longer reroutes the gateway's traffic.
-    pub(crate) fn rest(&mut self, core: &BTreeSet<NodeId>) -> Vec<Moved> {
+    /// Routes the gateway's PUSH and PULL traffic only to these nodes, and to its first ones if
+    /// they are among them. After this call, the load balancer no longer reroutes the traffic.
+    pub(crate) fn stay_with(&mut self, nodes: &BTreeSet<NodeId>) -> Vec<Moved> {
         self.looks_at = None;
         self.routes.iter_mut().for_each(|route| route.hops_at = None);
-        let places = self.machines.iter().enumerate();
-        let inside: Vec<usize> = places
-            .filter(|(_, machine)| core.contains(&machine.id()))
-            .map(|(place, _)| place)
-            .collect();
-        let outside =
-            SOCKETS.into_iter().filter(|socket| !inside.contains(&self.route(*socket).target));
-        let outside: Vec<Socket> = outside.collect();
-        outside.into_iter().filter_map(|socket| self.move_among(socket, &inside)).collect()
+        let mut inside: Vec<usize> = (0..self.machines.len()).collect();
+        inside.retain(|place| nodes.contains(&self.machines[*place].id()));
+        let move_inside = |socket| match *self.route(socket) {
+            Route { first, .. } if inside.contains(&first) => self.move_among(socket, &[first]),
+            Route { target, .. } if inside.contains(&target) => None,
+            Route { .. } => self.move_among(socket, &inside),
+        };
+        SOCKETS.into_iter().filter_map(move_inside).collect()
     }
 }
 

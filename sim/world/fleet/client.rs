@@ -72,11 +72,15 @@ impl SimClient {
         !self.is_station && is_known && backhaul.reaches_server(&self.server)
     }
 
+    pub(super) fn is_connected(&self) -> bool {
+        self.program.ready_since().is_some()
+    }
+
     /// Returns whether a frame that it sends now waits in its connection. After a cut, it does so
     /// until TCP has backed off and tried again.
     pub(super) fn holds_next_frame(&mut self, backhaul: &Backhaul) -> bool {
         self.is_stalled |= !backhaul.reaches_server(&self.server);
-        self.program.ready_since().is_some() && self.is_stalled
+        self.is_connected() && self.is_stalled
     }
 
     pub(super) fn due(&self) -> Option<Instant> {

@@ -66,9 +66,24 @@ struct DeviceBehaviour {
 /// Counts a device's joins, received acknowledgements and received downlinks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcomes {
+    /// Its transmissions that a gateway has heard, or its relay has forwarded.
+    pub(crate) heard: u32,
     pub(crate) joined: u32,
     pub(crate) acknowledged: u32,
     pub(crate) downlinks: u32,
+}
+
+/// What the simulator sees of a device when it calls it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DeviceLook {
+    /// Whether it is transmitting, or waits for a downlink.
+    pub(crate) is_busy: bool,
+    pub(crate) has_session: bool,
+    /// Whether it takes a downlink at any time.
+    pub(crate) is_listening: bool,
+    /// Whether it has lost a frame counter or DevNonce that no server may accept again.
+    pub(crate) has_lost_counters: bool,
+    pub(crate) outcomes: Outcomes,
 }
 
 /// The random number generators of a device.
@@ -103,6 +118,9 @@ pub(crate) struct SimDevice {
     joining: bool,
     /// True if the device has already sent a frame.
     begun: bool,
+    /// Whether its DevNonces or frame counters must rise.
+    must_remember: bool,
+    has_forgotten: bool,
     numbers: u32,
     place: u32,
     /// The uplinks that the device has sent so far. After a reset, the device sends the uplinks in
@@ -147,13 +165,8 @@ impl SimDevice {
     /// the server still works. This device sends no periodic uplinks, and transmits only when the
     /// simulator tells it to.
     pub(crate) fn probe(scenario: &Scenario, seed: Seed, record: &Record) -> Self {
-        let behaviour = DeviceBehaviour {
-            every: None,
-            rejoin_every: None,
-            confirmed: 1.0,
-            // MAC answers go first, and a dwell time then leaves no room for its downlink.
-            asks: 0.0,
-        };
+        let behaviour =
+            DeviceBehaviour { every: None, rejoin_every: None, confirmed: 1.0, asks: 0.0 };
         let who = (scenario.devices.count, "probe".to_owned());
         Self::build(scenario, seed, who, behaviour, record)
     }
@@ -180,6 +193,10 @@ impl SimDevice {
         // checkers detect every lost or duplicated uplink.
         let is_forgetful = place.is_multiple_of(2)
             && root.personal.as_ref().is_some_and(|personal| personal.may_reset);
+        let must_remember = match &root.personal {
+            Some(personal) => !personal.may_reset,
+            None => config.version != emulator::DeviceVersion::V1_0_3,
+        };
         let is_first = scenario
             .fuota
             .devices
@@ -187,6 +204,8 @@ impl SimDevice {
             .is_some_and(|all| *all.0.start() == u64::from(place) + 1);
         Self {
             outcomes: Outcomes::default(),
+            must_remember,
+            has_forgotten: false,
             device: Device::new(config),
             script: is_forgetful.then(Vec::new),
             root,
@@ -243,11 +262,21 @@ impl SimDevice {
         self.next = None;
         self.rejoins_at = None;
         self.behaviour.every = None;
+        // MAC answers go first, and a dwell time then leaves no room for a command.
+        self.behaviour.asks = 0.0;
+        if let Some(script) = self.script.take() {
+            self.numbers = self.numbers.max(u32::try_from(script.len()).unwrap_or(u32::MAX));
+        }
     }
 
-    /// Returns whether the device is transmitting a frame or waiting for a downlink.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.device.is_busy()
+    pub(crate) fn look(&self) -> DeviceLook {
+        DeviceLook {
+            is_busy: !self.is_idle(),
+            has_session: self.device.is_activated() && !self.joining,
+            is_listening: self.root.capabilities.class_c && self.device.class() == DeviceClass::C,
+            has_lost_counters: self.must_remember && self.has_forgotten,
+            outcomes: self.outcomes,
+        }
     }
 
     /// Returns the times at which the device opens its two receive windows. Outside its receive
@@ -339,6 +368,7 @@ impl SimDevice {
         }
         (self.sending, self.receiving) = (None, None);
         (self.joining, self.rejoins_at) = (false, None);
+        self.has_forgotten |= memory_lost;
         if memory_lost && self.script.is_some() {
             self.numbers = 0;
         }
@@ -413,8 +443,8 @@ impl SimDevice {
         let mut filling = [0; FILLING_LEN_MAX];
         rng.fill(&mut filling);
         let len = rng.index(FILLING_LEN_MAX + 1);
-        // The probe has few tries, so its reading must fit beside any MAC answers.
-        payload.extend(&filling[..if self.is_probe { 0 } else { len }]);
+        // A device that is called has few tries, so its reading must fit beside any MAC answers.
+        payload.extend(&filling[..if self.behaviour.every.is_none() { 0 } else { len }]);
         let drawn = AppUplink {
             f_port: Some(PORT),
             payload: payload.into(),

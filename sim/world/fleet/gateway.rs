@@ -318,13 +318,14 @@ impl SimGateway {
     /// * `chance`: the probability that the gateway receives the frame, provided that nothing else
     ///   prevents reception.
     /// * `snr_ddb`: the mean SNR of the frame, if the scenario places its devices.
+    /// * Returns whether the gateway has received the frame.
     pub(crate) fn hear(
         &mut self,
         now: Instant,
         flying: &AirFrame,
         (chance, snr_ddb): (f64, Option<i16>),
         record: &Record,
-    ) {
+    ) -> bool {
         let AirFrame { frame, carried, text, broken, .. } = flying;
         let mut heard = self.reception.chance(chance);
         let mut signal = draw_signal(&mut self.reception);
@@ -337,16 +338,23 @@ impl SimGateway {
         let late_by = self.late_copies.between(&self.trouble.late_by);
         let hears = self.forwarder.is_on() && self.forwarder.can_hear(frame);
         if *broken || !heard || !hears || self.was_sending(frame) {
-            return;
+            return false;
         }
         let tmst = self.forwarder.counter(frame.ends_at());
         let held_for = self.backlog.holds(carried);
         let live = self.is_live(now) && held_for.is_none();
         record.heard((&self.name, text), self.address(), carried, tmst, live);
-        if self.client.as_mut().is_some_and(|client| client.holds_next_frame(&self.backhaul))
-            && let FrameContent::Data { reading, .. } = carried.as_ref()
-        {
-            record.observe(Fact::HeldInStream(reading.into()));
+        if let Some(client) = &mut self.client {
+            let is_held = client.holds_next_frame(&self.backhaul);
+            match carried.as_ref() {
+                FrameContent::Data { reading, .. } if is_held => {
+                    record.observe(Fact::HeldInStream(reading.into()));
+                }
+                FrameContent::Data { reading, .. } if client.is_connected() => {
+                    record.observe(Fact::Taken(reading.clone()));
+                }
+                FrameContent::Data { .. } | FrameContent::Join { .. } => {}
+            }
         }
         if self.forwarder.gps_time(now).is_some()
             && self.trouble.leap_s == 0
@@ -368,6 +376,7 @@ impl SimGateway {
             }
             self.forwarder.forward_again(frame, signal, now + late_by);
         }
+        true
     }
 
     /// Records the period in which the gateway transmits a frame, because the gateway cannot
@@ -447,16 +456,15 @@ impl SimGateway {
         record.fact(&self.name, "its counter starts anew", Fact::CounterReset { gateway });
     }
 
-    /// Makes the gateway reliable, in preparation for the checks at the end of the run.
-    ///
-    /// Turns off the scenario's baseline error rates, such as the share of lost TX_ACKs. Error
-    /// rates that were set by an injected fault stay as they are. If this gateway is a deliberately
-    /// misconfigured "twin" that uses another gateway's EUI, it is powered off. After this call,
-    /// the gateway sends datagrams only to the given nodes. The simulator has healed the faults on
-    /// these nodes.
-    pub(crate) fn rest(&mut self, now: Instant, core: &BTreeSet<NodeId>, record: &Record) {
-        let moved = self.backhaul.rest(core);
+    /// Lets the gateway send only to these nodes from now on, to its first ones if it can.
+    pub(crate) fn stay_with(&mut self, nodes: &BTreeSet<NodeId>, record: &Record) {
+        let moved = self.backhaul.stay_with(nodes);
         self.report_moved(moved, record);
+    }
+
+    /// Turns off the scenario's baseline error rates, such as the share of lost TX_ACKs. Those that
+    /// a fault has set stay as they are. A twin is switched off.
+    pub(crate) fn rest(&mut self, now: Instant, record: &Record) {
         let mut trouble = self.trouble.clone();
         let (usual, none) = (&self.usual, Duration::ZERO..Duration::ZERO);
         let calm = |now: &mut f64, usual: f64| {

@@ -30,7 +30,7 @@ use scenario::{Scenario, SpanRange};
 
 use super::record::Record;
 use crate::runtime::{Runtime, WatchRx, WatchTx, locked, sleep_virtual_until, watched};
-use device::{DeviceAction, Outcomes, SimDevice};
+use device::{DeviceAction, DeviceLook, SimDevice};
 use gateway::{Defects, SimGateway};
 use state::{FleetState, world_now};
 
@@ -160,10 +160,14 @@ impl Fleet {
         self.with(|state, now| state.join_storm(now, within));
     }
 
-    /// Ends the workload, and stops the random loss of frames. After this call, gateways send
-    /// datagrams only to the given nodes. The simulator has healed the faults on these nodes.
-    pub(crate) fn rest(&self, core: &BTreeSet<NodeId>) {
-        self.with(|state, now| state.rest(now, core));
+    /// Ends the workload, and stops the random loss of frames.
+    pub(crate) fn rest(&self) {
+        self.with(FleetState::rest);
+    }
+
+    /// Lets every gateway hear every device, and send only to these nodes.
+    pub(crate) fn stay_with(&self, nodes: &BTreeSet<NodeId>) {
+        self.with(|state, now| state.stay_with(now, nodes));
     }
 
     /// Lets no further frame reach a gateway.
@@ -171,19 +175,12 @@ impl Fleet {
         self.with(|state, _| state.end_uplinks());
     }
 
-    /// Returns whether any device is transmitting a frame or waiting for a downlink.
-    pub(crate) fn is_busy(&self) -> bool {
-        locked(&self.ground).state.is_busy()
-    }
-
     /// Makes a device send a frame, unless the device is busy.
     pub(crate) fn order(&self, place: usize, order: DeviceAction) {
         self.with(|state, now| state.order(now, place, order));
     }
 
-    /// Returns whether a device is transmitting or waiting for a downlink. Also returns the
-    /// device's counts of joins, acknowledgements and downlinks.
-    pub(crate) fn look(&self, place: usize) -> (bool, Outcomes) {
+    pub(crate) fn look(&self, place: usize) -> DeviceLook {
         locked(&self.ground).state.look(place)
     }
 }

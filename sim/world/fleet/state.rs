@@ -26,7 +26,7 @@ use scenario::{GatewayProtocol, SpanRange};
 
 use super::air::{Air, AirFrame};
 use super::connection::News;
-use super::device::{DeviceAction, Outcomes, SimDevice};
+use super::device::{DeviceAction, DeviceLook, SimDevice};
 use super::gateway::{Defects, SimGateway};
 use super::paths::Paths;
 use super::timers::Timers;
@@ -144,27 +144,29 @@ impl FleetState {
     /// Gives each gateway a chance to receive the uplinks whose transmission has just ended.
     fn land(&mut self, now: Instant) {
         while let Some(flying) = self.air.land(now) {
-            if self.devices[flying.sender].is_behind_relay() && !flying.broken {
-                self.wake_relay(now, &flying);
-            }
+            let is_for_relay = self.devices[flying.sender].is_behind_relay() && !flying.broken;
+            let mut is_heard = is_for_relay && self.wake_relay(now, &flying);
             for place in 0..self.gateways.len() {
                 let chance =
                     if self.is_in_range(flying.sender, place) { self.gateways_hear } else { 0.0 };
                 let snr_ddb = self.paths.snr_ddb(flying.sender, flying.frame.eirp_dbm);
-                self.gateways[place].hear(now, &flying, (chance, snr_ddb), &self.record);
+                is_heard |=
+                    self.gateways[place].hear(now, &flying, (chance, snr_ddb), &self.record);
                 self.settle_gateway(now, place);
             }
+            self.devices[flying.sender].outcomes.heard += u32::from(is_heard);
         }
         self.timers.arm(TimerOwner::Air, self.air.next());
     }
 
     /// Lets the relay hear one of its end devices. They follow it in the list of devices.
-    fn wake_relay(&mut self, now: Instant, flying: &AirFrame) {
+    /// Returns whether it forwards the frame.
+    fn wake_relay(&mut self, now: Instant, flying: &AirFrame) -> bool {
         let (before, rest) = self.devices.split_at_mut(flying.sender);
-        if let Some(place) = before.iter().rposition(SimDevice::is_relay) {
-            before[place].forward(now, (flying.sender, &rest[0]), flying);
-            self.settle_device(now, place);
-        }
+        let Some(place) = before.iter().rposition(SimDevice::is_relay) else { return false };
+        let is_forwarded = before[place].forward(now, (flying.sender, &rest[0]), flying);
+        self.settle_device(now, place);
+        is_forwarded
     }
 
     /// Carries out the actions that a gateway's packet forwarder has requested, such as
@@ -369,21 +371,21 @@ impl FleetState {
         self.each_device(now, |device| device.storm(now, within));
     }
 
-    /// Ends the workload, and stops the random loss of frames. After this call, gateways send
-    /// datagrams only to the given nodes. The simulator has healed the faults on these nodes.
-    pub(crate) fn rest(&mut self, now: Instant, core: &BTreeSet<NodeId>) {
-        (self.gateways_hear, self.devices_hear, self.is_sparse) = (1.0, 1.0, false);
-        self.each_gateway(now, |gateway, record| gateway.rest(now, core, record));
+    /// Ends the workload, and stops the random loss of frames.
+    pub(crate) fn rest(&mut self, now: Instant) {
+        (self.gateways_hear, self.devices_hear) = (1.0, 1.0);
+        self.each_gateway(now, |gateway, record| gateway.rest(now, record));
         self.each_device(now, SimDevice::rest);
+    }
+
+    /// Lets every gateway hear every device, and send only to these nodes.
+    pub(crate) fn stay_with(&mut self, now: Instant, nodes: &BTreeSet<NodeId>) {
+        self.is_sparse = false;
+        self.each_gateway(now, |gateway, record| gateway.stay_with(nodes, record));
     }
 
     pub(crate) fn end_uplinks(&mut self) {
         self.gateways_hear = 0.0;
-    }
-
-    /// Returns whether any device is transmitting a frame or waiting for a downlink.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.devices.iter().any(SimDevice::is_busy)
     }
 
     /// Makes a device send a frame, unless the device is busy.
@@ -392,10 +394,7 @@ impl FleetState {
         self.settle_device(now, place);
     }
 
-    /// Returns whether a device is transmitting or waiting for a downlink. Also returns the
-    /// device's counts of joins, acknowledgements and downlinks.
-    pub(crate) fn look(&self, place: usize) -> (bool, Outcomes) {
-        let device = &self.devices[place];
-        (device.is_busy(), device.outcomes)
+    pub(crate) fn look(&self, place: usize) -> DeviceLook {
+        self.devices[place].look()
     }
 }

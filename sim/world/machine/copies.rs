@@ -3,6 +3,7 @@
 use super::Machine;
 use crate::disk::Image;
 use crate::node_world::StateFiles;
+use crate::oracle::{Fact, RaftStep};
 use crate::runtime::locked;
 
 /// A copy of all that lies in a node's data folder.
@@ -38,17 +39,42 @@ impl Machine {
         is_same_boot
     }
 
-    /// Stops the node, copies its data folder, and starts the node again.
-    pub(crate) async fn back_up(&self) {
-        if !self.stop_for_copy().await {
-            return;
-        }
+    fn copy_folder(&self) {
         let folder = DataFolder {
             storage: self.0.disk.image(),
             state_files: self.0.outside.copy_state_files(),
             is_of_member: !self.is_outside(),
         };
         locked(&self.0.boot).backup = Some(folder);
+    }
+
+    /// Takes a snapshot of the disk, as a hypervisor does. The node does not notice.
+    pub(crate) fn take_snapshot(&self) {
+        self.copy_folder();
+        let fact = Fact::Raft { node: self.0.name.clone(), step: RaftStep::DiskCopied };
+        self.0.record.fact(&self.0.name, "a snapshot of its disk is taken", fact);
+    }
+
+    /// Cuts the power, and boots from the snapshot. Unlike a copy, its files are the same files.
+    pub(crate) fn set_back(&self) {
+        let Some(snapshot) = locked(&self.0.boot).backup.take() else { return };
+        self.power_cut();
+        self.0.disk.restore(&snapshot.storage);
+        self.0.outside.restore_state_files(snapshot.state_files);
+        self.0
+            .record
+            .observe(Fact::Raft { node: self.0.name.clone(), step: RaftStep::DiskSetBack });
+        self.disk_lost("the disk is set back", false);
+        locked(&self.0.boot).is_set_back = true;
+        self.start();
+    }
+
+    /// Stops the node, copies its data folder, and starts the node again.
+    pub(crate) async fn back_up(&self) {
+        if !self.stop_for_copy().await {
+            return;
+        }
+        self.copy_folder();
         self.0.record.note(&self.0.name, "its data folder is copied");
         self.start();
     }

@@ -238,7 +238,8 @@ impl Machine {
 
     /// Returns whether the node has a copied disk, and must ask the others before it votes.
     pub(crate) fn is_on_copy(&self) -> bool {
-        locked(&self.0.boot).on_copy
+        let boot = locked(&self.0.boot);
+        boot.on_copy || boot.is_set_back
     }
 
     /// Returns whether the cluster might still count a vote of this node's wiped disk.

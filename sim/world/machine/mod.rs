@@ -91,6 +91,8 @@ struct Boot {
     damaged: bool,
     /// True from a copy of the disk until the node has started on it.
     on_copy: bool,
+    /// True from a snapshot of the disk being restored until the node has learned of that.
+    is_set_back: bool,
     /// True from a wipe of the disk until the node is a full member again.
     wiped: bool,
     /// The node's cluster membership status.
@@ -356,6 +358,12 @@ impl Machine {
                 if ended == StopReason::Again && self.is_in_ram() {
                     self.excuse();
                 }
+                if ended == StopReason::Again
+                    && std::mem::take(&mut locked(&inner.boot).is_set_back)
+                {
+                    locked(&inner.boot).on_copy = true;
+                    self.excuse();
+                }
                 (failed.insert(handle).failed().await, false)
             }
             // A node is allowed to refuse to boot if its disk is full. A running node must survive
@@ -489,7 +497,6 @@ impl Machine {
         let in_order = Runtime::timeout(STOP_PATIENCE, node.stop()).await.is_ok();
         drop(node);
         if in_order && locked(&self.0.boot).up && self.boot_number() == boot {
-            self.0.record.observe(Fact::Stopped { node: self.0.name.clone() });
             locked(&self.0.boot).handle = None;
             crate::runtime::kill(self.0.id);
             sleep_virtual(CLOSES_FILES).await;
@@ -539,6 +546,10 @@ impl Machine {
         let lost = inner.record.lose_disk(&inner.name, wiped);
         if lost.len() * 2 <= inner.scenario.nodes.on_disk() as usize {
             return inner.record.note(&inner.name, how);
+        }
+        if !inner.scenario.disaster {
+            let text = "a majority of the disks has lost data, which takes `disaster = true`";
+            inner.record.unmet(format!("expect: {text}"));
         }
         for (node, wiped) in lost {
             inner.record.fact(&node, how, Fact::DiskLost { node: node.clone(), wiped });

@@ -34,9 +34,6 @@ pub(crate) const PORT_PEERS: u16 = 6_369;
 pub(crate) const PORT_STATIONS: u16 = 3_001;
 /// Number of Raft log entries that a node retains even though its snapshot already covers them.
 const KEEP_ENTRIES: u64 = 20;
-/// Size of a snapshot chunk in bytes. The chunks are small, so that a fault can interrupt the
-/// transfer of even a small snapshot.
-const CHUNK_BYTES: usize = 2 << 10;
 
 /// Returns the settings of the history's tables. Few partitions keep a run short.
 pub(crate) fn history_tables() -> history::tables::Settings {
@@ -85,7 +82,7 @@ pub(crate) fn of(machine: &Inner) -> Settings {
         raft: host::raft::Settings {
             snapshot_entries: scenario.nodes.snapshot_every,
             keep_entries: KEEP_ENTRIES,
-            chunk_bytes: CHUNK_BYTES,
+            chunk_bytes: (scenario.nodes.chunk_kib as usize) << 10,
             ..host::raft::Settings::default()
         },
         history: scenario.history.enabled.then(|| host::history::Settings {

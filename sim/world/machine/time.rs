@@ -16,7 +16,6 @@ impl Machine {
         locked(&self.0.boot).paused = true;
         if frozen {
             Clocks::current().freeze(self.0.id);
-            self.0.record.observe(Fact::ClockStopped);
         }
         Handle::current().pause(self.0.id);
     }

@@ -142,21 +142,13 @@ impl Partner {
             return;
         }
         if !answer["DLMetaData"].is_null() {
-            match is_success(&self.take_downlink(&node, &answer, virtual_now()).await) {
-                true => self.0.record.hit(Mark::JoinedAbroad),
-                false => self.drop_join_accept(&answer),
+            if is_success(&self.take_downlink(&node, &answer, virtual_now()).await) {
+                self.0.record.hit(Mark::JoinedAbroad);
             }
         } else if answer["Lifetime"].as_u64() > Some(0)
             && matches!(Frame::parse(&rxpk.phy_payload), Ok(Frame::Data(_)))
         {
             self.request(("XmitDataReq", message), |_| {}).await;
-        }
-    }
-
-    pub(super) fn drop_join_accept(&self, answer: &Value) {
-        if let Some(device) = answer["DLMetaData"]["DevEUI"].as_str().and_then(|it| it.parse().ok())
-        {
-            self.observe(PartnerFact::DropsJoinAccept(device));
         }
     }
 

@@ -266,8 +266,6 @@ impl Partner {
                 locked(&self.0.state).failed.insert(bytes_of(&message["PHYPayload"]));
                 self.observe(PartnerFact::AsksAgain(frame()));
             }
-        } else if fails && message["MessageType"] == "PRStartAns" {
-            self.drop_join_accept(message);
         }
     }
 

@@ -33,6 +33,16 @@ impl Record {
         locked(&self.0).bootstraps > 1
     }
 
+    /// Returns whether the faults of the core have been healed.
+    pub(crate) fn is_calm(&self) -> bool {
+        locked(&self.0).meter.is_calm()
+    }
+
+    /// Returns whether a majority of the disks has lost data.
+    pub(crate) fn is_ruined(&self) -> bool {
+        locked(&self.0).is_ruined
+    }
+
     /// Records a cluster's ID, which the simulator needs in order to compute event IDs.
     pub fn introduce_cluster(&self, cluster: [u8; 16]) {
         let mut inner = locked(&self.0);

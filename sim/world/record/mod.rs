@@ -32,10 +32,12 @@ use super::observers::raft_log::LogCopies;
 use super::report::Report;
 use crate::clocks::virtual_now;
 use crate::invariants::{
-    self, Cases, Exemption, Invariant, MembershipView, Rule, Secrets, Tampering, Violation,
+    self, AFTER_DISASTER, Cases, Exemption, Invariant, MembershipView, Rule, Secrets, Tampering,
+    Violation,
 };
 use crate::linearizability::CallEvent;
 use crate::marks::{Mark, Marks};
+use crate::measures::{Measures, Meter};
 use crate::net::Sent;
 use crate::oracle::{CallOutcome, Event, Fact, Observation, Reading};
 use crate::picture::Picture;
@@ -55,6 +57,9 @@ struct Inner {
     counts: Counts,
     faults: BTreeMap<FaultKind, u64>,
     marks: Marks,
+    meter: Meter,
+    /// Whether a majority of the disks has lost data.
+    is_ruined: bool,
     deliveries: u64,
     decoder: Decoder,
     joined: BTreeSet<DevEui>,
@@ -112,18 +117,26 @@ impl Inner {
             *self.faults.entry(*kind).or_default() += 1;
         }
         if let Fact::DiskLost { .. } = &fact {
-            self.api_calls.forget();
+            self.ruin();
         }
         self.promised(&fact);
         self.membership.observe(&fact);
         let seen = Observation { at, fact };
         self.tampering.observe(&seen);
         self.marks.observe(&seen);
+        self.meter.observe(&seen);
         let found: Vec<Violation> =
             self.invariants.iter_mut().flat_map(|invariant| invariant.observe(&seen)).collect();
         for violation in found {
             self.violate(violation);
         }
+    }
+
+    /// Ends the checkers whose promises need a majority of the disks.
+    fn ruin(&mut self) {
+        self.is_ruined = true;
+        let ended = self.invariants.extract_if(.., |one| !AFTER_DISASTER.contains(&one.name()));
+        ended.for_each(|one| self.cases.add(one.cases()));
     }
 
     /// Triggers the faults that are waiting for this kind of event to happen.
@@ -154,6 +167,9 @@ impl Inner {
     }
 
     fn violate(&mut self, violation: Violation) {
+        if self.is_ruined && !AFTER_DISASTER.contains(&violation.invariant) {
+            return;
+        }
         self.line(violation.at, "world", &violation.to_string());
         if let Some(painter) = &mut self.painter {
             painter.violation(&violation);
@@ -186,6 +202,8 @@ impl Record {
             counts: Counts::default(),
             faults: BTreeMap::new(),
             marks: Marks::default(),
+            meter: Meter::default(),
+            is_ruined: false,
             deliveries: 0,
             decoder: Decoder::default(),
             joined: BTreeSet::new(),
@@ -406,7 +424,7 @@ impl Record {
         inner.trace.absorb(sent.at, lane, sent.payload);
         inner.last = sent.at;
         inner.look(sent.at, lane, "datagram", sent.payload);
-        inner.acknowledged(lane, sent);
+        inner.acknowledged(sent);
         let decoded = inner.decoder.datagram(lane, sent.to.ip(), sent.payload);
         let unwrapped = inner.decoder.take_unwrapped();
         for key in inner.decoder.take_new_keys() {
@@ -450,8 +468,7 @@ impl Record {
             if answer.is_none() {
                 inner.marks.hit(Mark::UnknownOutcome);
             } else {
-                let exemption = Exemption::DamagedLog.when(inner.api_calls.is_void());
-                inner.cases.count(Rule::Calls, exemption, 1);
+                inner.cases.judge(Rule::Calls);
             }
         }
         for text in inner.api_calls.observe(event) {
@@ -463,6 +480,9 @@ impl Record {
     pub fn judge_histories(&self) {
         let at = virtual_now();
         let mut inner = locked(&self.0);
+        if inner.is_ruined {
+            return;
+        }
         let (wrong, undecided) = inner.api_calls.judge();
         for text in wrong {
             inner.violate(Violation { invariant: "S9", at, text });
@@ -554,6 +574,11 @@ impl Record {
         locked(&self.0).counts
     }
 
+    /// Returns what the faults have cost so far.
+    pub fn measures(&self) -> Measures {
+        locked(&self.0).meter.measures().clone()
+    }
+
     /// Flushes the trace to its output.
     pub fn flush(&self) {
         locked(&self.0).trace.flush();
@@ -570,7 +595,9 @@ impl Record {
             seed,
             violations: violations.map(|v| (v.invariant.to_owned(), v.to_string())).collect(),
             unmet: inner.unmet.clone(),
+            unreached: Vec::new(),
             counts: inner.counts,
+            measures: inner.meter.measures().clone(),
             cases,
             faults: inner.faults.iter().map(|(kind, n)| (kind.to_string(), *n)).collect(),
             marks: inner.marks.counts().iter().map(|(m, n)| (m.name().to_owned(), *n)).collect(),

@@ -66,6 +66,7 @@ fn span_of(kind: FaultKind) -> SpanKind {
         FaultKind::PowerCut
         | FaultKind::WipeDisk
         | FaultKind::CloneDisk
+        | FaultKind::DiskSetBack
         | FaultKind::MajorityLost => SpanKind::PowerCut,
         FaultKind::Kill
         | FaultKind::HistoryDeleted
@@ -85,6 +86,7 @@ fn span_of(kind: FaultKind) -> SpanKind {
         | FaultKind::HistoryRot
         | FaultKind::HistoryFsyncError
         | FaultKind::HistorySlow
+        | FaultKind::HungDisk
         | FaultKind::SlowDisk => SpanKind::Disk,
         FaultKind::ClockJump | FaultKind::ClockDrift => SpanKind::Clock,
         FaultKind::Cut
@@ -143,7 +145,6 @@ fn event_of(fact: &Fact) -> EventKind {
         | Fact::Received { .. } => EventKind::Mqtt,
         Fact::Logged { .. } | Fact::Frame { .. } => EventKind::Raft,
         Fact::Fault { .. }
-        | Fact::ClockStopped
         | Fact::Started { .. }
         | Fact::Down { .. }
         | Fact::DiskLost { .. }

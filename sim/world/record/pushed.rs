@@ -68,13 +68,13 @@ impl Record {
 impl Inner {
     /// Checks whether a node's datagram is a PUSH_ACK. If so, the method records that the node has
     /// received the uplinks in the matching PUSH_DATA.
-    pub(super) fn acknowledged(&mut self, node: &str, sent: &Sent<'_>) {
+    pub(super) fn acknowledged(&mut self, sent: &Sent<'_>) {
         let Ok(Downstream::PushAck { token }) = parse_downstream(sent.payload) else { return };
         let acknowledged =
             |((to, awaited), _): &((SocketAddr, u16), Reading)| (*to, *awaited) == (sent.to, token);
         while let Some(place) = self.awaited.iter().position(acknowledged) {
             if let Some((_, reading)) = self.awaited.remove(place) {
-                self.fact(sent.at, Fact::PushAcked { node: node.to_owned(), reading });
+                self.fact(sent.at, Fact::Taken(reading));
             }
         }
     }

@@ -147,7 +147,7 @@ fn a_partition_that_flaps_comes_and_goes_and_ends_open() {
 }
 
 #[test]
-fn what_is_wrong_outside_the_core_is_wrong_for_ever() {
+fn what_is_wrong_outside_the_core_stays_until_the_core_is_at_rest() {
     let mut outside = 0;
     for seed in 0..6 {
         let run = three(
@@ -162,7 +162,9 @@ fn what_is_wrong_outside_the_core_is_wrong_for_ever() {
         assert_eq!(run.count("world", "the core is whole again, the rest stays apart"), 1);
         let killed = run.of("world", "kill ").next().unwrap().1;
         let killed = killed.strip_suffix(" begins").unwrap();
-        let starts = run.count(killed, "boot ");
+        let (healed_at, _) = run.of("world", "all faults are healed").next().unwrap();
+        let starts = run.of(killed, "boot ").filter(|(at, _)| *at < healed_at).count();
+        assert!(run.count(killed, "boot ") >= 2, "{killed} returns in the end");
         if core.split(' ').any(|name| name == killed) {
             assert!(starts >= 2, "{killed} of {core}");
         } else {

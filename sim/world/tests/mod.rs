@@ -1,6 +1,7 @@
 //! Tests the simulator with short but complete runs.
 
 mod cluster;
+mod known_faults;
 mod radio;
 
 use super::*;
@@ -53,8 +54,22 @@ fn what_does_not_come_about_is_reported_and_no_violation() {
 }
 
 #[test]
-fn a_gateway_nobody_hears_brings_no_violation_and_a_healed_one_the_probe() {
+fn a_gateway_nobody_hears_brings_no_violation_and_a_healed_one_every_device() {
     let deaf = CALM.replace("[workload]", "[gateways]\nhears = 0.0\n[workload]");
     let report = run_apart(&deaf, 3);
-    assert_eq!((report.exit_code(), report.counts.accepted), (3, 2), "the probe's: {report:?}");
+    assert_eq!((report.exit_code(), report.counts.accepted), (3, 4), "two of each: {report:?}");
+}
+
+#[test]
+fn every_seed_of_a_swarm_draws_a_scenario() {
+    for text in [
+        include_str!("../../../scenarios/swarm.toml"),
+        include_str!("../../../scenarios/disaster_swarm.toml"),
+        include_str!("../../../scenarios/radio_swarm.toml"),
+    ] {
+        let swarm = Scenario::parse("swarm.toml", text).unwrap();
+        for seed in 0..300 {
+            assert_eq!(swarm.for_seed(seed).err(), None, "{}, seed {seed}", swarm.title);
+        }
+    }
 }

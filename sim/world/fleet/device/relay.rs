@@ -28,15 +28,16 @@ impl SimDevice {
         self.root.capabilities.behind_relay
     }
 
-    /// Forwards a frame that an end device has just ended, or else reports that device.
+    /// Forwards a frame that an end device has just ended, or else reports that device. Returns
+    /// whether it has forwarded the frame.
     pub(crate) fn forward(
         &mut self,
         now: Instant,
         (place, sender): (usize, &Self),
         heard: &AirFrame,
-    ) {
+    ) -> bool {
         if !self.is_idle() || self.joining || !self.device.is_relaying() {
-            return;
+            return false;
         }
         match Frame::parse(&heard.frame.phy_payload) {
             Ok(Frame::JoinRequest(request)) if self.device.admits(&request.fields) => {}
@@ -46,13 +47,14 @@ impl SimDevice {
                 self.record.observe(Fact::Device(sender.dev_eui(), fact));
                 if !is_trusted {
                     self.device.report_end_device(dev_addr);
-                    return self.report(now, 1.0);
+                    self.report(now, 1.0);
+                    return false;
                 }
             }
-            Ok(_) | Err(_) => return,
+            Ok(_) | Err(_) => return false,
         }
         let Some(dr) = self.device.region().dr_of(heard.frame.modulation, Direction::Up) else {
-            return;
+            return false;
         };
         let request = ForwardUplinkReq {
             dr,
@@ -65,13 +67,13 @@ impl SimDevice {
         let payload = Bytes::from(request.encode());
         self.record.relayed(&payload, &heard.carried);
         let uplink = AppUplink { f_port: Some(RELAY_F_PORT), payload, ..AppUplink::default() };
-        match self.send(now, uplink) {
-            Ok(()) => {
-                self.relaying.forwarded = Some((place, heard.frame.clone()));
-                self.is_own_uplink = true;
-            }
-            Err(error) => self.record.note(&self.name, &format!("does not forward: {error}")),
+        if let Err(error) = self.send(now, uplink) {
+            self.record.note(&self.name, &format!("does not forward: {error}"));
+            return false;
         }
+        self.relaying.forwarded = Some((place, heard.frame.clone()));
+        self.is_own_uplink = true;
+        true
     }
 
     /// Keeps what a downlink on FPort 226 has brought.

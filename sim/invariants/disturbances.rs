@@ -1,12 +1,11 @@
-//! Follows what can keep any server from answering in time: when, and for which gateway or device.
+//! Follows when nodes may not agree on who handles a frame, and when a gateway is of no use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use lorawan::{DevEui, GatewayEui};
+use lorawan::GatewayEui;
 use scenario::FaultKind;
 
-use crate::invariants::gateway_queues::GatewayQueues;
 use crate::invariants::periods::Periods;
 use crate::invariants::{Exemption, Tampering};
 use crate::oracle::{Fact, NetworkFact, Observation};
@@ -33,9 +32,7 @@ pub(crate) struct Disturbances {
     calm: Duration,
     /// The times at which an exemption covers all frames.
     general: BTreeMap<Exemption, Periods>,
-    of_gateways: BTreeMap<(GatewayEui, Exemption), Periods>,
-    queues: GatewayQueues,
-    restarts: BTreeMap<DevEui, Periods>,
+    of_gateways: BTreeMap<GatewayEui, Periods>,
     /// The gateways that have moved to a node which does not know their address yet.
     moved: BTreeSet<GatewayEui>,
     tampering: Tampering,
@@ -44,13 +41,12 @@ pub(crate) struct Disturbances {
 impl Disturbances {
     pub(crate) fn observe(&mut self, seen: &Observation) {
         self.tampering.observe(seen);
-        self.queues.observe(seen);
         let at = seen.at;
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts disturb")]
         match &seen.fact {
             Fact::Begins(setting) => self.calm = setting.calm,
             Fact::Fault { kind, target, begins } => self.fault(at, *kind, target, *begins),
-            Fact::Started { .. } | Fact::Down { .. } | Fact::DiskLost { .. } => {
+            Fact::Started { .. } | Fact::Down { .. } => {
                 self.cover(Exemption::NodeFault, at, self.calm);
             }
             Fact::Stalled { until, .. } => {
@@ -60,20 +56,19 @@ impl Disturbances {
                 self.cover(Exemption::SlowLink, at, until.saturating_sub(at));
             }
             Fact::Network(NetworkFact::Backhaul(gateway, until)) => {
-                self.of_gateway(*gateway, Exemption::LostPacket).add(at, *until);
+                self.of_gateway(*gateway).add(at, *until);
             }
             Fact::CounterReset { gateway } => {
                 let until = at + self.calm;
-                self.of_gateway(*gateway, Exemption::CounterJump).add(at, until);
+                self.of_gateway(*gateway).add(at, until);
             }
             Fact::Hopped { gateway } if self.moved.insert(*gateway) => {
-                self.of_gateway(*gateway, Exemption::GatewayMoved).switch(at, true);
+                self.of_gateway(*gateway).switch(at, true);
             }
             Fact::GatewayReceived { gateway, live: true, .. } if self.moved.remove(gateway) => {
                 let before = at.saturating_sub(Duration::from_nanos(1));
-                self.of_gateway(*gateway, Exemption::GatewayMoved).switch(before, false);
+                self.of_gateway(*gateway).switch(before, false);
             }
-            Fact::Rebooted { device, .. } => self.restarts.entry(*device).or_default().add(at, at),
             _ => {}
         }
     }
@@ -82,8 +77,8 @@ impl Disturbances {
         self.general.entry(exemption).or_default().add(at, at + lasts);
     }
 
-    fn of_gateway(&mut self, gateway: GatewayEui, exemption: Exemption) -> &mut Periods {
-        self.of_gateways.entry((gateway, exemption)).or_default()
+    fn of_gateway(&mut self, gateway: GatewayEui) -> &mut Periods {
+        self.of_gateways.entry(gateway).or_default()
     }
 
     fn fault(&mut self, at: Duration, kind: FaultKind, target: &str, begins: bool) {
@@ -95,23 +90,6 @@ impl Disturbances {
             _ => self.calm,
         };
         self.cover(exemption, at, lasts);
-    }
-
-    /// Returns why a device may get no answer between two times, through whichever gateway.
-    pub(super) fn of_frame(
-        &self,
-        device: DevEui,
-        from: Duration,
-        until: Duration,
-    ) -> Option<Exemption> {
-        let has_restarted = self.restarts.get(&device).is_some_and(|all| all.touch(from, until));
-        let touched = self.general.iter().filter(|(_, periods)| periods.touch(from, until));
-        let all = Exemption::DeviceRestart.when(has_restarted).into_iter();
-        // An attack is in `general`, and covers less time than a corrupted datagram.
-        let corrupted = self.tampering.during(from, until, &ATTACKS);
-        let all = all.chain(touched.map(|(one, _)| *one)).chain(corrupted);
-        // A slow disk comes last, because it excuses less than the others.
-        all.min_by_key(|one| *one == Exemption::SlowDisk)
     }
 
     /// Returns why the nodes may not agree on who handles a device between two times.
@@ -133,27 +111,10 @@ impl Disturbances {
         Exemption::Tampered.when(is_attacked).or(self.tampering.during(from, until, &ATTACKS))
     }
 
-    /// Returns whether a forged PULL_DATA may divert a gateway's downlinks between two times.
-    pub(super) fn may_divert(&self, from: Duration, until: Duration) -> bool {
-        let harmless = [FaultKind::Replay, FaultKind::BitFlips, FaultKind::JoinFlood];
-        self.tampering.during(from, until, &harmless).is_some()
-    }
-
-    /// Returns whether the link to a gateway is cut between two times.
-    pub(super) fn is_cut(&self, gateway: GatewayEui, from: Duration, until: Duration) -> bool {
-        self.queues.is_cut(gateway, from, until)
-    }
-
-    /// Returns why a gateway may be of no use between two times.
-    pub(crate) fn of_path(
-        &self,
-        gateway: GatewayEui,
-        from: Duration,
-        until: Duration,
-    ) -> Option<Exemption> {
-        let mut all = self.of_gateways.iter();
-        let own = all.find(|((other, _), periods)| *other == gateway && periods.touch(from, until));
-        self.tampering.twin(gateway).or(own.map(|((_, exemption), _)| *exemption))
+    /// Returns whether a gateway may be of no use between two times.
+    pub(crate) fn of_path(&self, gateway: GatewayEui, from: Duration, until: Duration) -> bool {
+        let own = self.of_gateways.get(&gateway);
+        self.tampering.twin(gateway).is_some() || own.is_some_and(|all| all.touch(from, until))
     }
 }
 
@@ -171,6 +132,7 @@ fn general_exemption(kind: FaultKind, target: &str) -> Option<Exemption> {
         | Kind::WipeDisk
         | Kind::CloneDisk
         | Kind::RestoreFolder
+        | Kind::DiskSetBack
         | Kind::Leave
         | Kind::Remove
         | Kind::MajorityLost
@@ -180,7 +142,7 @@ fn general_exemption(kind: FaultKind, target: &str) -> Option<Exemption> {
         Kind::FsyncError | Kind::WriteError | Kind::BitRot | Kind::MisdirectedWrite => {
             Some(Exemption::DiskError)
         }
-        Kind::SlowDisk => Some(Exemption::SlowDisk),
+        Kind::SlowDisk | Kind::HungDisk => Some(Exemption::SlowDisk),
         Kind::Partition => Some(Exemption::Partition),
         Kind::Cut | Kind::StallStreams => Exemption::Partition.when(!names("app") && !names("gw")),
         Kind::Noise => Exemption::SlowLink.when(!names("app")),

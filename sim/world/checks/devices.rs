@@ -1,0 +1,165 @@
+//! V7: calls every device. Each must join if it has no session, be acknowledged, and take a
+//! command, each within `bounds.tries` frames that a gateway has heard.
+//!
+//! The device is the judge. All are first called together, for one try. Those that fail are then
+//! called one by one, so that no other frame is in their way.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::airtime::{USED_UP_FOR_ANSWERS, USED_UP_FOR_ITEMS};
+use crate::clocks::virtual_now;
+use crate::invariants::{Exemption, Rule};
+use crate::runtime::sleep_virtual;
+use crate::world::World;
+use crate::world::fleet::device::{DeviceAction, Outcomes};
+use crate::world::operator::Operator;
+
+/// Time between two looks at a device.
+const LOOKS: Duration = Duration::from_millis(100);
+/// Time between the first calls of two devices, and between two tries of one.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The windows of the last uplink close after 4 s; the rest is for a gateway that is busy.
+const CLASS_C_WITHIN: Duration = Duration::from_secs(15);
+/// A device that has enabled all 64 channels is heard on one in eight.
+const UNHEARD_MAX: u32 = 100;
+/// The commands of a call are numbered above those of the workload.
+const FIRST_COMMAND: u32 = 1 << 31;
+
+/// What a device that is called must achieve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Join,
+    Acknowledgement,
+    Command,
+}
+
+impl World {
+    /// Returns the devices that a call must reach. After a disaster that is only the new one.
+    pub(super) fn registered_devices(&self) -> Vec<usize> {
+        let probe = self.devices.len() - 1;
+        let deleted = if self.scenario.admins.delete_at.is_some() { 2 } else { 0 };
+        let old: Range<usize> =
+            if self.record.is_ruined() { 0..0 } else { 0..probe.saturating_sub(deleted) };
+        old.chain([probe]).collect()
+    }
+
+    /// Calls these devices, and reports those that are not served.
+    ///
+    /// * `hosts`: the nodes and gateways that must serve.
+    pub(super) async fn call_devices(&self, hosts: &[String], mut places: Vec<usize>) {
+        self.record.note("world", "the devices are called");
+        for _ in places.extract_if(.., |place| self.fleet.look(*place).has_lost_counters) {
+            self.record.count_case(Rule::Devices, Some(Exemption::CountersLost));
+        }
+        let first_tries = (0..).zip(&places).map(|(turn, place)| async move {
+            sleep_virtual(PAUSE * turn).await;
+            self.call(*place, 1).await
+        });
+        let tries = self.scenario.bounds.tries;
+        for (first_try, place) in join_all(first_tries).await.into_iter().zip(&places) {
+            let result = if first_try.is_ok() { first_try } else { self.call(*place, tries).await };
+            let Err(step) = result else {
+                self.record.judged(Rule::Devices);
+                continue;
+            };
+            let (share, failure) = match step {
+                Step::Join => (USED_UP_FOR_ANSWERS, "has not joined"),
+                Step::Acknowledgement => (USED_UP_FOR_ANSWERS, "has not been acknowledged"),
+                Step::Command => (USED_UP_FOR_ITEMS, "has taken no command"),
+            };
+            let exemption = Exemption::NoAirtime.when(self.lacks_airtime(hosts, share).await);
+            self.record.count_case(Rule::Devices, exemption);
+            if exemption.is_none() {
+                let name = &self.devices[*place].0;
+                // The others would mostly fail for the same reason, and each takes minutes.
+                return self.unmet(hosts, format!("V7: {name} {failure} within {tries} tries"));
+            }
+        }
+    }
+
+    async fn call(&self, place: usize, tries: u32) -> Result<(), Step> {
+        for step in [Step::Join, Step::Acknowledgement, Step::Command] {
+            self.wait_until_idle(place).await;
+            let before = self.fleet.look(place).outcomes;
+            let (mut heard, mut unheard) = (0, 0);
+            while !self.has_achieved(place, step, before) {
+                if heard == tries || unheard == UNHEARD_MAX {
+                    return Err(step);
+                }
+                match self.try_step(place, step).await {
+                    true => heard += 1,
+                    false => unheard += 1,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn has_achieved(&self, place: usize, step: Step, before: Outcomes) -> bool {
+        let device = self.fleet.look(place);
+        match step {
+            Step::Join => device.has_session,
+            Step::Acknowledgement => device.outcomes.acknowledged > before.acknowledged,
+            Step::Command => device.outcomes.downlinks > before.downlinks,
+        }
+    }
+
+    /// Returns whether the try counts. It does not if nobody has heard the device.
+    async fn try_step(&self, place: usize, step: Step) -> bool {
+        let before = self.fleet.look(place);
+        if step == Step::Command {
+            self.queue_command(place).await;
+        }
+        if step == Step::Command && before.is_listening {
+            let end = virtual_now() + CLASS_C_WITHIN;
+            while !self.has_achieved(place, step, before.outcomes) && virtual_now() < end {
+                sleep_virtual(LOOKS).await;
+            }
+            return true;
+        }
+        self.wait_until_idle(place).await;
+        let action = if step == Step::Join { DeviceAction::Join } else { DeviceAction::Uplink };
+        self.fleet.order(place, action);
+        self.wait_until_idle(place).await;
+        if !self.has_achieved(place, step, before.outcomes) {
+            sleep_virtual(PAUSE).await;
+        }
+        let is_heard = self.fleet.look(place).outcomes.heard > before.outcomes.heard;
+        if !is_heard && let Some(relay) = self.relay_of(place) {
+            // The server sets a relay up in the answers to its uplinks.
+            self.fleet.order(relay, DeviceAction::Uplink);
+            self.wait_until_idle(relay).await;
+        }
+        is_heard
+    }
+
+    fn relay_of(&self, place: usize) -> Option<usize> {
+        let can = |place: usize| self.devices[place].2.capabilities;
+        (0..place).rfind(|before| can(place).behind_relay && can(*before).relay)
+    }
+
+    async fn queue_command(&self, place: usize) {
+        let number = FIRST_COMMAND + self.record.counts().queued;
+        let mut rng = self.seed.stream(&format!("command {number}"));
+        self.application_of(place).enqueue(self.devices[place].1, number, 0.0, &mut rng).await;
+    }
+
+    /// While a site is cut off, only its own node can take a command for its devices.
+    fn application_of(&self, place: usize) -> Operator {
+        let machine = &self.machines[place % self.machines.len()];
+        let may_be_cut_off = self.scenario.devices.local_downlinks && !self.record.is_calm();
+        match may_be_cut_off && machine.node().is_some() {
+            true => self.operator.at_site(machine),
+            false => self.operator.clone(),
+        }
+    }
+
+    async fn wait_until_idle(&self, place: usize) {
+        while self.fleet.look(place).is_busy {
+            sleep_virtual(LOOKS).await;
+        }
+    }
+}
