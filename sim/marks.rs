@@ -3,9 +3,9 @@
 //! invariant checker proves little if the situation that it checks never occurs.
 //!
 //! [`Marks::observe`] detects edge cases, such as a counter rollover, in the simulation's events.
-//! [`Marks::metrics`] detects the edge cases that show up in the nodes' metrics. Some situations
-//! appear in neither the events nor the metrics, so the simulation code reports them directly with
-//! the `sometimes!` macro. A scenario can list the edge cases that it is designed to trigger.
+//! [`Marks::metrics`] detects the edge cases that show up in the nodes' metrics. The simulation
+//! reports others with the `sometimes!` macro, and the server with [`planted_bugs::sometimes`].
+//! A scenario can list the edge cases that it is designed to trigger.
 //! Of a range of its seeds, at least one must then trigger each of them. Together, the long
 //! simulation runs must trigger every tracked edge case at least once.
 
@@ -179,6 +179,15 @@ marks! {
     MulticastGpsTime "multicast-gps-time": "a class C multicast frame was scheduled by GPS time";
     GroupRecreated "group-recreated": "a multicast group was made again with the same keys";
     FuotaRepaired "fuota-repaired": "a deployment had a further session for incomplete devices";
+    FrameWithheld "overtaken-frame-withheld": "a frame stayed back behind a higher counter";
+    TimeLeftToGateway "time-left-to-gateway": "a class C frame went as `imme` after a refusal";
+    WindowAwaited "window-awaited": "a frame waited for a gateway to become free";
+    CounterWrittenTooLate "counter-written-too-late": "a disk cost an answer its windows";
+    ItemPutBack "class-c-item-put-back": "a class B or C item was assigned, and then not sent";
+    BufferMadeRoom "buffer-made-room": "a full buffer dropped an uplink without acknowledgement";
+    AnsweredAgain "request-answered-again": "the log held a request twice, and did it once";
+    EntriesSkipped "entries-skipped": "a running node went on from a snapshot";
+    LiveOvertaken "live-uplink-overtaken": "the log refused a live uplink as too old";
     RejoinReplayed "rejoin-replayed" => "tern_uplinks_refused_total" "rejoin_replayed":
         "a rejoin-request with a used RJcount was refused";
     StoppedByRot "stopped-by-rot": "a node stopped while its disk held rotten data";

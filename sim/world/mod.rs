@@ -59,6 +59,7 @@ pub use report::Report;
 
 use crate::clocks::virtual_now;
 use crate::invariants::Bounded;
+use crate::marks::Mark;
 use crate::net::{Net, Quality, UdpSocket};
 use crate::oracle::Fact;
 use crate::plan;
@@ -119,6 +120,10 @@ pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) ->
         record.violate_at_end("S22", format!("panic: {text}"));
     }
     drop(panics);
+    for (name, times) in planted_bugs::take_marks() {
+        let mark = Mark::named(name).expect("a mark of the server has a line in marks.rs");
+        (0..times).for_each(|_| record.hit(mark));
+    }
     let report = record.report(&title, seed);
     unreached.retain(|mark| !report.marks.contains_key(mark));
     Report { unreached, ..report }

@@ -50,6 +50,7 @@ impl ApplyRecorder {
     }
 
     fn report_state(&self, index: u64, state: &State) {
+        state.assert_consistent();
         self.report(RaftStep::State { index, hash: state.state_hash() });
     }
 

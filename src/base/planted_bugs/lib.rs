@@ -13,11 +13,17 @@
 //! To add a deliberate bug, add a line to the table below. Then add one `if` to the server code,
 //! and put the faulty behaviour inside it. Name its scenario and its checkers in
 //! sim/planted/catches.txt, and check with `cargo sim sabotage --bug NAME` that they find it.
+//!
+//! The same feature enables the marks of [`sometimes`].
 
+mod marks;
 #[cfg(any(test, feature = "plant"))]
 mod planting;
 mod props;
 
+pub use marks::sometimes;
+#[cfg(feature = "plant")]
+pub use marks::take_marks;
 #[cfg(any(test, feature = "plant"))]
 pub use planting::{Planted, plant, planted};
 pub use props::{as_hashed, last_response};

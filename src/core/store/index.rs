@@ -31,7 +31,7 @@ pub enum SessionSlot {
 }
 
 /// Lookup tables that are derived from the replicated state.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Index {
     pub(crate) addresses: OrdSet<(DevAddr, DevEui, SessionSlot)>,
     /// The addresses of the ended sessions that still have their keys.
@@ -104,6 +104,7 @@ impl IndexedFields {
 
 fn count(counts: &mut OrdMap<Id, u32>, id: Id, more: bool) {
     let counter = counts.entry(id).or_insert(0);
+    debug_assert!(more || *counter > 0, "only what was counted is taken away");
     *counter = if more { counter.saturating_add(1) } else { counter.saturating_sub(1) };
     if *counter == 0 {
         counts.remove(&id);
@@ -292,5 +293,12 @@ impl Index {
         index.will_bytes = state.wills().map(|will| will.message.weight()).sum();
         index.retained_bytes = state.retained.values().map(|kept| kept.message.weight()).sum();
         index
+    }
+
+    /// Panics unless the index that was kept up to date equals the one that was built anew.
+    pub(crate) fn assert_equals(&self, rebuilt: &Self) {
+        // The numbers of a trie's nodes depend on the order in which they were made.
+        let (subscriptions, shares) = (self.subscriptions.clone(), self.shares.clone());
+        assert_eq!(*self, Self { subscriptions, shares, ..rebuilt.clone() });
     }
 }

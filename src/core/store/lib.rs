@@ -34,6 +34,7 @@ mod broker;
 mod cbor_arc;
 mod clock_step;
 mod cluster;
+mod consistency;
 mod delivery;
 mod events;
 pub mod fuota;

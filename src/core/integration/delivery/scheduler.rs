@@ -291,6 +291,8 @@ impl Scheduler {
             }
         }
         BTreeSet::from_iter(devices).into_iter().for_each(|dev_eui| self.place(now, dev_eui));
+        debug_assert!(self.unsettled.len() <= self.len, "an event that is not settled waits");
+        debug_assert!(self.queues.len() <= self.len, "no device has an empty queue");
         done
     }
 

@@ -34,6 +34,7 @@ impl Node {
                     Reply::Uplink(UplinkReply::FCntTooLow { .. } | UplinkReply::Gone)
                 ) && !accept.late
                 {
+                    planted_bugs::sometimes("live-uplink-overtaken");
                     self.cx.mac.handle_unmarked_refusal(accept, *request);
                 }
             }
@@ -48,6 +49,9 @@ impl Node {
     /// Replaces the replicated state with the state from a snapshot.
     pub fn restore(&mut self, now: Now, state: State) {
         let old = core::mem::replace(&mut self.cx.state, state);
+        if old.applied_index() > 0 {
+            planted_bugs::sometimes("entries-skipped");
+        }
         self.follow(now, Advance::Snapshot { old: &old });
         self.settle(now);
     }

@@ -225,6 +225,7 @@ impl State {
         if planted_bugs::planted(Bug::HashOrder) {
             planted_bugs::as_hashed(&mut applied.changes);
         }
+        debug_assert_eq!(applied.events.len(), applied.encoded_events.len(), "each is stored");
         Ok(applied)
     }
 
@@ -237,6 +238,7 @@ impl State {
         let class = command.properties().class;
         let about_frame = class == Class::Frame;
         if !about_frame && let Some(reply) = self.recorded_reply(request) {
+            planted_bugs::sometimes("request-answered-again");
             return reply.clone();
         }
         // A change is described before it is made, while its object is as it was.

@@ -5,7 +5,7 @@
 
 use imbl::{OrdMap, OrdSet};
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct QueueBytes {
     sessions: OrdMap<String, u64>,
     by_weight: OrdSet<(u64, String)>,
@@ -40,6 +40,8 @@ impl QueueBytes {
     /// Records that an entry was removed from a session's queue. Decrements the entry count and
     /// subtracts `bytes` from the session's byte total.
     pub(crate) fn take(&mut self, client_id: &str, bytes: u64) {
+        debug_assert!(self.entries > 0, "only an entry that was queued is removed");
+        debug_assert!(self.of(client_id) >= bytes, "it weighs as much as when it was queued");
         self.entries = self.entries.saturating_sub(1);
         self.set(client_id, self.of(client_id).saturating_sub(bytes));
     }

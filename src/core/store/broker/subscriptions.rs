@@ -44,7 +44,7 @@ pub(crate) struct Interest {
     pub(crate) identifiers: BTreeSet<u32>,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Subscriptions {
     children: OrdMap<(Node, String), Node>,
     /// For each node of the trie, holds the parent, the topic filter segment and a reference count.

@@ -137,6 +137,14 @@ impl Default for EventLog {
 }
 
 impl EventLog {
+    /// Panics unless the segments describe the events from `first` to `next`.
+    pub(crate) fn assert_consistent(&self) {
+        let firsts = self.segments.iter().map(|segment| segment.first);
+        let bounds = [self.first].into_iter().chain(firsts).chain([self.next]);
+        assert!(bounds.is_sorted(), "the segments follow each other within the log");
+        assert_eq!(self.bytes, self.segments.iter().map(|segment| segment.bytes).sum::<u64>());
+    }
+
     /// Updates the event log's size and hash to include a new record.
     pub(crate) fn append(&mut self, record: &[u8], now: Clocks) {
         let bytes = u64::try_from(record.len()).unwrap_or(u64::MAX);

@@ -110,6 +110,7 @@ fn with_long_queues() -> Log {
         let session = log.state.client_sessions.get_mut(client).unwrap();
         std::sync::Arc::make_mut(session).queue = queue.clone();
     }
+    log.state.index = crate::index::Index::of(&log.state);
     log
 }
 

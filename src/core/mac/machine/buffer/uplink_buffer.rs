@@ -318,6 +318,7 @@ impl UplinkBuffer {
         while self.bytes + size > self.limit {
             let (_, oldest) = *self.oldest_to_drop()?;
             let uplink = self.remove(&oldest)?;
+            planted_bugs::sometimes("buffer-made-room");
             self.dropped += 1;
             dropped.push((oldest, uplink));
         }
@@ -345,6 +346,16 @@ impl UplinkBuffer {
         self.times.insert((id.dev_eui, uplink.received_at));
         self.positions.insert(BufferPosition(uplink.arrival, uplink.received_at, id));
         self.frames.insert(id, uplink);
+        self.assert_consistent();
+    }
+
+    fn assert_consistent(&self) {
+        let (frames, in_flight) = (self.frames.len(), self.by_request.len());
+        debug_assert_eq!(frames, self.waiting.len() + in_flight, "a frame waits or is proposed");
+        debug_assert_eq!(frames, self.positions.len(), "each frame has one position");
+        debug_assert!(self.droppable.len() <= frames, "only buffered frames can be dropped");
+        debug_assert!(self.busy.len() <= in_flight, "a device is busy only with a proposal");
+        debug_assert_eq!(frames == 0, self.bytes == 0, "the bytes are those of the frames");
     }
 
     fn oldest_to_drop(&self) -> Option<&(WallTime, FrameId)> {
@@ -366,6 +377,7 @@ impl UplinkBuffer {
             self.by_request.remove(&request);
             self.busy.remove(&id.dev_eui);
         }
+        self.assert_consistent();
         Some(uplink)
     }
 
@@ -426,6 +438,7 @@ impl UplinkBuffer {
         self.waiting.remove(&(uplink.received_at, *id));
         self.by_request.insert(request, *id);
         self.busy.insert(id.dev_eui);
+        self.assert_consistent();
     }
 
     /// Finds the next buffered uplink to submit to the Raft log. Each device has at most one

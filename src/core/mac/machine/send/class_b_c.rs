@@ -223,6 +223,7 @@ impl ClassBCScheduler {
             self.deadlines.remove(&(before.at, dev_eui));
         }
         self.deadlines.insert((at, dev_eui));
+        debug_assert_eq!(self.deadlines.len(), self.devices.len(), "each device has one timer");
     }
 
     fn take_due(&mut self, now: Instant) -> Option<(DevEui, Stage)> {
@@ -476,6 +477,7 @@ impl Mac {
             || self.local.has(dev_eui)
             || devices.awaits_local_queue(dev_eui);
         if now.instant > latest || is_overtaken || gateways.is_empty() {
+            planted_bugs::sometimes("class-c-item-put-back");
             let gateway = view.session.class_b_c().and_then(|state| state.gateways.first());
             let report =
                 unsent(&plan, (item, range.lo), gateway.copied().unwrap_or_default(), &next.window);
