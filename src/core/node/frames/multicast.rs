@@ -206,7 +206,7 @@ impl Senders {
             sender.item.step += 1;
             if let Some((gateway, turn)) = turn {
                 let frame = multicast_frame(cx, id, sender.item.f_cnt).ok_or(NotSent::NoKey);
-                match frame.and_then(|frame| cx.mac.send_multicast(now.instant, *turn, &frame)) {
+                match frame.and_then(|frame| cx.mac.send_multicast(now, *turn, &frame)) {
                     Ok(request) => {
                         (deadline, sender.stage) =
                             (request.ends_at, Stage::Sending(gateway, request))

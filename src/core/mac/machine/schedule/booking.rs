@@ -106,7 +106,7 @@ impl Mac {
 
     /// Returns whether a class C frame of `len` bytes would find a time at its gateway now.
     pub(crate) fn has_time(&self, now: Now, candidate: &Candidate, len: usize) -> bool {
-        !self.meets_beacon(now, candidate.gateway, candidate.slot(len).airtime())
+        !self.may_meet_beacon(now, candidate.gateway, candidate.slot(len).airtime())
             && self.find_time(now.instant, &mut candidate.clone(), &vec![0; len])
     }
 
@@ -114,6 +114,13 @@ impl Mac {
     fn meets_beacon(&self, now: Now, gateway: GatewayEui, airtime: Duration) -> bool {
         let time = self.gps.time_of(gateway, now.instant);
         time.is_some_and(|time| !avoids_beacon(time, TURN_BEGINS_WITHIN + airtime))
+    }
+
+    /// Like [`Self::meets_beacon`], but also for a gateway that this node has not heard yet. Its
+    /// beacons are then expected by the node's own clock.
+    pub(crate) fn may_meet_beacon(&self, now: Now, gateway: GatewayEui, airtime: Duration) -> bool {
+        let time = self.gps.time_of(gateway, now.instant).unwrap_or_else(|| now.wall.to_gps());
+        self.gps.may_send_beacons(gateway) && !avoids_beacon(time, TURN_BEGINS_WITHIN + airtime)
     }
 
     fn place(&self, gateway: GatewayEui, wanted: Immediate, frame: &[u8]) -> Option<Immediate> {

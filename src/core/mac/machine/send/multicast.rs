@@ -142,10 +142,11 @@ impl Mac {
     /// * Errors: [`NotSent`] if the turn is over, or the gateway sends other frames.
     pub fn send_multicast(
         &mut self,
-        now: Instant,
+        time: Now,
         turn: MulticastTurn,
         frame: &Bytes,
     ) -> Result<MulticastRequest, NotSent> {
+        let now = time.instant;
         let MulticastTurn { mc_addr, mut candidate, may_meet_beacon, .. } = turn;
         if now > candidate.latest {
             return Err(NotSent::TooLate);
@@ -159,6 +160,9 @@ impl Mac {
         let mut ends_at =
             candidate.ack_deadline(now, self.round_trips.of(id.0), true).max(now + BEGINS_WITHIN)
                 + downlink.airtime();
+        // A slow commit can have moved the turn up to the beacon.
+        let may_meet_beacon =
+            may_meet_beacon || self.may_meet_beacon(time, candidate.gateway, downlink.airtime());
         if may_meet_beacon && candidate.timing == Timing::Immediately {
             ends_at = ends_at + BEACON_PAUSE + downlink.airtime();
         }

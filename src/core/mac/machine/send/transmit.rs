@@ -164,6 +164,7 @@ impl Transmissions {
             self.by_request.insert((attempt.gateway, *downlink_id), id);
         }
         self.by_id.insert(id, sending);
+        debug_assert_eq!(self.deadlines.len(), self.by_id.len(), "each frame has one deadline");
     }
 
     /// Removes a finished transmission's entries from the TX_ACK lookup table.
@@ -313,6 +314,7 @@ impl Mac {
                     if is_mistimed {
                         self.class_b_c.forget_counter(ack.gateway);
                     }
+                    planted_bugs::sometimes("time-left-to-gateway");
                     let mut again = attempt.clone();
                     again.timing = Timing::Immediately;
                     sending.frame.candidates.push_front(again);
@@ -351,6 +353,7 @@ impl Mac {
                 self.show_refusal(now, &sending, attempt);
                 self.try_next(now, id, sending);
             } else {
+                planted_bugs::sometimes("counter-written-too-late");
                 self.report_frame(now, sending.frame.dev_eui, None, FrameOutcome::GivenUp);
                 let has_item = sending.frame.counter.is_some_and(|one| one.item_id.is_some());
                 let best = sending.frame.candidates.pop_front().filter(|_| has_item);
@@ -377,10 +380,13 @@ impl Mac {
         mut sending: Transmission,
     ) -> Option<AnswerTrace> {
         let (mut missed, mut busy, mut exhausted) = (None, Vec::new(), None);
+        // Otherwise its item would be lost, which is worse than a wait behind a beacon.
+        let can_go_back = sending.is_refused_for_now();
         let frame = &mut sending.frame;
         if !frame.counters().all(|(dev_eui, counter)| self.is_in_order(dev_eui, counter)) {
             // This node has already sent a downlink with a higher frame counter, so the device
             // would reject this downlink.
+            planted_bugs::sometimes("overtaken-frame-withheld");
             missed = frame.candidates.pop_front();
             frame.candidates.clear();
         }
@@ -398,10 +404,17 @@ impl Mac {
             }
             let is_away =
                 next.timing.is_class_c() && self.is_in_windows(now.instant, frame.dev_eui);
-            if is_away || !self.find_time(now.instant, &mut next, &frame.bytes) {
+            let airtime = next.slot(frame.bytes.len()).airtime();
+            if is_away
+                || !self.find_time(now.instant, &mut next, &frame.bytes)
+                || can_go_back
+                    && next.timing == Timing::Immediately
+                    && self.may_meet_beacon(now, next.gateway, airtime)
+            {
                 busy.push(next);
                 continue;
             }
+            debug_assert_eq!(sending.writes, 0, "a frame leaves after its counter is on the disk");
             let downlink_id = self.reserve(now.instant, &next, &frame.bytes);
             let mut downlink = next.downlink(
                 downlink_id,
@@ -441,6 +454,7 @@ impl Mac {
             return None;
         }
         if self.await_window(now.instant, &mut sending, &busy) {
+            planted_bugs::sometimes("window-awaited");
             self.transmissions.put(id, sending);
             return None;
         }
@@ -523,6 +537,7 @@ impl Mac {
         status: Option<TxStatus>,
         last: Option<(u32, Candidate)>,
     ) -> Option<AnswerTrace> {
+        debug_assert_eq!(sending.attempts.len(), sending.trace.attempts.len(), "all are traced");
         self.transmissions.close(&sending);
         sending.second.iter().for_each(|second| self.release(second));
         let is_unsent = sending.is_refused_for_now();

@@ -1,16 +1,18 @@
 //! Tests for gateways that are busy, or whose copies or acknowledgements come late.
 
 use clock::Duration;
-use lorawan::TxStatus;
+use lorawan::{DevAddr, GatewayEui, TxStatus};
 
 use super::super::answer::downlink::class_c_window;
 use super::super::schedule::airtime::Priority;
 use super::super::send::candidates::Candidate;
 use super::super::send::class_b_c::SEND_WITHIN;
+use super::super::send::multicast::TurnGateway;
 use super::super::send::outgoing::Outgoing;
 use super::super::{LinkView, LogEvent};
 use super::world::{GATEWAY, SECOND, World, confirmed_up};
 use crate::fixtures::lora;
+use crate::multicast::MulticastChannel;
 
 const RX1_HZ: u32 = 868_100_000;
 const RX2_HZ: u32 = 869_525_000;
@@ -139,18 +141,13 @@ fn a_late_copy_of_a_retransmission_gets_no_answer_after_a_restart_either() {
     assert_eq!(frequencies(&world), [RX1_HZ, RX1_HZ]);
 }
 
-#[test]
-fn a_class_c_frame_goes_to_the_next_gateway_after_a_silent_station() {
-    let mut world = World::new("EU868");
-    world.state.gateways.insert(SECOND, true);
-    let round_trip = Duration::from_millis(20);
-    world.state.link = Some(LinkView { round_trip, acks_on_air: true, takes_both_windows: true });
-    world.acks.push_back(None);
+/// Sends a class C frame now, and returns the gateways that are asked within five seconds.
+fn send_class_c(world: &mut World, gateways: &[GatewayEui]) -> Vec<GatewayEui> {
     let (now, profile) = (world.now(), world.device().profile.clone());
     let window = class_c_window(profile.region_table().unwrap(), world.session(), &profile);
     let (window, latest) = ((window.unwrap(), None), now.instant + SEND_WITHIN);
     let candidates =
-        [GATEWAY, SECOND].map(|it| Candidate::class_b_c(&world.state, it, window, latest));
+        gateways.iter().map(|it| Candidate::class_b_c(&world.state, *it, window, latest));
     let frame = Outgoing {
         carrier: None,
         dev_eui: *world.state.devices.keys().next().unwrap(),
@@ -158,11 +155,57 @@ fn a_class_c_frame_goes_to_the_next_gateway_after_a_silent_station() {
         bytes: vec![0; 14].into(),
         counter: None,
         priority: Priority::Item,
-        candidates: candidates.into(),
+        candidates: candidates.collect(),
     };
+    world.seen.sent.clear();
     world.mac.send(now, frame);
-    world.drain();
-    world.run_to(5_000);
-    let gateways: Vec<_> = world.seen.sent.iter().map(|(_, one)| one.gateway).collect();
-    assert_eq!(gateways, [GATEWAY, SECOND]);
+    world.run_to(world.now_micros / 1_000 + 5_000);
+    world.seen.sent.iter().map(|(_, one)| one.gateway).collect()
+}
+
+#[test]
+fn a_class_c_frame_goes_to_the_next_gateway_after_a_silent_station() {
+    let mut world = World::new("EU868");
+    world.state.gateways.insert(SECOND, true);
+    let round_trip = Duration::from_millis(20);
+    world.state.link = Some(LinkView { round_trip, acks_on_air: true, takes_both_windows: true });
+    world.acks.push_back(None);
+    assert_eq!(send_class_c(&mut world, &[GATEWAY, SECOND]), [GATEWAY, SECOND]);
+}
+
+#[test]
+fn a_class_c_frame_keeps_clear_of_the_beacon_of_a_gateway_that_was_not_heard_yet() {
+    // A beacon is due 110 s after the start of a test.
+    for (at_ms, is_heard, is_sent) in
+        [(60_000, false, true), (108_000, false, false), (108_000, true, true)]
+    {
+        let mut world = World::new("EU868");
+        if is_heard {
+            world.hear_868(1_000, &confirmed_up(10));
+        }
+        world.run_to(at_ms);
+        assert_eq!(!send_class_c(&mut world, &[GATEWAY]).is_empty(), is_sent, "{at_ms} {is_heard}");
+    }
+}
+
+#[test]
+fn a_multicast_turn_that_a_slow_commit_has_moved_up_to_a_beacon_outlasts_it() {
+    let lasts = |commit_ms: u64| {
+        let mut world = World::new("EU868");
+        world.run_to(104_500);
+        let gateway = TurnGateway { gateway: GATEWAY, has_gps_time: true, uses_gps_time: false };
+        let channel = MulticastChannel {
+            region: "EU868".into(),
+            dr: 5,
+            frequency_hz: 0,
+            ping_slot_periodicity: None,
+        };
+        let group = (DevAddr::default(), &channel);
+        let turn = world.mac.plan_multicast(world.now(), &world.state, gateway, group, 1).unwrap();
+        world.run_to(104_500 + commit_ms);
+        let request = world.mac.send_multicast(world.now(), turn, &vec![0; 14].into()).unwrap();
+        request.ends_at.since(world.now().instant)
+    };
+    assert!(lasts(10) < Duration::from_secs(3));
+    assert!(lasts(1_400) > Duration::from_secs(6));
 }
