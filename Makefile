@@ -21,7 +21,8 @@ FUZZ_SECONDS ?= 600
 SECONDS ?= 600
 FILE ?= tests/data/cases/network_server_cases.json
 FUZZ_TARGETS := phy_payload mac_commands semtech_udp gateway_connections mqtt_packet commands device_file scenario \
-  peer_frames peer_messages beacon config_file payloads app_layer join_answer roaming_message
+  peer_frames peer_messages beacon config_file payloads app_layer join_answer roaming_message \
+  log_entries
 
 .PHONY: help demo deb test test-full quick bless known-faults lint explore soak bench fuzz cases \
   setup sim-bench busy dist dist-test nodejs web-dev web-test web-bench screenshots

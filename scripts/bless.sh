@@ -13,6 +13,7 @@ bless proto the_descriptors_are_those_of_the_files
 bless settings '^manual::'
 bless rest '^manual::'
 bless cli '^manual::|the_help_is_what_was_agreed'
+bless store the_fuzzer_begins_with_every_command
 bless scenario the_committed_page_and_schema
 bless sim '^invariants::manual::'
 # Last, because its build embeds the manual, and reads openapi.json and help.txt.

@@ -14,6 +14,7 @@ pub mod config_file;
 pub mod device_file;
 pub mod gateway_connections;
 pub mod join_answer;
+pub mod log_entries;
 pub mod mac_commands;
 pub mod mqtt_packet;
 pub mod payloads;
@@ -29,7 +30,7 @@ pub mod semtech_udp;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 16] = [
+pub const TARGETS: [Target; 17] = [
     ("app_layer", app_layer::run),
     ("beacon", beacon::run),
     ("commands", commands::run),
@@ -37,6 +38,7 @@ pub const TARGETS: [Target; 16] = [
     ("device_file", device_file::run),
     ("gateway_connections", gateway_connections::run),
     ("join_answer", join_answer::run),
+    ("log_entries", log_entries::run),
     ("mac_commands", mac_commands::run),
     ("mqtt_packet", mqtt_packet::run),
     ("payloads", payloads::run),

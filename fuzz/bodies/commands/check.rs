@@ -263,7 +263,7 @@ pub(super) fn pause_warning(record: &EventRecord) -> Option<u64> {
 }
 
 /// Checks that nothing in the state has changed, except that client sessions may have expired.
-pub(super) fn untouched(before: &State, after: &State) {
+pub(crate) fn untouched(before: &State, after: &State) {
     assert!(before.members().eq(after.members()));
     assert!(before.tenants().eq(after.tenants()));
     assert!(before.users().eq(after.users()));

@@ -1,8 +1,9 @@
 //! Fuzzes the replicated state machine by turning the input bytes into a sequence of log entries.
-//! The generated entries cover every kind of command. The fuzzer also retries commands, batches
-//! several commands into one entry, and makes the leader's clock jump. A replica can be restarted
-//! from a snapshot at any point in the sequence. After every log entry, queries on the replicated
-//! state must return the same results as a simple reference model.
+//! They cover frames, the registry, members and MQTT sessions; `log_entries` has all commands.
+//! The fuzzer also retries commands, batches several commands into one entry, and makes the
+//! leader's clock jump. A replica can be restarted from a snapshot at any point in the sequence.
+//! After every log entry, queries on the replicated state must return the same results as a simple
+//! reference model.
 //!
 //! * `script.rs`: converts the fuzzer's input bytes into test steps. Object names are drawn from a
 //!   small set, so that many commands affect the same object.
@@ -19,7 +20,7 @@
 //! entry, without any serialization. For the second replica, the entry is first encoded and
 //! decoded, as if it had been sent over the network.
 
-mod check;
+pub(crate) mod check;
 mod model;
 mod names;
 mod script;
@@ -156,6 +157,7 @@ impl History {
         }
         self.check_events(&applied);
         self.model.first_event = self.here.first_event();
+        self.here.assert_consistent();
         check::same(&self.model, &self.here);
         check::changes_are_named(&before, &self.here, &applied.changes);
         if let ([_], [(_, reply)]) = (&entry.proposals[..], &applied.replies[..])

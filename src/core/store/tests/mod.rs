@@ -15,6 +15,7 @@ mod dissolve;
 mod f_cnt_ranges;
 mod frames;
 mod fuota;
+mod fuzz_corpus;
 mod groups;
 mod held_events;
 mod history_layout;
@@ -124,7 +125,12 @@ impl Log {
     /// Returns a freshly bootstrapped cluster that contains only an administrator and a tenant.
     fn unused() -> Self {
         let mut log = Self::default();
-        log.done(Command::Bootstrap {
+        log.done(Self::bootstrap());
+        log
+    }
+
+    fn bootstrap() -> Command {
+        Command::Bootstrap {
             cluster_id: id(9),
             cluster_name: "test".into(),
             node: NODE,
@@ -132,8 +138,7 @@ impl Log {
             tenant: tenant(TENANT, "one"),
             initial_members: Vec::new(),
             feature_level: Some(FEATURE_LEVEL),
-        });
-        log
+        }
     }
 
     /// A cluster with a tenant, an application and a device profile.

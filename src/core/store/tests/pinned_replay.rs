@@ -35,7 +35,7 @@ const TOPICS: [&str; 5] = ["a", "a/b", "a/b/c", "$SYS/b", "a/+"];
 struct Replay {
     log: Log,
     rng: u64,
-    entries: Sha256,
+    entries: Vec<Vec<u8>>,
     outcome: Sha256,
 }
 
@@ -88,7 +88,7 @@ impl Replay {
             vec![Proposal { request: log.request(), command, caller: caller.map(Box::new) }];
         let elapsed_micros = u64::from(seconds) * 1_000_000;
         let entry = Entry { wall: wall(log.now), elapsed_micros, proposals };
-        self.entries.update(encode_entry(&entry).unwrap());
+        self.entries.push(encode_entry(&entry).unwrap());
         let mut applied = log.state.apply(log.index, &entry).unwrap();
         let mut bytes: Vec<u8> = applied.events.iter().flat_map(encode_event_record).collect();
         codec::write(&applied.replies, &mut bytes);
@@ -309,6 +309,13 @@ impl Replay {
     }
 }
 
+/// Returns the encoded log of a cluster at a released level.
+pub(super) fn entries_at(level: u32) -> Vec<Vec<u8>> {
+    let mut replay = Replay::new(level);
+    replay.run();
+    replay.entries
+}
+
 /// Replays a cluster that rises through `levels`, and compares the digests of log and outcome.
 fn check(levels: &[u32], pinned: [&str; 2]) {
     let mut replay = Replay::new(levels[0]);
@@ -317,7 +324,8 @@ fn check(levels: &[u32], pinned: [&str; 2]) {
         replay.raise(*level);
         replay.run();
     }
-    let digests = [replay.entries, replay.outcome].map(|hash| hex::encode(&hash.finalize()[..8]));
+    let entries = Sha256::new_with_prefix(replay.entries.concat());
+    let digests = [entries, replay.outcome].map(|hash| hex::encode(&hash.finalize()[..8]));
     assert_eq!(
         digests, pinned,
         "levels {levels:?}: a new rule needs a `Feature`. Pin anew only after a change to this \
