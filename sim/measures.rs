@@ -4,6 +4,7 @@
 //! can limit them with `expect.at_most`, and the sums of a swarm are compared with a baseline.
 
 mod answers;
+mod calls;
 mod readings;
 
 use std::collections::BTreeMap;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::answers::Answers;
+use self::calls::Calls;
 use self::readings::Readings;
 use crate::oracle::{Fact, Observation, RaftStep};
 
@@ -47,13 +49,15 @@ measures! {
     Lost "lost" "readings that a node has taken, and that are no event";
     Doubled "doubled" "events that repeat the reading of another event";
     Misdated "misdated" "events with a time that is 3 s off, or 10 s late and not marked as late";
-    DelayS "delay_s" "seconds that the slowest reading has taken from a gateway to the log";
+    DelayS "delay_s" "seconds that the slowest reading has taken from a gateway to its commit";
     Asked "asked" "confirmed uplinks and join-requests that a gateway has heard, with repeats";
     Unanswered "unanswered" "those of them after which the device has taken no downlink";
     SilenceS "silence_s" "seconds of the longest wait of a device for an answer";
     Rejected "rejected" "downlinks that their device has rejected for their counter";
     Untimely "untimely" "downlinks that a gateway has refused as too late or too early";
     Overlapping "overlapping" "downlinks that a gateway has refused because of another one";
+    NotForwarded "not_forwarded" "frames of a partner's devices that have not reached the partner";
+    CalledAgain "called_again" "needless calls to a join server or a partner about the same frame";
     Elections "elections" "leaders after the first";
 }
 
@@ -119,6 +123,8 @@ impl Measures {
             Measure::Rejected,
             Measure::Untimely,
             Measure::Overlapping,
+            Measure::NotForwarded,
+            Measure::CalledAgain,
             Measure::Elections,
         ] {
             let count = self.get(measure);
@@ -134,6 +140,7 @@ pub struct Meter {
     measures: Measures,
     readings: Readings,
     answers: Answers,
+    calls: Calls,
     term: Option<u64>,
     is_calm: bool,
 }
@@ -142,6 +149,7 @@ impl Meter {
     /// Takes the next observation of the run.
     pub fn observe(&mut self, seen: &Observation) {
         self.readings.observe(seen, self.is_calm, &mut self.measures);
+        self.calls.observe(&seen.fact, self.is_calm, &mut self.measures);
         if self.is_calm {
             return;
         }
@@ -160,7 +168,7 @@ impl Meter {
         self.is_calm
     }
 
-    /// Returns the figures so far. Those of the readings come at the end of the run.
+    /// Returns the figures so far. Those of readings and calls come at the end of the run.
     pub const fn measures(&self) -> &Measures {
         &self.measures
     }

@@ -58,8 +58,8 @@ pub use transmission::{Ciphertext, FramePart, PullRespId, Transmission};
 
 /// One uplink of a simulated device, with its decrypted content.
 ///
-/// Every uplink in a simulation has a different payload. Because payloads are unique, the checkers
-/// can tell two uplinks apart even if a device reuses its DevAddr and frame counter after a reset.
+/// Payloads differ, so the checkers can tell two uplinks apart even if a device reuses its DevAddr
+/// and frame counter after a reset. With `devices.equal_payloads`, only those of sessions do.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Reading {
     /// The device that sent the uplink.

@@ -89,13 +89,13 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &OutputOptio
     } else {
         print_report(path, &scenario, &report);
     }
-    verdict(&scenario, &report)
+    verdict(scenario.violates.as_deref(), &report)
 }
 
 /// Returns the exit code for a report. If the scenario's `violates` key names an invariant checker,
 /// the run succeeds only if that checker reports a violation.
-fn verdict(scenario: &Scenario, report: &Report) -> ExitStatus {
-    match (&scenario.violates, report.exit_code()) {
+pub(super) fn verdict(violates: Option<&str>, report: &Report) -> ExitStatus {
+    match (violates, report.exit_code()) {
         (Some(checker), _) if report.blames(checker) => ExitStatus::Fine,
         (Some(_), _) => ExitStatus::Violated,
         (None, 0) => ExitStatus::Fine,

@@ -31,6 +31,8 @@ pub(super) enum Tier {
 /// The simulation of one scenario with one seed.
 #[derive(Clone, Debug)]
 struct Job {
+    /// The checker that must object.
+    violates: Option<String>,
     path: PathBuf,
     seed: u64,
     /// The run's estimated relative CPU cost: its simulated duration in seconds multiplied by its
@@ -130,7 +132,13 @@ fn jobs_of(path: &Path, scenario: &Scenario, seeds: Option<Range<u64>>) -> Vec<J
     let mut all: Vec<u64> = range.chain(scenario.seeds.clone()).collect();
     all.sort_unstable();
     all.dedup();
-    let job = |seed| Job { path: path.to_owned(), seed, weight, tier };
+    let job = |seed| Job {
+        violates: scenario.violates.clone(),
+        path: path.to_owned(),
+        seed,
+        weight,
+        tier,
+    };
     all.into_iter().map(job).collect()
 }
 
@@ -140,12 +148,9 @@ fn judge(job: &Job) -> (ExitStatus, Vec<String>, Cases) {
     match subprocess::run(&job.path, job.seed, &RunOptions::default()) {
         Err(why) => (ExitStatus::Unusable, vec![why], Cases::default()),
         Ok((_, report)) => {
-            let code = match report.exit_code() {
-                0 => ExitStatus::Fine,
-                2 => ExitStatus::Violated,
-                _ => ExitStatus::Unmet,
-            };
-            (code, report.failures(), report.cases)
+            let code = super::once::verdict(job.violates.as_deref(), &report);
+            let failures = if code == ExitStatus::Fine { Vec::new() } else { report.failures() };
+            (code, failures, report.cases)
         }
     }
 }

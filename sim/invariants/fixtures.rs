@@ -39,7 +39,6 @@ pub(crate) const SETTING: Setting = Setting {
     nonces_rise: false,
     resets: ResettingDevices { last: None },
     rough: false,
-    twin: None,
     calm: Duration::from_secs(5),
     autoclean: Duration::from_secs(300),
     min_members: 2,
@@ -231,7 +230,7 @@ pub(crate) fn buffered(node: &str, reading: Reading) -> [Fact; 2] {
 
 /// Builds a simulation event that reports an uplink as accepted by the cluster. The event comes
 /// from node n1.
-pub(super) fn taken(reading: &Reading) -> Fact {
+pub(crate) fn taken(reading: &Reading) -> Fact {
     let uplink = reading.into();
     let (proposer, late, is_behind, has_ended) = (1, false, false, false);
     let decision = Acceptance { uplink, proposer, late, is_behind, has_ended };

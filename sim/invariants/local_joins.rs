@@ -11,11 +11,13 @@ use crate::oracle::{DeviceFact, Fact};
 pub(crate) struct LocalJoins {
     owners: BTreeMap<(DevEui, DevNonce, JoinNonce), NodeId>,
     sessions: BTreeSet<(DevEui, DevAddr)>,
+    keepers: BTreeSet<String>,
 }
 
 impl LocalJoins {
     pub(crate) fn observe(&mut self, fact: &Fact) {
-        if let Fact::Device(device, DeviceFact::JoinBuffered(_, join)) = fact {
+        if let Fact::Device(device, DeviceFact::JoinBuffered(node, join)) = fact {
+            self.keepers.insert(node.clone());
             self.owners.insert((*device, join.dev_nonce, join.expected_join_nonce), join.owner);
             self.sessions.insert((*device, join.dev_addr));
         }
@@ -27,6 +29,10 @@ impl LocalJoins {
             return None;
         };
         self.owners.get(&(*dev_eui, *dev_nonce, *join_nonce)).copied()
+    }
+
+    pub(crate) fn has_written_one(&self, node: &str) -> bool {
+        self.keepers.contains(node)
     }
 
     pub(crate) fn has_session(&self, device: DevEui, dev_addr: DevAddr) -> bool {

@@ -10,6 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use self::page::assert_current;
+use super::cases::ledgers::LEDGERS;
 use super::{Exemption, Rule};
 
 const HEAD: &str = "\
@@ -27,6 +28,16 @@ that an [exemption](#exemptions) has excused. What faults cost, such as unanswer
 
 Only a scenario with `disaster = true` may destroy a majority of the copies. From then on S1, S4,
 S5, S14, S22 and S35 hold, and the nodes must serve a new device or stop with their reason.
+";
+
+const HEAD_LEDGERS: &str = "
+## Five ledgers
+
+These rules say what devices and applications get, and have no exemptions. Where Tern promises less,
+as for a device with `skipFCntCheck`, the invariant states the weaker rule.
+
+| Ledger | Promise | Rules |
+|---|---|---|
 ";
 
 const HEAD_ELSEWHERE: &str = "
@@ -171,6 +182,14 @@ fn anchor(heading: &str) -> String {
     kept.collect::<String>().to_lowercase().replace(' ', "-")
 }
 
+fn ledgers() -> String {
+    let rows = LEDGERS.iter().map(|ledger| {
+        let rules: Vec<_> = ledger.rules.iter().map(|rule| rule.name()).collect();
+        format!("| {} | {} | {} |\n", ledger.name, ledger.promise, rules.join(", "))
+    });
+    format!("{HEAD_LEDGERS}{}", rows.collect::<String>())
+}
+
 fn rules_and_exemptions() -> String {
     let rules = Rule::ALL.iter().map(|rule| {
         let names: Vec<_> = rule.exemptions().iter().map(|one| one.name()).collect();
@@ -191,7 +210,8 @@ fn page() -> String {
     let mut sections: Vec<_> = files.iter().filter_map(|path| Section::read(path)).collect();
     sections.sort_by_key(|section| section.order);
     assert!(sections.len() >= 15, "{} files of invariants", sections.len());
-    let mut page = format!("{HEAD}\n| Name | Subject |\n|---|---|\n");
+    let mut page =
+        format!("{HEAD}{}\n## All invariants\n\n| Name | Subject |\n|---|---|\n", ledgers());
     let mut line = |text: String| {
         page.push_str(&text);
         page.push('\n');

@@ -10,13 +10,11 @@ mod buffered;
 mod cases;
 mod copies;
 mod deleted;
-mod disturbances;
 mod early_copies;
 mod f_cnt_ranges;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod gateway_queues;
-mod lateness;
 mod links;
 mod local_items;
 mod local_joins;
@@ -77,7 +75,7 @@ pub(crate) use membership::MembershipView;
 pub use s1_keystream::Keystream;
 pub use s2_f_cnt_once::FCntOnce;
 pub use s4_dev_nonce::DevNonceOnce;
-pub use s5_join_nonce::JoinNonceRises;
+pub use s5_join_nonce::JoinNonceOnce;
 pub use s6_accept_once::AcceptOnce;
 pub use s7_no_loss_after_ack::NoLossAfterAck;
 pub use s8_downlink_queue::DownlinkQueue;
@@ -180,7 +178,7 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(Keystream::default()),
         Box::new(FCntOnce::default()),
         Box::new(DevNonceOnce::default()),
-        Box::new(JoinNonceRises::default()),
+        Box::new(JoinNonceOnce::default()),
         Box::new(AcceptOnce::default()),
         Box::new(NoLossAfterAck::default()),
         Box::new(DownlinkQueue::default()),

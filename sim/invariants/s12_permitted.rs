@@ -154,13 +154,10 @@ mod tests {
 
     fn permits() -> Permits {
         Permits {
-            vanished_items: Vec::new(),
-            ended_twice: Vec::new(),
             f_cnts: BTreeSet::from([(device(1), ADDRESS, FCntKind::Network, 4)]),
-            rejoins: BTreeSet::new(),
-            outside_joins: BTreeSet::new(),
             joins: BTreeSet::from([(JoinEui::default(), device(1), DevNonce(7), JoinNonce(1))]),
             uplinks: BTreeMap::from([("a".to_owned(), reading(1, "21.5"))]),
+            ..Permits::default()
         }
     }
 

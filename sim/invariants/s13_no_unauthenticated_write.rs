@@ -36,6 +36,8 @@ pub struct NoUnauthenticatedWrite {
     join_requests: BTreeSet<(JoinEui, DevEui, DevNonce, JoinReqType)>,
     handed: BTreeSet<(DevEui, u32)>,
     gateways: BTreeSet<GatewayEui>,
+    /// The gateways that need no registration. A flipped bit in their EUI gives another such one.
+    unregistered: BTreeSet<GatewayEui>,
     /// The newest sources of foreign gateways, and the index of the log entry that set them.
     foreign: (u64, Vec<ForeignSource>),
     /// The downlinks that the log has reported as sent. A node that catches up logs them again.
@@ -106,7 +108,12 @@ impl NoUnauthenticatedWrite {
     }
 
     fn receptions(&self, receptions: &[Reception]) -> Option<String> {
-        let unknown = receptions.iter().find(|one| !self.gateways.contains(&one.gateway))?;
+        let bits = |gateway: &GatewayEui| u64::from_be_bytes(gateway.to_be_bytes());
+        let is_known = |gateway: &GatewayEui| {
+            self.gateways.contains(gateway)
+                || self.unregistered.iter().any(|it| (bits(it) ^ bits(gateway)).count_ones() <= 1)
+        };
+        let unknown = receptions.iter().find(|one| !is_known(&one.gateway))?;
         Some(format!("heard by gateway {}, which is not registered", unknown.gateway))
     }
 
@@ -121,7 +128,7 @@ impl NoUnauthenticatedWrite {
         // legitimately report a failure for a downlink that it never managed to send to a gateway.
         let phantom = record.status == Some(TxStatus::Ok)
             && self.reported.insert((downlink, record.session_epoch))
-            && self.cases.applies(Rule::LoggedTxAcks, self.tampering.of(record.gateway, at))
+            && self.cases.applies(Rule::LoggedTxAcks, self.tampering.at(at))
             && !self.handed.contains(&downlink);
         phantom.then(|| format!("{downlink:?} reported as sent, but it never left a node"))
     }
@@ -153,7 +160,7 @@ impl Invariant for NoUnauthenticatedWrite {
             Fact::Pushed { gateway, from, .. }
                 if self.is_foreign_source(*from) || mac::partner_of_gateway(*gateway).is_some() =>
             {
-                self.gateways.insert(*gateway);
+                self.unregistered.insert(*gateway);
             }
             Fact::DownlinkSent { device, f_cnt, .. } => {
                 self.handed.insert((*device, *f_cnt));

@@ -30,11 +30,6 @@ use scenario::FaultKind;
 use super::{Cases, Exemption, Invariant, Rule, Tampering, Violation, violation};
 use crate::oracle::{DeviceFact, Fact, Observation, PullRespId, Transmission};
 
-/// How long the checker remembers an uplink. This period is somewhat longer than a node can ever
-/// take to respond to an uplink. A node that resumes after a one-minute pause responds to the stale
-/// uplinks in its connections, because it cannot tell how old they are. The gateway rejects
-/// downlinks that arrive too late.
-const UPLINK_RETENTION: Duration = Duration::from_secs(120);
 /// Longest time for which a gateway may have to keep a downlink: RX2 after the longest RX1 delay.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 /// A simulated gateway restarts at once. A real one takes this long, and a node relies on that.
@@ -42,9 +37,8 @@ const RESTART: Duration = Duration::from_secs(3);
 const DWELL_TIME: Duration = Duration::from_millis(400);
 /// The period over which the duty cycle is measured.
 const HOUR: Duration = Duration::from_secs(3_600);
-/// An uplink, described by the time of its PUSH_DATA datagram, its frequency in hertz and its
-/// modulation.
-type Uplink = (Duration, u32, Modulation);
+/// The frequency in hertz and the modulation of an uplink.
+type Uplink = (u32, Modulation);
 
 /// The airtime that one gateway has used in one sub-band.
 #[derive(Clone, Debug, Default)]
@@ -72,7 +66,6 @@ pub struct ChannelPlan {
     /// The RX1 delays that a device has had, beside the default.
     rx1_delays: BTreeMap<DevEui, BTreeSet<Duration>>,
     uplinks: BTreeMap<(GatewayEui, u32), Vec<Uplink>>,
-    order: VecDeque<(Duration, GatewayEui, u32)>,
     handed: BTreeMap<PullRespId, Transmission>,
     /// The airtime used so far, keyed by gateway and sub-band. A sub-band is identified by its
     /// lowest frequency, in hertz.
@@ -82,17 +75,6 @@ pub struct ChannelPlan {
 }
 
 impl ChannelPlan {
-    fn pushed(&mut self, at: Duration, gateway: GatewayEui, tmst: u32, uplink: (u32, Modulation)) {
-        while let Some((since, gateway, tmst)) = self.order.front().copied()
-            && at > since + UPLINK_RETENTION
-        {
-            self.order.pop_front();
-            self.uplinks.remove(&(gateway, tmst));
-        }
-        self.uplinks.entry((gateway, tmst)).or_default().push((at, uplink.0, uplink.1));
-        self.order.push_back((at, gateway, tmst));
-    }
-
     /// * `delays`: the delays that RX1 may have; none for a frame that needs no uplink.
     fn handed(&mut self, at: Duration, how: &Transmission, delays: &[Duration]) -> Vec<String> {
         self.transmissions += 1;
@@ -121,7 +103,7 @@ impl ChannelPlan {
             tmst.wrapping_sub(u32::try_from(delay.as_micros()).unwrap_or(u32::MAX))
         };
         let heard = |delay| self.uplinks.get(&(how.gateway, begins(delay))).into_iter().flatten();
-        let rx1 = heard(delay1).any(|(_, frequency_hz, modulation)| {
+        let rx1 = heard(delay1).any(|(frequency_hz, modulation)| {
             let dr = region.dr_of(*modulation, Direction::Up);
             let dr = dr.and_then(|dr| region.rx1_dr(dr, 0, false));
             let is_moved = self.moves_rx1 && asked.0 == region.rx2_frequency_hz;
@@ -145,8 +127,7 @@ impl ChannelPlan {
             return None;
         }
         let exemption = Exemption::CounterJump.when(uptime < RESTART);
-        let applies =
-            self.cases.applies(Rule::Restarted, exemption.or(self.tampering.of(how.gateway, at)));
+        let applies = self.cases.applies(Rule::Restarted, exemption.or(self.tampering.at(at)));
         let counter = u32::try_from(uptime.as_micros() % (1 << 32)).ok()?;
         let wait = Duration::from_micros(how.tmst?.wrapping_sub(counter).into());
         (applies && wait > WAIT_MAX).then(|| format!("waits for {wait:?} in its gateway: {how:?}"))
@@ -233,7 +214,10 @@ impl Invariant for ChannelPlan {
                 Vec::new()
             }
             Fact::Pushed { gateway, tmst, frequency_hz, modulation, .. } => {
-                self.pushed(seen.at, *gateway, *tmst, (*frequency_hz, *modulation));
+                self.uplinks
+                    .entry((*gateway, *tmst))
+                    .or_default()
+                    .push((*frequency_hz, *modulation));
                 Vec::new()
             }
             Fact::Device(device, DeviceFact::Registered(can)) if can.class_c => {

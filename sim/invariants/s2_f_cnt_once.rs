@@ -9,32 +9,25 @@
 //! * A node uses a downlink frame counter only after the cluster has reserved that counter for the
 //!   node. No frame counter belongs to two different reservations, even if both are for the same
 //!   node.
-//! * A node uses the frame counters of each reserved range in ascending order.
 //! * If two downlinks in a session have the same frame counter, they must be byte-for-byte
 //!   identical. A node is allowed to resend an identical downlink in RX2, through another gateway,
 //!   or in response to a retransmitted uplink.
 //! * The gap between a downlink's frame counter and the device's last accepted counter must be less
 //!   than 16,384.
 //!
-//! A network partition between two nodes can delay a downlink until its receive window has closed.
-//! The checker does not verify the order of downlinks that miss their receive window, because no
-//! device receives such downlinks.
-//! A downlink over TCP leaves when its node writes it. For 30 s after a cut, the checker does not
-//! verify the order of those that name no time.
+//! Frames can overtake each other on their way. What that costs is measured as `rejected`.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use lorawan::DevEui;
 use mac::FCntRange;
 
-use super::f_cnt_ranges::{FCntRanges, Owner, SessionId, owner_of};
-use super::lateness::Lateness;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
-use crate::oracle::{Ciphertext, Fact, FramePart, Judgement, Observation, Transmission};
+use super::f_cnt_ranges::{FCntRanges, SessionId, owner_of};
+use super::{Cases, Invariant, Rule, Violation, violation};
+use crate::oracle::{Ciphertext, Fact, FramePart, Judgement, Observation};
 
 /// A device older than LoRaWAN 1.0.4 rejects a downlink whose frame counter is at least this far
 /// ahead of the last accepted counter.
@@ -45,8 +38,6 @@ struct SessionFCnts {
     reserved: FCntRanges,
     /// The downlink that was sent with each frame counter.
     left: BTreeMap<u32, Bytes>,
-    /// When each frame counter of each reserved range has left its node.
-    left_at: BTreeMap<Owner, BTreeMap<u32, Duration>>,
     /// The highest frame counter that the device has accepted.
     taken: Option<u32>,
 }
@@ -57,19 +48,11 @@ struct SessionFCnts {
 pub struct FCntOnce {
     counters: BTreeMap<SessionId, SessionFCnts>,
     frames: BTreeMap<(DevEui, Bytes), (SessionId, u32)>,
-    lateness: Lateness,
     cases: Cases,
 }
 
 impl FCntOnce {
-    fn handed(
-        &mut self,
-        of: SessionId,
-        f_cnt: u32,
-        parts: &[Ciphertext],
-        at: Duration,
-        how: &Transmission,
-    ) -> Option<String> {
+    fn handed(&mut self, of: SessionId, f_cnt: u32, parts: &[Ciphertext]) -> Option<String> {
         let whole = parts.iter().find(|part| part.part == FramePart::Frame)?;
         self.frames.insert((of.0, whole.bytes.clone()), (of, f_cnt));
         let f_cnts = self.counters.entry(of).or_default();
@@ -79,19 +62,10 @@ impl FCntOnce {
             return differs.then(|| format!("{f_cnt} of {of:?} is two frames"));
         }
         f_cnts.left.insert(f_cnt, whole.bytes.clone());
-        let Some(owner) = f_cnts.reserved.owner(f_cnt) else {
+        self.cases.judge(Rule::FCnts);
+        if f_cnts.reserved.owner(f_cnt).is_none() {
             return Some(format!("{f_cnt} of {of:?} left, and it was reserved for no node"));
-        };
-        let exemption = Exemption::MissedWindow.when(self.lateness.is_late(at, how));
-        if !self.cases.applies(Rule::FCnts, exemption) {
-            return None;
         }
-        let (range, left_at) =
-            (f_cnts.left_at.entry(owner).or_default(), how.written_at.unwrap_or(at));
-        if let Some((higher, _)) = range.range(f_cnt..).rfind(|(_, then)| **then <= left_at) {
-            return Some(format!("{f_cnt} of {of:?} left after {higher}, both of {owner:?}"));
-        }
-        range.insert(f_cnt, left_at);
         let gap = f_cnt.saturating_sub(f_cnts.taken.unwrap_or(0));
         (gap >= GAP_MAX).then(|| format!("{f_cnt} of {of:?}: the device took {:?}", f_cnts.taken))
     }
@@ -114,7 +88,6 @@ impl Invariant for FCntOnce {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        self.lateness.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "three facts concern it")]
         let wrong = match &seen.fact {
             Fact::FCntsReserved { device, dev_addr, counter, range, .. } => {
@@ -127,8 +100,8 @@ impl Invariant for FCntOnce {
                     )
                 })
             }
-            Fact::DownlinkSent { how, device, dev_addr, f_cnt, counter, ciphertexts, .. } => {
-                self.handed((*device, *dev_addr, *counter), *f_cnt, ciphertexts, seen.at, how)
+            Fact::DownlinkSent { device, dev_addr, f_cnt, counter, ciphertexts, .. } => {
+                self.handed((*device, *dev_addr, *counter), *f_cnt, ciphertexts)
             }
             Fact::Judged { device, phy_payload, judgement: Judgement::Taken } => {
                 self.taken(*device, phy_payload);
@@ -160,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn f_cnts_of_a_range_in_order_and_copies_pass() {
+    fn f_cnts_of_a_range_and_copies_pass() {
         let history = [
             reserved(1, 1, 0, 16),
             frame(0, b"zero"),
@@ -174,13 +147,11 @@ mod tests {
     }
 
     #[test]
-    fn an_f_cnt_reserved_twice_or_never_or_out_of_order_or_for_two_frames_is_caught() {
+    fn an_f_cnt_reserved_twice_or_never_or_for_two_frames_is_caught() {
         let twice = found([reserved(1, 1, 0, 16), reserved(2, 2, 15, 31)]);
         assert!(twice.len() == 1 && twice[0].contains("a part was for (1, 1)"), "{twice:?}");
         let never = found([reserved(1, 1, 0, 16), frame(16, b"sixteen")]);
         assert!(never.len() == 1 && never[0].contains("it was reserved for no node"), "{never:?}");
-        let turned = found([reserved(1, 1, 0, 16), frame(1, b"one"), frame(0, b"zero")]);
-        assert!(turned.len() == 1 && turned[0].contains("left after 1"), "{turned:?}");
         let two = found([reserved(1, 1, 0, 16), frame(0, b"zero"), frame(0, b"null")]);
         assert!(two.len() == 1 && two[0].contains("is two frames"), "{two:?}");
     }

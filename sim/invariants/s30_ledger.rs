@@ -59,7 +59,7 @@ impl Ledger {
             let since = self.sent.get(reading).copied().unwrap_or_default();
             let [least, most, _] = counts.entry((reading.f_cnt, &reading.payload)).or_default();
             let lost = Exemption::CopiesLost.when(!self.copies.must_survive(FRAMES, since, None));
-            *least += usize::from(self.cases.applies(Rule::Ledgers, lost));
+            *least += usize::from(self.cases.applies(Rule::HistoryRows, lost));
             *most += 1;
         }
         for (f_cnt, payload) in frames {

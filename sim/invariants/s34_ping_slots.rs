@@ -78,7 +78,7 @@ impl PingSlots {
             (is_over, Exemption::MissedWindow),
             (self.pauses.touch(now.saturating_sub(AFTER_PAUSE), now), Exemption::PausedNode),
         ])
-        .or_else(|| self.tampering.of(how.gateway, now));
+        .or_else(|| self.tampering.at(now));
         if !self.cases.applies(Rule::ClassB, exemption) {
             return None;
         }

@@ -121,8 +121,8 @@ impl Multicast {
                 });
                 let exemption = self
                     .tampering
-                    .of(*gateway, chosen_at)
-                    .or(self.tampering.of(*gateway, at))
+                    .at(chosen_at)
+                    .or(self.tampering.at(at))
                     .or(Exemption::HeldBack.when(is_held_back));
                 let is_held = since.is_some_and(|since| self.queues.may_be_held(*gateway, since));
                 let exemption = exemption.or(Exemption::HeldInStream.when(is_held));

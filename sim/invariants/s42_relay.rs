@@ -1,8 +1,9 @@
 //! S42, relay: a relay that reports one of its end devices is given that session's key.
 //!
 //! Until then it forwards none of the device's readings. The entry must come within ten downlinks
-//! that the relay receives for itself. Downlinks around a fault of a node do not count, because a
-//! node without a quorum sends only acknowledgements. So does one that is short of air time.
+//! that the relay receives for itself. Those between the first fault and the heal do not count,
+//! because a node without a quorum sends only acknowledgements. So does one that is short of air
+//! time.
 //!
 //! The frames that a relay forwards, and the counters of both devices, are judged like any others,
 //! above all by S1, S2, S6 and S7.
@@ -13,7 +14,6 @@ use std::collections::BTreeMap;
 
 use lorawan::{DevAddr, DevEui};
 
-use super::disturbances::Disturbances;
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
 use crate::oracle::{DeviceFact, Fact, Observation};
 
@@ -26,7 +26,7 @@ pub struct TrustedList {
     reported: BTreeMap<DevEui, (DevAddr, u32)>,
     /// Why an entry may not come at all.
     exemption: Option<Exemption>,
-    disturbances: Disturbances,
+    has_faults: bool,
     cases: Cases,
 }
 
@@ -54,13 +54,12 @@ impl Invariant for TrustedList {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        self.disturbances.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::Begins(setting) => self.exemption = Exemption::NoAirtime.when(setting.duty_cycle),
-            Fact::Device(_, DeviceFact::RelayAddressed)
-                if self.disturbances.of_nodes(seen.at, seen.at).is_none() =>
-            {
+            Fact::Fault { begins: true, .. } => self.has_faults = true,
+            Fact::Calm => self.has_faults = false,
+            Fact::Device(_, DeviceFact::RelayAddressed) if !self.has_faults => {
                 self.reported.values_mut().for_each(|(_, downlinks)| *downlinks += 1);
             }
             // A relay that joins anew has forgotten all entries.

@@ -27,7 +27,7 @@ use lorawan::{DevAddr, DevEui, DevNonce, JoinEui};
 
 use store::{Command, Proposal, RequestId};
 
-use super::{Cases, Exemption, Invariant, LocalJoins, Rule, Violation, violation};
+use super::{Cases, Invariant, LocalJoins, Rule, Violation, violation};
 use crate::oracle::{DeviceFact, Fact, Observation, deleted_by};
 
 type Request = (JoinEui, DevEui, DevNonce);
@@ -75,8 +75,8 @@ impl DevNonceOnce {
 
     fn rises(&mut self, (join_eui, dev_eui, nonce): Request, index: u64) -> Option<String> {
         let must_rise = self.rising || self.with_1_1.contains(&dev_eui);
+        self.cases.judge(Rule::DevNonces);
         if !must_rise {
-            self.cases.judge(Rule::DevNonces);
             return None;
         }
         let nonces = self.order.entry((join_eui, dev_eui)).or_default();
@@ -86,9 +86,7 @@ impl DevNonceOnce {
         let wrong = below.filter(|below| *below >= nonce).or(above.filter(|above| *above <= nonce));
         let falls = nonces.values().zip(nonces.values().skip(1)).filter(|(one, next)| one >= next);
         let flushes = self.flushes.get(&dev_eui).map_or(0, BTreeSet::len);
-        let flushed = Exemption::NoncesFlushed.when(wrong.is_some() && falls.count() <= flushes);
-        let applies = self.cases.applies(Rule::DevNonces, flushed);
-        let other = wrong.filter(|_| applies)?;
+        let other = wrong.filter(|_| falls.count() > flushes)?;
         Some(format!("{dev_eui}: DevNonce {} at {index} does not rise, see {}", nonce.0, other.0))
     }
 
@@ -234,6 +232,6 @@ mod tests {
         assert_eq!(found(flushed), 0);
         let mut twice = history([activated(1, 9, 1), activated(2, 8, 2), activated(3, 7, 3)]);
         twice.insert(5, logged(9, [Command::FlushDevNonces(device(1))]));
-        assert_eq!(found(twice), 1, "one flush excuses one fall");
+        assert_eq!(found(twice), 1, "one flush allows one fall");
     }
 }

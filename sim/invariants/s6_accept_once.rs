@@ -8,13 +8,13 @@
 //! * All events with the same `deduplicationId` report the same uplink.
 //! * The server accepts each frame counter only once per session. The content of a record in the
 //!   event log never changes.
-//! * The server accepts each uplink only once, even if the device has several sessions. Simulated
-//!   devices never send the same payload twice, so the checker recognises an uplink by its payload.
-//!   An uplink of a device with `skipFCntCheck` may be accepted again if it reaches the nodes at
-//!   different times, because the device might have restarted in between. That is so if the device
-//!   has sent it again, a gateway has delayed it, or a fault has replayed frames or misled a clock.
+//! * The server accepts each uplink only once, even if the device has several sessions.
 //!
-//! Source: LoRaWAN 1.0.3 §4.3.1.5.
+//! A device with `skipFCntCheck` may restart at any time, so a frame that comes again looks like a
+//! new one. Its uplink may give a further event if the device has sent it again, a gateway or a
+//! paused node has delayed it, or frames have been replayed since.
+//!
+//! Source: LoRaWAN 1.0.3 §4.3.1.5; docs/guides/devices.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use lorawan::{DevAddr, DevEui};
 use scenario::FaultKind;
 
 use super::periods::Periods;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{Event, Fact, Observation, Reading, ResettingDevices, UplinkId};
 
 /// Checks that the server creates at most one event for each uplink (invariant S6).
@@ -38,8 +38,6 @@ pub struct AcceptOnce {
     delayed: BTreeSet<UplinkId>,
     /// When frames were replayed, or waited in the sockets of a paused node.
     replays: Periods,
-    /// A clock that has jumped stays wrong, and gives one uplink two times.
-    has_wrong_clock: bool,
     /// Maps each accepted uplink to the index of its record in the event log. The key consists of
     /// the DevEUI, DevAddr, session number and frame counter.
     accepted: BTreeMap<(DevEui, DevAddr, u64, u32), u64>,
@@ -73,11 +71,10 @@ impl AcceptOnce {
         let may_reset = self.resets.contains(reading.device);
         let is_replayed =
             self.sent.get(reading).is_some_and(|sent| self.replays.touch(*sent, Duration::MAX));
-        let is_delayed = may_reset
-            && (is_replayed || self.has_wrong_clock || self.delayed.contains(&reading.into()));
+        let is_delayed = may_reset && (is_replayed || self.delayed.contains(&reading.into()));
         let is_sent_again = may_reset && self.sent_again.contains(&reading.into());
-        let exemption = Exemption::SkipFCntCheck.when(is_delayed || is_sent_again);
-        if self.cases.applies(Rule::Acceptances, exemption) && first != index {
+        self.cases.judge(Rule::Acceptances);
+        if first != index && !is_delayed && !is_sent_again {
             return Some(format!("{reading:?} accepted at {first} and again at {index}"));
         }
         let counter = (reading.device, reading.dev_addr, session_epoch, reading.f_cnt);
@@ -122,7 +119,6 @@ impl Invariant for AcceptOnce {
                 begins,
                 ..
             } => self.replays.switch(seen.at, *begins),
-            Fact::Fault { kind: FaultKind::ClockJump, .. } => self.has_wrong_clock = true,
             Fact::Begins(setting) => self.resets = setting.resets,
             Fact::Accepted { index, session_epoch, event } => {
                 wrong.extend(self.genuine(event));

@@ -3,14 +3,12 @@
 //!
 //! An uplink is acknowledged when a node responds with a downlink that has the ACK bit set. An
 //! uplink is delivered when an MQTT client receives the uplink event. Such an uplink must be in the
-//! event log after all faults are healed, unless an operator deletes the device. A node that is cut
-//! off cannot know of a deletion, so it may acknowledge uplinks that the cluster then refuses.
+//! event log after all faults are healed.
 //!
-//! During a network partition, a node can acknowledge an uplink before the cluster has committed
-//! it. The uplink must then be on at least one disk. It may be lost only if every disk that held it
-//! loses its data.
+//! Without a quorum, a node acknowledges an uplink that it has only written to a disk. Until the
+//! cluster commits that uplink, it is lost if all its disks are, or if a user deletes its device.
 //!
-//! Source: LoRaWAN 1.0.3 §4.3.1.2.
+//! Source: LoRaWAN 1.0.3 §4.3.1.2; docs/operate/failures.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,7 +18,7 @@ use store::Proposal;
 
 use super::buffered::BufferedUplinks;
 use super::deleted::DeletedDevices;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
+use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{Event, Fact, FrameStep, Observation, Reading, deleted_by};
 
 /// Records when and how an uplink was acknowledged or delivered. From that moment on, the server
@@ -65,9 +63,9 @@ impl NoLossAfterAck {
         let is_first = !self.promised.contains_key(reading);
         self.promise(reading, at, "acknowledged to the device");
         let disks = self.promised.get(reading)?.disks.as_ref()?;
+        self.cases.count(Rule::EarlyAcks, None, is_first.into());
         // A node does not notice that a write has gone astray or a bit has flipped.
-        let exemption = Exemption::CopiesLost.when(self.buffered.is_spoilt(&reading.into()));
-        (is_first && self.cases.applies(Rule::EarlyAcks, exemption) && disks.is_empty())
+        (is_first && disks.is_empty() && !self.buffered.is_spoilt(&reading.into()))
             .then(|| format!("acknowledged, but neither in the log nor on a disk: {reading:?}"))
     }
 
@@ -79,14 +77,14 @@ impl NoLossAfterAck {
         }
     }
 
-    fn exemption(&self, reading: &Reading, promise: &Promise) -> Option<Exemption> {
-        let deleted = self.deleted.get(&reading.device).is_some_and(|at| *at >= promise.at);
-        let is_refused = self.unregistered.contains(reading.device)
-            && !self.buffered.is_accepted(&reading.into());
-        Exemption::first([
-            (self.was_alone(reading, promise), Exemption::CopiesLost),
-            (deleted || is_refused, Exemption::Deleted),
-        ])
+    /// Returns whether the uplink has lost its device or all its disks before it was committed.
+    fn has_ended_in_buffer(&self, reading: &Reading, promise: &Promise) -> bool {
+        let Some(disks) = &promise.disks else { return false };
+        let is_spoilt = |node: &String| self.spoilt.get(node).is_some_and(|at| *at >= promise.at);
+        let has_no_disk = !disks.is_empty() && disks.iter().all(is_spoilt);
+        let has_no_device = self.unregistered.contains(reading.device)
+            || self.deleted.get(&reading.device).is_some_and(|at| *at >= promise.at);
+        (has_no_disk || has_no_device) && !self.buffered.is_accepted(&reading.into())
     }
 
     /// Returns a description of each promised uplink that the event log lacks.
@@ -94,23 +92,13 @@ impl NoLossAfterAck {
         let logged: BTreeSet<&Reading> = log.iter().map(|event| &event.reading).collect();
         let mut lost = Vec::new();
         for (reading, promise) in &self.promised {
-            let exemption = self.exemption(reading, promise);
-            if self.cases.applies(Rule::Promised, exemption) && !logged.contains(reading) {
+            self.cases.judge(Rule::Promised);
+            if !logged.contains(reading) && !self.has_ended_in_buffer(reading, promise) {
                 let (at, how) = (promise.at.as_secs_f64(), promise.how);
                 lost.push(format!("lost, though {how} at {at:.6}s: {reading:?}"));
             }
         }
         lost
-    }
-
-    /// Returns whether the uplink was lost to disk failures before the cluster could commit it.
-    /// This is the case if all copies that were on disk when the uplink was acknowledged have since
-    /// been lost.
-    fn was_alone(&self, reading: &Reading, promise: &Promise) -> bool {
-        let Some(disks) = &promise.disks else { return false };
-        let is_spoilt = |node: &String| self.spoilt.get(node).is_some_and(|at| *at >= promise.at);
-        let all = !disks.is_empty() && disks.iter().all(is_spoilt);
-        all && !self.buffered.is_accepted(&reading.into())
     }
 }
 
@@ -221,11 +209,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_promised_before_the_device_was_deleted_is_exempt() {
+    fn only_a_waiting_uplink_may_be_lost_with_its_device() {
         let found = |history: Vec<Fact>| found(history).len();
         let [in_log, acked] = decided(1);
         let delete = || logged(9, [Command::DeleteDevice(device(1))]);
-        assert_eq!(found(vec![in_log.clone(), acked.clone(), delete(), nothing()]), 0);
+        assert_eq!(found(vec![in_log.clone(), acked.clone(), delete(), nothing()]), 1);
         assert_eq!(found(vec![delete(), in_log, acked.clone(), nothing()]), 1);
         let batch = |number| {
             logged(9, [Command::DeleteDeviceBatch(vec![(device(number), store::Id([0; 16]))])])

@@ -20,15 +20,13 @@
 //! * Nodes never send a cancelled downlink. Nodes never send a downlink that the server has refused
 //!   to enqueue.
 //! * A downlink that leaves the queue ends in a `txack`, `ack` or `log` event, unless a user has
-//!   removed it.
+//!   removed it. An `ack` event says `acknowledged` only if the device has taken the downlink.
+//!   With `skipFCntCheck`, a replayed uplink can say so, too.
 //! * A local downlink is written to disk before it is answered, and again before it is sent. It
 //!   reaches the log, and has one outcome. Its order holds among the downlinks of its node.
 //!
-//! If two nodes send to one device at almost the same time, a slow disk can make the downlinks
-//! leave in the wrong order. The device then receives the higher frame counter first, and so
-//! ignores the downlink with the lower counter. The checker does not report a violation if the
-//! frame counters are in queue order and only the transmissions are out of order. The same holds
-//! for a downlink of an earlier session, which a paused node sends late and the device cannot read.
+//! The order is that of the sessions and frame counters, because a device takes no frame that a
+//! higher one has overtaken.
 //!
 //! Source: `api/proto/api/device.proto` of repository chirpstack/chirpstack.
 
@@ -40,8 +38,10 @@ use lorawan::{DevAddr, DevEui, TxStatus};
 use scenario::Capabilities;
 
 use super::local_items::LocalItems;
-use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
-use crate::oracle::{CallOutcome, DeviceFact, Fact, Observation, PullRespId};
+use super::{Cases, Invariant, Rule, Violation, violation};
+use crate::oracle::{
+    CallOutcome, DeviceFact, Fact, Observation, Permits, PullRespId, ResettingDevices,
+};
 
 /// The maximum number of attempts to deliver one queued downlink. A new attempt begins whenever the
 /// payload is sent with a new frame counter. The server makes only one attempt, even for a
@@ -51,8 +51,6 @@ use crate::oracle::{CallOutcome, DeviceFact, Fact, Observation, PullRespId};
 const TRIES_MAX: usize = 1;
 /// A confirmed item in class B or C is repeated after its timeout.
 const CLASS_C_TRIES_MAX: usize = 3;
-/// The copy of a datagram arrives within this time.
-const COPY_WITHIN: Duration = Duration::from_secs(1);
 
 /// An item, and a frame counter under which it is sent.
 type Try = ((DevEui, Bytes), (DevAddr, u32));
@@ -70,7 +68,9 @@ struct Item {
     cancelled: bool,
     confirmed: bool,
     f_cnts: BTreeSet<(DevAddr, u32)>,
+    /// How often the device has taken it since it last lost its memory.
     arrived: usize,
+    has_arrived: bool,
     /// The node that has answered that the item is queued.
     node: Option<String>,
 }
@@ -79,6 +79,7 @@ struct Item {
 #[derive(Debug, Default)]
 pub struct DownlinkQueue {
     class_c: bool,
+    resets: ResettingDevices,
     capabilities: BTreeMap<DevEui, Capabilities>,
     items: BTreeMap<(DevEui, Bytes), Item>,
     /// For each queue, the most recently queued downlink that has been sent. Each map value holds
@@ -88,8 +89,8 @@ pub struct DownlinkQueue {
     sessions: BTreeMap<DevEui, Vec<DevAddr>>,
     /// The requests for items that no gateway has refused, each with whether it was accepted.
     requests: BTreeMap<PullRespId, (Try, bool)>,
-    /// When a request was refused. The gateway can still accept a copy of its datagram.
-    refused: BTreeMap<PullRespId, (Duration, Try)>,
+    /// The requests that were refused. The gateway can still accept a copy of their datagram.
+    refused: BTreeMap<PullRespId, Try>,
     local: LocalItems,
     cases: Cases,
 }
@@ -149,8 +150,8 @@ impl DownlinkQueue {
             || place(f_cnt).zip(place(latest.1)).is_some_and(|(own, latest)| own < latest);
         let is_older = |(at, answer)| answer == CallOutcome::Done && at < latest.0;
         let is_behind = first && item.ended.is_some_and(is_older);
-        let exemption = Exemption::SentLate.when(is_behind && is_lower);
-        let overtaken = self.cases.applies(Rule::QueueItems, exemption) && is_behind;
+        let overtaken = is_behind && !is_lower;
+        self.cases.judge(Rule::QueueItems);
         if item.since > latest.0 {
             *latest = (item.since, f_cnt);
         }
@@ -170,10 +171,9 @@ impl DownlinkQueue {
         overtaken.then(|| format!("{what} was queued before an item that went before it"))
     }
 
-    fn answered(&mut self, at: Duration, request: &PullRespId, status: TxStatus) {
-        self.refused.retain(|_, (then, _)| at <= *then + COPY_WITHIN);
+    fn answered(&mut self, request: &PullRespId, status: TxStatus) {
         if status == TxStatus::Ok
-            && let Some((_, tried)) = self.refused.remove(request)
+            && let Some(tried) = self.refused.remove(request)
         {
             self.items.entry(tried.0.clone()).or_default().f_cnts.insert(tried.1);
             self.requests.insert(request.clone(), (tried, true));
@@ -183,7 +183,7 @@ impl DownlinkQueue {
             self.requests.insert(request.clone(), (tried, true));
             return;
         }
-        self.refused.insert(request.clone(), (at, tried.clone()));
+        self.refused.insert(request.clone(), tried.clone());
         if self.requests.values().all(|(other, _)| *other != tried)
             && let Some(item) = self.items.get_mut(&tried.0)
         {
@@ -196,10 +196,23 @@ impl DownlinkQueue {
         let Some(item) = item.filter(|item| !item.f_cnts.is_empty()) else {
             return Some(format!("phantom: {payload:02x?} reached {device} and was never sent"));
         };
-        item.arrived += 1;
+        (item.arrived, item.has_arrived) = (item.arrived + 1, true);
         let (arrived, tries) = (item.arrived, item.f_cnts.len());
         let text = || format!("{payload:02x?} reached {device} {arrived} times, sent {tries}");
         (arrived > tries).then(text)
+    }
+
+    fn audited(&self, permits: &Permits) -> Option<String> {
+        if let Some((device, id)) = permits.vanished_items.first() {
+            let count = permits.vanished_items.len();
+            return Some(format!(
+                "{count} items left their queue without an event, such as {id} of {device}"
+            ));
+        }
+        let is_untrue = |key: &&_| self.items.get(*key).is_some_and(|item| !item.has_arrived);
+        let all = permits.acknowledged_items.iter();
+        let (device, payload) = all.filter(|key| !self.resets.contains(key.0)).find(is_untrue)?;
+        Some(format!("{payload:02x?} counts as acknowledged, and has never reached {device}"))
     }
 
     /// Records that a device has rebooted and lost its stored state. A device that has lost its
@@ -221,10 +234,18 @@ impl Invariant for DownlinkQueue {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        // Tokens repeat, so a new request ends the one that had its token.
+        if let Fact::DownlinkSent { how, .. }
+        | Fact::JoinAcceptSent { how, .. }
+        | Fact::MulticastSent(how, _)
+        | Fact::VisitorDownlinkSent(how, _) = &seen.fact
+        {
+            self.refused.remove(&how.id());
+        }
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         let wrong = match &seen.fact {
             Fact::Begins(setting) => {
-                self.class_c = setting.class_c;
+                (self.class_c, self.resets) = (setting.class_c, setting.resets);
                 None
             }
             Fact::EnqueueRequested { device, payload, confirmed } => {
@@ -249,7 +270,7 @@ impl Invariant for DownlinkQueue {
                 None
             }
             Fact::TxAcked { pull_resp, status } => {
-                self.answered(seen.at, pull_resp, *status);
+                self.answered(pull_resp, *status);
                 None
             }
             Fact::DownlinkSent {
@@ -272,10 +293,7 @@ impl Invariant for DownlinkQueue {
                 None
             }
             Fact::Arrived { device, payload } => self.arrived(*device, payload),
-            Fact::Audited(permits) => permits.vanished_items.first().map(|(device, id)| {
-                let count = permits.vanished_items.len();
-                format!("{count} items left their queue without an event, such as {id} of {device}")
-            }),
+            Fact::Audited(permits) => self.audited(permits),
             Fact::Rebooted { device, memory_lost: true } => {
                 self.forgotten(*device);
                 None
@@ -308,7 +326,7 @@ impl Invariant for DownlinkQueue {
 mod tests {
     use super::super::fixtures::{device, downlink, judge, transmission, uplink_sent};
     use super::*;
-    use crate::oracle::{Permits, Reading};
+    use crate::oracle::Reading;
 
     const A: &[u8] = b"item a";
     const B: &[u8] = b"item b";
@@ -478,6 +496,14 @@ mod tests {
             1
         );
         assert!(found([Fact::Audited(Permits::default())]).is_empty());
+    }
+
+    #[test]
+    fn an_acknowledgement_of_what_has_not_arrived_is_caught() {
+        let acknowledged_items = vec![(device(1), payload(A))];
+        let audited = Fact::Audited(Permits { acknowledged_items, ..Permits::default() });
+        assert_eq!(found([requested(A), sent(1, A), audited.clone()]).len(), 1);
+        assert!(found([requested(A), sent(1, A), arrived(A), audited]).is_empty());
     }
 
     #[test]

@@ -8,7 +8,7 @@ use mac::AcceptUplink;
 use store::Command;
 
 use super::{Measure, Measures};
-use crate::oracle::{Event, Fact, Observation, UplinkId};
+use crate::oracle::{Acceptance, Event, Fact, FrameStep, Observation, UplinkId};
 use crate::world::READINGS_PORT;
 
 /// An uplink that enters the log later than this must be marked as late.
@@ -23,6 +23,7 @@ struct Way {
     heard: Option<(Duration, Duration)>,
     is_taken: bool,
     is_logged: bool,
+    is_committed: bool,
     events: u64,
 }
 
@@ -59,6 +60,14 @@ impl Readings {
                     }
                 }
             }
+            Fact::Frame { step: FrameStep::Accepted(Acceptance { uplink, .. }), .. } => {
+                if let Some(way) = self.ways.get_mut(uplink)
+                    && let Some((first, _)) = way.heard
+                    && !std::mem::replace(&mut way.is_committed, true)
+                {
+                    measures.lengthen(Measure::DelayS, seen.at - first);
+                }
+            }
             Fact::Ended { log } => self.ended(log, measures),
             _ => {}
         }
@@ -74,7 +83,6 @@ impl Readings {
         let is_dated = first <= reported + TIME_OFF && reported <= last + TIME_OFF;
         let is_marked = uplink.late || at <= last + LATE_AFTER;
         measures.count(Measure::Misdated, (!is_dated || !is_marked).into());
-        measures.lengthen(Measure::DelayS, at - first);
     }
 
     fn ended(&mut self, log: &[Event], measures: &mut Measures) {
@@ -98,7 +106,7 @@ mod tests {
     use super::super::measured;
     use super::*;
     use crate::invariants::fixtures::{
-        SETTING, accept_uplink, event, heard, logged, nothing, reading, uplink_sent,
+        SETTING, accept_uplink, event, heard, logged, nothing, reading, taken, uplink_sent,
     };
 
     #[test]
@@ -124,10 +132,11 @@ mod tests {
             uplink.received_at = SETTING.epoch.saturating_add(Duration::from_secs(reported_s));
             let begin = [Fact::Begins(SETTING), uplink_sent(1, "21.5"), heard(reading(1, "21.5"))];
             let wait = (0..pause).map(|_| nothing());
-            let measures = measured(begin.into_iter().chain(wait).chain([logged(7, [command])]));
+            let end = [logged(7, [command]), taken(&reading(1, "21.5"))];
+            let measures = measured(begin.into_iter().chain(wait).chain(end));
             (measures.get(Measure::Misdated), measures.get(Measure::DelayS))
         };
-        assert_eq!([after(9, false, 2), after(10, false, 2)], [(0, 10), (1, 11)]);
-        assert_eq!([after(20, true, 2), after(20, true, 22)], [(0, 21), (1, 21)]);
+        assert_eq!([after(9, false, 2), after(10, false, 2)], [(0, 11), (1, 12)]);
+        assert_eq!([after(20, true, 2), after(20, true, 22)], [(0, 22), (1, 22)]);
     }
 }

@@ -7,12 +7,7 @@ use lorawan::{DevAddr, DevNonce};
 #[derive(Clone, Debug)]
 pub enum JoinServerFact {
     /// A node has called about this join-request.
-    Asked {
-        /// The node.
-        node: String,
-        /// The join-request.
-        frame: Bytes,
-    },
+    Asked(Bytes),
     /// The join server has made a join-accept with this address.
     Agreed(DevNonce, DevAddr),
 }

@@ -9,8 +9,6 @@ use lorawan::GatewayEui;
 pub enum NetworkFact {
     /// What travels between a gateway and a node is lost, or held up until the given time.
     Backhaul(GatewayEui, Duration),
-    /// A segment between two nodes was lost more than once, and waits until the given time.
-    NodeLink(Duration),
     /// A datagram from or to a gateway has a flipped bit, which can turn its EUI into another's.
     Corrupted,
 }

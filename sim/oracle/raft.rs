@@ -54,8 +54,8 @@ pub enum RaftStep {
     },
     /// The node's disk has been wiped.
     Wiped,
-    /// A snapshot is taken of the node's disk.
+    /// A copy is made of the node's disk.
     DiskCopied,
-    /// The node's disk is set back to that snapshot.
+    /// The node's disk is set back to that copy.
     DiskSetBack,
 }

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
 use clock::WallTime;
-use lorawan::{DevAddr, DevEui, DevNonce, FCntKind, GatewayEui, JoinEui, JoinNonce, Region};
+use lorawan::{DevAddr, DevEui, DevNonce, FCntKind, JoinEui, JoinNonce, Region};
 
 use super::Reading;
 
@@ -38,8 +39,6 @@ pub struct Setting {
     /// can miss its window if datagrams are lost, delayed or corrupted, if a gateway rejects it, or
     /// if gateways share an EUI.
     pub rough: bool,
-    /// The EUI that two gateways share, which nodes therefore mistake for each other.
-    pub twin: Option<GatewayEui>,
     /// How long a cluster may take to recover from a fault.
     pub calm: Duration,
     /// How long a member is allowed to be unreachable before the cluster stops waiting for it. When
@@ -84,4 +83,6 @@ pub struct Permits {
     pub vanished_items: Vec<(DevEui, String)>,
     /// The ID of each local item that has more than one outcome.
     pub ended_twice: Vec<String>,
+    /// The device and the payload of each item that an `ack` event calls acknowledged.
+    pub acknowledged_items: Vec<(DevEui, Bytes)>,
 }

@@ -12,7 +12,7 @@ use toml::{Table, Value};
 
 use crate::error::{ScenarioError, quote};
 use crate::value::Share;
-use crate::{Fault, Scenario, check};
+use crate::{Fault, FaultKind, Scenario, check};
 
 /// A table `[[feature]]` of a scenario: settings that only some seeds have.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -27,6 +27,9 @@ pub struct Feature {
     /// Earlier features or groups that the seed must all have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<String>,
+    /// The kinds of faults that a seed with it does not draw.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<FaultKind>,
     /// The keys of the scenario that it replaces, like `set.devices.adr = true`.
     #[schemars(with = "serde_json::Map<String, serde_json::Value>")]
     pub set: Table,
@@ -76,6 +79,7 @@ impl Scenario {
             let longer_by = drawn.duration.0.saturating_sub(self.duration.0);
             drawn.fault.iter_mut().for_each(|fault| fault.at.0.end += longer_by);
         }
+        drawn.fault.retain(|fault| features.iter().all(|it| !it.without.contains(&fault.kind)));
         if let Some(count) = pick(seed, "faults", &std::mem::take(&mut drawn.fault_counts)) {
             drawn.fault = drawn.draw_faults(seed, *count);
         }
@@ -168,7 +172,6 @@ impl Scenario {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::FaultKind;
 
     const SWARM: &str = r#"
         title = "a"
@@ -217,6 +220,16 @@ mod tests {
         assert!(all.iter().all(|one| [1, 4].contains(&one.fault.len())));
         assert_eq!([1, 2, 3].map(|nodes| most_wiped(&all, nodes)), [0, 0, 1]);
         assert!(most_wiped(&drawn(&format!("disaster = true{SWARM}")), 3) > 1);
+    }
+
+    #[test]
+    fn a_feature_keeps_kinds_of_faults_out_of_the_draw() {
+        let all = drawn(&SWARM.replace("set.nodes.ring", r#"without = ["kill"], set.nodes.ring"#));
+        let has_kills = |ring| {
+            let of_seeds = all.iter().filter(|one| one.nodes.ring == ring);
+            of_seeds.flat_map(|one| &one.fault).any(|fault| fault.kind == FaultKind::Kill)
+        };
+        assert_eq!([has_kills(false), has_kills(true)], [true, false]);
     }
 
     #[test]

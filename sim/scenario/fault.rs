@@ -514,6 +514,8 @@ impl FaultKind {
         matches!(
             self,
             Self::WipeDisk
+                | Self::Leave
+                | Self::Remove
                 | Self::RestoreFolder
                 | Self::DiskSetBack
                 | Self::BitRot

@@ -323,6 +323,9 @@ pub struct Devices {
     /// Whether ABP devices are registered with `skipFCntCheck`, so that the server accepts a
     /// restarted frame counter.
     pub skip_fcnt_check: bool,
+    /// Whether a device sends the same payload all through a session, like a leak sensor. Those
+    /// with `skipFCntCheck` do not.
+    pub equal_payloads: bool,
     /// LoRaWAN version of the devices outside `[lorawan_1_1]`: `1.0.3` or `1.0.4`.
     pub version: DeviceVersion,
     /// Whether the profiles have ADR and the region's usual channel plan, as new ones do.
@@ -362,6 +365,7 @@ impl Default for Devices {
             abp: 0,
             first_fcnt: 0,
             skip_fcnt_check: false,
+            equal_payloads: false,
             version: DeviceVersion::default(),
             adr: false,
             fixed_rate: false,

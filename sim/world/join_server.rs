@@ -88,9 +88,9 @@ impl JoinServer {
         Some(ops::CreateJoinServer(Box::new(server)).into())
     }
 
-    /// Returns the way from a node to it.
-    pub(crate) fn link(&self, node: &str) -> (&'static str, Arc<dyn BackendLink>) {
-        (URL, Arc::new(Link { server: self.clone(), node: node.to_owned() }))
+    /// Returns the way from the nodes to it.
+    pub(crate) fn link(&self) -> (&'static str, Arc<dyn BackendLink>) {
+        (URL, Arc::new(Link(self.clone())))
     }
 
     fn draw(&self) -> (Duration, Option<Failure>) {
@@ -199,14 +199,11 @@ fn named(keys: SessionKeys) -> Vec<(&'static str, Key)> {
 }
 
 #[derive(Debug)]
-struct Link {
-    server: JoinServer,
-    node: String,
-}
+struct Link(JoinServer);
 
 impl Link {
     async fn call(&self, body: &[u8]) -> Result<HttpAnswer, String> {
-        let Self { server, node } = self;
+        let Self(server) = self;
         let request: Value = serde_json::from_slice(body).map_err(|why| why.to_string())?;
         let frame = bytes_of(&request, "PHYPayload");
         let Ok(Frame::JoinRequest(signed)) = Frame::parse(&frame) else {
@@ -214,7 +211,7 @@ impl Link {
         };
         let JoinRequest { dev_eui, .. } = signed.fields;
         let observe = |fact| server.record.observe(Fact::JoinServer(dev_eui, fact));
-        observe(JoinServerFact::Asked { node: node.clone(), frame: frame.into() });
+        observe(JoinServerFact::Asked(frame.into()));
         let (takes, failure) = server.draw();
         Runtime::sleep(takes / 2).await;
         let (status, body) = match failure {

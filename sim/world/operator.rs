@@ -323,6 +323,8 @@ impl Operator {
                 name: name.clone(),
                 tenant_id: tenant_id.to_owned(),
                 site: scenario.nodes.site(place).map(str::to_owned),
+                // A station asks the server for its channels.
+                channel_plan: profiles::sub_band_plan(scenario).filter(|_| !is_udp),
                 ..Gateway::default()
             };
             self.make(&ops::CreateGateway(gateway).into()).await?;

@@ -27,7 +27,6 @@ pub(super) fn setting(scenario: &Scenario) -> Setting {
         nonces_rise: scenario.devices.version == scenario::DeviceVersion::V1_0_4,
         resets: ResettingDevices { last: last_resetting.map(fleet::device_setup::dev_eui) },
         rough,
-        twin: super::gateways(scenario).last().map(|(_, eui)| *eui).filter(|_| gateways.twins > 0),
         calm: scenario.bounds.calm.0,
         autoclean: scenario.nodes.autoclean.0,
         min_members: scenario.nodes.min_members as usize,

@@ -307,13 +307,18 @@ impl Storage {
         rng: &mut Rng,
     ) -> u32 {
         let old = self.old_sectors(now, older_than);
+        // Each file is as likely as the others, so that a small one is hit, too.
+        let files: Vec<_> = old.chunk_by(|one, other| one.0 == other.0).collect();
         let mut turned = 0;
         for _ in 0..bits {
             let (which, bit) = (rng.draw(), rng.draw());
             let scaled = |draw: u64, end: usize| {
                 usize::try_from((u128::from(draw) * end as u128) >> 64).unwrap_or(0)
             };
-            let Some(&(file, sector)) = old.get(scaled(which, old.len())) else { continue };
+            let Some(sectors) = files.get(scaled(which.rotate_left(32), files.len())) else {
+                continue;
+            };
+            let (file, sector) = sectors[scaled(which, sectors.len())];
             let start = sector * index(SECTOR_LEN);
             let content = self.durable.file(file);
             let len = content.bytes().len().saturating_sub(start).min(index(SECTOR_LEN));

@@ -4,6 +4,8 @@
 //! if the checker would have passed it whatever the server had done.
 
 mod exemptions;
+#[cfg(test)]
+pub(super) mod ledgers;
 mod rules;
 
 use std::collections::BTreeMap;
@@ -128,21 +130,21 @@ mod tests {
         assert_eq!(Cases::default().below_floors().len(), Rule::ALL.len());
         let mut cases = one_of_each();
         assert!(cases.below_floors().is_empty());
-        cases.count(Rule::JoinNonces, Some(Exemption::MissedWindow), 3);
+        cases.count(Rule::ClassB, Some(Exemption::MissedWindow), 3);
         let complaints = cases.below_floors();
         assert_eq!(complaints.len(), 1);
-        assert!(complaints[0].starts_with("S5 has judged 25 %"), "{complaints:?}");
+        assert!(complaints[0].starts_with("S34 class has judged 25 %"), "{complaints:?}");
     }
 
     #[test]
     fn the_cases_of_runs_add_up_across_their_reports() {
         let mut run = one_of_each();
-        run.excuse(Rule::JoinNonces, Exemption::MissedWindow);
+        run.excuse(Rule::ClassB, Exemption::MissedWindow);
         let mut sum: Cases = serde_json::from_str(&serde_json::to_string(&run).unwrap()).unwrap();
         sum.add(&run);
-        let line = sum.table().into_iter().find(|line| line.starts_with("S5 ")).unwrap();
+        let line = sum.table().into_iter().find(|line| line.starts_with("S34 class")).unwrap();
         let words: Vec<_> = line.split_whitespace().collect();
-        assert_eq!(words, ["S5", "2", "50", "%", "missed-window", "2"]);
+        assert_eq!(words, ["S34", "class", "2", "50", "%", "missed-window", "2"]);
     }
 
     #[test]

@@ -43,20 +43,18 @@ macro_rules! rules {
 
 rules! {
     Keystreams "S1" 100 "a data downlink" [];
-    FCnts "S2" 90 "a downlink with a new frame counter" [MissedWindow];
-    DevNonces "S4" 90 "a session in the event log" [NoncesFlushed];
-    JoinNonces "S5" 85 "a join-accept" [MissedWindow];
-    Acceptances "S6" 90 "an uplink in the event log" [SkipFCntCheck];
-    Promised "S7 promised" 90 "an uplink that must be in the event log at the end"
-        [Deleted, CopiesLost];
-    EarlyAcks "S7 buffered" 90 "an uplink that is acknowledged before it is in the log"
-        [CopiesLost];
-    QueueItems "S8" 90 "a transmission of a queue item under a new counter" [SentLate];
+    FCnts "S2" 100 "a downlink with a new frame counter" [];
+    DevNonces "S4" 100 "a session in the event log" [];
+    JoinNonces "S5" 100 "a join-accept" [];
+    Acceptances "S6" 100 "an uplink in the event log" [];
+    Promised "S7 promised" 100 "an uplink that was acknowledged or delivered" [];
+    EarlyAcks "S7 buffered" 100 "an uplink that is acknowledged before it is in the log" [];
+    QueueItems "S8" 100 "a transmission of a queue item under a new counter" [];
     Calls "S9" 100 "an answer of the API" [];
     Entries "S10" 100 "a change of a node's log, vote or state" [];
     Effects "S12" 100 "a downlink, acknowledgement or event that has left a node" [];
     LoggedFrames "S13 frames" 100 "an uplink or join-request in a node's log" [];
-    LoggedTxAcks "S13 reports" 80 "a log entry that reports a downlink as sent" [Tampered, Twin];
+    LoggedTxAcks "S13 reports" 80 "a log entry that reports a downlink as sent" [Tampered];
     Secrets "S14" 100 "a piece of output" [];
     Strangers "S15" 100 "a connection without the cookie" [];
     Cleanings "S16" 100 "a member that is cleaned" [];
@@ -67,7 +65,7 @@ rules! {
     Transmissions "S20 plan" 100 "a transmit request" [];
     Timing "S20 windows" 75 "a transmit request in class A" [Tampered];
     Restarted "S20 restarts" 50 "an accepted class C downlink after a restart of its gateway"
-        [CounterJump, Tampered, Twin];
+        [CounterJump, Tampered];
     DutyCycles "S20 duty cycle" 100 "a transmission under an enforced duty cycle" [];
     Tasks "S21" 100 "a node at rest" [];
     Changes "S24" 100 "a conditional change" [];
@@ -75,15 +73,15 @@ rules! {
     Tokens "S26" 100 "a use of a token" [];
     Gathered "S27" 100 "a call that asks all members" [];
     Features "S28" 100 "a logged command that is not about members or levels" [];
-    Ledgers "S30" 40 "an uplink that the history should have" [CopiesLost];
+    HistoryRows "S30" 40 "an uplink that the history should have" [CopiesLost];
     Alerts "S31" 50 "an alert or all-clear in a mail" [UnrecordedMail];
     Arrivals "S32" 100 "an event that reaches an integration's target" [];
     Version1_1 "S33" 100 "a downlink with AFCntDown, or a session from a rejoin-request" [];
     Slots "S34 slots" 100 "a frame in a ping slot" [];
     ClassB "S34 class" 70 "a ping slot of a single device"
-        [MissedWindow, Tampered, Twin, PausedNode];
+        [MissedWindow, Tampered, PausedNode];
     GroupFrames "S35 counters" 100 "a transmit request for a group" [];
-    GroupTurns "S35 turns" 80 "a group's frame on the air" [Tampered, Twin, HeldBack, HeldInStream];
+    GroupTurns "S35 turns" 80 "a group's frame on the air" [Tampered, HeldBack, HeldInStream];
     GroupReach "S35 members" 80 "a group's item that counts as sent" [Tampered];
     Firmware "S36" 100 "a decoded image, or a report about an update" [];
     Values "S37 values" 100 "an uplink with a payload that a target takes" [];
@@ -91,12 +89,8 @@ rules! {
     Ways "S37 ways" 100 "a try at rest to reach a target that a node has missed" [];
     Records "S38" 100 "a change that a node applies" [];
     Codes "S39" 100 "a login with a code of a second factor" [];
-    JoinServerCalls "S40 calls" 90 "a call to a join server"
-        [NodeFault, Partition, SlowLink, DiskError, SlowDisk];
-    OutsideSessions "S40 sessions" 100 "a join by a join server in a node's log" [];
-    Visits "S41 visits" 70 "a frame of a partner's device"
-        [NoPath, NodeFault, Partition, SlowLink, DiskError, SlowDisk, Tampered];
-    PartnerMessages "S41 messages" 100 "a downlink to or from a partner, or a false name" [];
+    OutsideSessions "S40" 100 "a join by a join server in a node's log" [];
+    PartnerMessages "S41" 100 "a downlink to or from a partner, or a false name" [];
     TrustedEntries "S42" 90 "a data frame that a relay hears" [NoAirtime];
     Starts "V1" 100 "the start of the nodes at rest" [];
     Routes "V2" 100 "a comparison of the route tables" [];
@@ -109,5 +103,5 @@ rules! {
     Dialogue "V9" 100 "an uplink after 40 on a steady link" [];
     Airtime "V10" 100 "a node's account of a sub-band at the end" [];
     Witness "witness" 70 "a transmit request, which must be for a known device and uplink"
-        [Tampered, Twin];
+        [Tampered];
 }

@@ -19,8 +19,10 @@ use crate::world::operator::Operator;
 
 /// Time between two looks at a device.
 const LOOKS: Duration = Duration::from_millis(100);
-/// Time between the first calls of two devices, and between two tries of one.
+/// Time between the first calls of two devices.
 const PAUSE: Duration = Duration::from_secs(1);
+/// After a frame at SF12 in RX2, a station leaves that band unused for nearly this long.
+const BAND_FREE_AFTER: Duration = Duration::from_secs(16);
 /// The windows of the last uplink close after 4 s; the rest is for a gateway that is busy.
 const CLASS_C_WITHIN: Duration = Duration::from_secs(15);
 /// A device that has enabled all 64 channels is heard on one in eight.
@@ -89,6 +91,9 @@ impl World {
                 if heard == tries || unheard == UNHEARD_MAX {
                     return Err(step);
                 }
+                if tries > 1 {
+                    sleep_virtual(BAND_FREE_AFTER).await;
+                }
                 match self.try_step(place, step).await {
                     true => heard += 1,
                     false => unheard += 1,
@@ -107,26 +112,24 @@ impl World {
         }
     }
 
-    /// Returns whether the try counts. It does not if nobody has heard the device.
+    /// Returns whether the try counts. It does not if nobody has heard the device, or if the
+    /// gateways have spent the time on the class C items of others.
     async fn try_step(&self, place: usize, step: Step) -> bool {
         let before = self.fleet.look(place);
         if step == Step::Command {
             self.queue_command(place).await;
         }
         if step == Step::Command && before.is_listening {
-            let end = virtual_now() + CLASS_C_WITHIN;
+            let (end, arrived) = (virtual_now() + CLASS_C_WITHIN, self.record.counts().downlinks);
             while !self.has_achieved(place, step, before.outcomes) && virtual_now() < end {
                 sleep_virtual(LOOKS).await;
             }
-            return true;
+            return self.record.counts().downlinks == arrived;
         }
         self.wait_until_idle(place).await;
         let action = if step == Step::Join { DeviceAction::Join } else { DeviceAction::Uplink };
         self.fleet.order(place, action);
         self.wait_until_idle(place).await;
-        if !self.has_achieved(place, step, before.outcomes) {
-            sleep_virtual(PAUSE).await;
-        }
         let is_heard = self.fleet.look(place).outcomes.heard > before.outcomes.heard;
         if !is_heard && let Some(relay) = self.relay_of(place) {
             // The server sets a relay up in the answers to its uplinks.

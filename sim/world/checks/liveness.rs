@@ -66,7 +66,10 @@ impl World {
         if let Err(why) = self.agree_on_routes(&core).await {
             self.unmet(&core, format!("V2: {why}"));
         }
-        self.call_devices(&core, self.registered_devices()).await;
+        // The core cannot know a session that only a leaving or damaged node has.
+        if self.machines.iter().all(|it| inside(it) || !self.record.has_local_data(it.name())) {
+            self.call_devices(&core, self.registered_devices()).await;
+        }
         self.settle(&core, healed_at).await;
         let since = healed_at.max(virtual_now().saturating_sub(AFTER_CALL));
         if let Err(why) = self.equal_histories(&core, since).await {
@@ -76,8 +79,8 @@ impl World {
         (core, true)
     }
 
-    /// Heals the faults outside the core. If there were any, the gateways return to their first
-    /// nodes, and every device is called again. Returns the nodes that are not lost for good.
+    /// Heals the faults outside the core. Unless the core was all there is, the gateways return to
+    /// their first nodes, and every device is called again. Returns the nodes that are not lost.
     pub(crate) async fn heal_rest(&self, core: &[String]) -> Option<Vec<Machine>> {
         let had_faults = !locked(&self.unhealed).is_empty();
         let healed = self.heal_all(core).await;
@@ -86,7 +89,7 @@ impl World {
         let outside = hosts.split_off(self.machines.len());
         hosts.retain(|name| nodes.iter().any(|machine| machine.name() == name));
         hosts.extend(outside);
-        if had_faults {
+        if had_faults || nodes.iter().any(|node| !core.iter().any(|name| name == node.name())) {
             self.fleet.stay_with(&nodes.iter().map(Machine::id).collect());
             self.call_devices(&hosts, self.registered_devices()).await;
         }
@@ -143,9 +146,9 @@ impl World {
         nodes.extend(sound.take(lacking).map(|one| one.name().to_owned()));
         let rest = self.machines.iter().filter(|one| one.is_settled() && !tampered(one));
         let rest = rest.map(|one| one.name().to_owned()).filter(|one| !nodes.contains(one));
-        // The clients are owed the messages of a local queue, which only its node can hand over.
+        // Only its node can hand over a local queue or a local join.
         let (keepers, rest): (Vec<_>, Vec<_>) =
-            rest.partition(|name| self.record.keeps_messages(name));
+            rest.partition(|name| self.record.has_local_data(name));
         nodes.extend(keepers);
         // A node on a copied disk does not vote until it has asked the others.
         if self.machines_of(&nodes).iter().any(Machine::is_on_copy) {

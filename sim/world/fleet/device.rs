@@ -126,6 +126,7 @@ pub(crate) struct SimDevice {
     /// The uplinks that the device has sent so far. After a reset, the device sends the uplinks in
     /// this list again. `None` if the device never resends old uplinks.
     script: Option<Vec<AppUplink>>,
+    has_equal_payloads: bool,
     sending: Option<AppUplink>,
     /// The frame that the device is receiving.
     receiving: Option<Bytes>,
@@ -208,6 +209,8 @@ impl SimDevice {
             has_forgotten: false,
             device: Device::new(config),
             script: is_forgetful.then(Vec::new),
+            has_equal_payloads: scenario.devices.equal_payloads
+                && !root.personal.as_ref().is_some_and(|personal| personal.may_reset),
             root,
             behaviour,
             streams,
@@ -445,6 +448,10 @@ impl SimDevice {
         let len = rng.index(FILLING_LEN_MAX + 1);
         // A device that is called has few tries, so its reading must fit beside any MAC answers.
         payload.extend(&filling[..if self.behaviour.every.is_none() { 0 } else { len }]);
+        // The checkers tell sessions apart by the payload, so it has the address.
+        if let Some(dev_addr) = self.device.dev_addr().filter(|_| self.has_equal_payloads) {
+            payload = dev_addr.to_u32().to_be_bytes().to_vec();
+        }
         let drawn = AppUplink {
             f_port: Some(PORT),
             payload: payload.into(),

@@ -69,10 +69,10 @@ impl FleetState {
         };
         let near = (0..self.gateways.len()).filter(|place| hears(&self.gateways[*place]));
         let near: Vec<usize> = near.collect();
-        let live = near.iter().map(|place| &self.gateways[*place]).filter(|one| one.is_live(now));
-        let live = live.map(|one| one.forwarder.gateway()).collect();
-        let fact = Fact::Partner(PartnerFact::Visits(phy_payload.clone(), live));
-        self.record.fact("partner", &format!("a device sends {phy_payload:02x}"), fact);
+        if !near.is_empty() {
+            let fact = Fact::Partner(PartnerFact::Visits(phy_payload.clone()));
+            self.record.fact("partner", &format!("a device sends {phy_payload:02x}"), fact);
+        }
         for place in near {
             let signal = Signal { rssi_dbm: -90, snr_ddb: 50 };
             self.gateways[place].forwarder.handle_frame(now, &frame, signal);

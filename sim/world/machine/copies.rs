@@ -46,13 +46,17 @@ impl Machine {
             is_of_member: !self.is_outside(),
         };
         locked(&self.0.boot).backup = Some(folder);
+        self.report_disk(RaftStep::DiskCopied);
+    }
+
+    fn report_disk(&self, step: RaftStep) {
+        self.0.record.observe(Fact::Raft { node: self.0.name.clone(), step });
     }
 
     /// Takes a snapshot of the disk, as a hypervisor does. The node does not notice.
     pub(crate) fn take_snapshot(&self) {
         self.copy_folder();
-        let fact = Fact::Raft { node: self.0.name.clone(), step: RaftStep::DiskCopied };
-        self.0.record.fact(&self.0.name, "a snapshot of its disk is taken", fact);
+        self.0.record.note(&self.0.name, "a snapshot of its disk is taken");
     }
 
     /// Cuts the power, and boots from the snapshot. Unlike a copy, its files are the same files.
@@ -61,9 +65,7 @@ impl Machine {
         self.power_cut();
         self.0.disk.restore(&snapshot.storage);
         self.0.outside.restore_state_files(snapshot.state_files);
-        self.0
-            .record
-            .observe(Fact::Raft { node: self.0.name.clone(), step: RaftStep::DiskSetBack });
+        self.report_disk(RaftStep::DiskSetBack);
         self.disk_lost("the disk is set back", false);
         locked(&self.0.boot).is_set_back = true;
         self.start();
@@ -91,6 +93,7 @@ impl Machine {
         if let Some(backup) = backup.filter(|_| may_restore()) {
             self.0.disk.restore_copies(&backup.storage);
             self.0.outside.restore_state_files(backup.state_files);
+            self.report_disk(RaftStep::DiskSetBack);
             self.disk_lost("the data folder is the copy", false);
             locked(&self.0.boot).on_copy = true;
             if backup.is_of_member && self.is_alone() {

@@ -337,7 +337,9 @@ impl Machine {
         };
         if let Err(text) = carried {
             inner.record.note(&inner.name, &format!("cannot carry its frames: {text}"));
-            self.report_frames_lost();
+            if self.may_be_corrupt() || self.is_damaged() {
+                self.report_frames_lost();
+            }
         }
         inner.disk.wipe();
         let (node, step) = (inner.name.clone(), RaftStep::Wiped);

@@ -162,7 +162,7 @@ impl Machine {
                 .overseen_by(Arc::new(ApplyRecorder::new(&name, record)))
                 .watched_by(onlooker.clone())
                 .with_history_on((u32::from(place) < scenario.nodes.on_disk()).then_some(&disk))
-                .with_backends(vec![join_server.link(&name), partner.link(&name)])
+                .with_backends(vec![join_server.link(), partner.link(&name)])
                 .with_alerts(scenario.nodes.alerts)
                 .with_applications(super::integrations::of_node(scenario, seed, &name, record)),
             disk,
@@ -351,18 +351,16 @@ impl Machine {
                 if ended == StopReason::Removed && self.is_going() {
                     return self.end_as_removed(Some(handle)).await;
                 }
-                if ended == StopReason::Again && inner.scenario.nodes.heal_by_reboot {
-                    return self.reboot(handle).await;
-                }
-                // A node in RAM starts again, empty, when a voter runs on a copied folder.
-                if ended == StopReason::Again && self.is_in_ram() {
-                    self.excuse();
-                }
-                if ended == StopReason::Again
-                    && std::mem::take(&mut locked(&inner.boot).is_set_back)
-                {
-                    locked(&inner.boot).on_copy = true;
-                    self.excuse();
+                if ended == StopReason::Again {
+                    if std::mem::take(&mut locked(&inner.boot).is_set_back) {
+                        locked(&inner.boot).on_copy = true;
+                        self.excuse();
+                    } else if inner.scenario.nodes.heal_by_reboot {
+                        return self.reboot(handle).await;
+                    } else if self.is_in_ram() {
+                        // It starts again, empty, when a voter runs on a copied folder.
+                        self.excuse();
+                    }
                 }
                 (failed.insert(handle).failed().await, false)
             }

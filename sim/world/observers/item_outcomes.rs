@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use lorawan::DevEui;
 use store::{Command, Event, EventRecord, Id, LogCode, Reply, State};
 
@@ -15,7 +16,11 @@ pub(crate) struct ItemOutcomes {
     ended: BTreeSet<String>,
     /// For each item of a local queue, whether it is confirmed, and whether it has had its outcome.
     local: BTreeMap<String, (bool, bool)>,
+    /// The confirmed items of the log. A `txack` is not their outcome.
+    confirmed: BTreeSet<String>,
+    payloads: BTreeMap<Id, Bytes>,
     pub(crate) ended_twice: Vec<String>,
+    pub(crate) acknowledged: Vec<(DevEui, Bytes)>,
 }
 
 impl ItemOutcomes {
@@ -26,11 +31,17 @@ impl ItemOutcomes {
         }
         if let Command::Enqueue { dev_eui, item } = command {
             self.queued.insert(item.id.to_string(), *dev_eui);
+            self.payloads.insert(item.id, item.data.clone());
+            self.confirmed.extend(item.confirmed.then(|| item.id.to_string()));
         } else if let Command::AcceptLocalQueue(queue) = command {
             for item in &queue.items {
                 let id = Id(item.content.item_id).to_string();
                 self.local.entry(id.clone()).or_insert((item.content.confirmed, false));
                 self.queued.insert(id, queue.dev_eui);
+                // An item that has ended has no payload any more.
+                self.payloads
+                    .entry(Id(item.content.item_id))
+                    .or_insert_with(|| item.content.data.clone());
             }
         } else if let Command::CancelItem { item_id, .. } = command {
             self.ended.insert(item_id.to_string());
@@ -47,6 +58,10 @@ impl ItemOutcomes {
     }
 
     pub(crate) fn note_event(&mut self, event: &EventRecord) {
+        if let Event::Ack { queue_item_id, acknowledged: true, .. } = &event.event {
+            let payload = self.payloads.get(queue_item_id);
+            self.acknowledged.extend(payload.map(|data| (event.device.dev_eui, data.clone())));
+        }
         let id = match &event.event {
             Event::TxAck(sent) => sent.queue_item_id.map(|id| id.to_string()),
             Event::Ack { queue_item_id, .. } => Some(queue_item_id.to_string()),
@@ -65,7 +80,9 @@ impl ItemOutcomes {
         {
             self.ended_twice.push(id.clone());
         }
-        self.ended.insert(id);
+        if !(self.confirmed.contains(&id) && matches!(event.event, Event::TxAck(_))) {
+            self.ended.insert(id);
+        }
     }
 
     /// Returns the items that have left the queue of a device that still exists, without an event.

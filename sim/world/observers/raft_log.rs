@@ -227,6 +227,7 @@ impl LogCopy {
         }
         replay.permits.vanished_items.extend(items.vanished(&replay.state));
         replay.permits.ended_twice.extend(items.ended_twice);
+        replay.permits.acknowledged_items.extend(items.acknowledged);
         Ok(replay)
     }
 }

@@ -56,12 +56,15 @@ pub(super) fn own_channel_plan(scenario: &Scenario) -> Option<ChannelPlan> {
 fn channel_plan(scenario: &Scenario) -> Option<String> {
     match own_channel_plan(scenario) {
         Some(plan) => Some(plan.name),
-        // The simulated gateways hear the second sub-band.
-        None if scenario.devices.adr && region(scenario).is_fixed_plan() => {
-            Some(format!("{}_1", scenario.nodes.region.to_lowercase()))
-        }
-        None => (!scenario.devices.adr).then(String::new),
+        None if scenario.devices.adr => sub_band_plan(scenario),
+        None => Some(String::new()),
     }
+}
+
+/// In a region with fixed channels, the simulated gateways hear the second sub-band.
+pub(super) fn sub_band_plan(scenario: &Scenario) -> Option<String> {
+    let name = || format!("{}_1", scenario.nodes.region.to_lowercase());
+    region(scenario).is_fixed_plan().then(name)
 }
 
 pub(super) fn all(scenario: &Scenario) -> Vec<DeviceProfile> {

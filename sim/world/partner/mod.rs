@@ -273,12 +273,7 @@ impl Partner {
         let answer = self.answer(&node, &request, asked_at).await;
         let copies = if is_lost { 0 } else { self.draw(|rng| 1 + rng.index(8) / 7) };
         for _ in 0..copies {
-            let taker = self.post(&self.0.token, &answer).await;
-            if taker.is_none_or(|(taker, _)| taker != node) {
-                self.observe(PartnerFact::AnswersElsewhere(
-                    bytes_of(&request["PHYPayload"]).into(),
-                ));
-            }
+            self.post(&self.0.token, &answer).await;
         }
     }
 

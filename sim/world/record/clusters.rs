@@ -22,9 +22,11 @@ impl Record {
         }
     }
 
-    /// Returns whether a node has acknowledged an MQTT message that only its own disk has.
-    pub(crate) fn keeps_messages(&self, node: &str) -> bool {
-        locked(&self.0).kept_messages.iter().any(|(keeper, _)| keeper == node)
+    /// Returns whether a node may have an MQTT message or a device's session that no other has.
+    pub(crate) fn has_local_data(&self, node: &str) -> bool {
+        let inner = locked(&self.0);
+        inner.kept_messages.iter().any(|(keeper, _)| keeper == node)
+            || inner.local_joins.has_written_one(node)
     }
 
     /// Returns whether the nodes have formed a new cluster during the run. Subscriptions do not

@@ -430,10 +430,7 @@ impl Record {
         for key in inner.decoder.take_new_keys() {
             inner.secrets.guard("a session key", key.expose());
         }
-        let exemption = match inner.decoder.gateway_at(sent.to.ip()) {
-            Some(gateway) => inner.tampering.of(gateway, sent.at),
-            None => inner.tampering.at(sent.at),
-        };
+        let exemption = inner.tampering.at(sent.at);
         let applies = !matches!(decoded, Ok(None)) && inner.cases.applies(Rule::Witness, exemption);
         match decoded {
             Ok(None) => {}

@@ -30,7 +30,17 @@ fn three(rest: &str, seed: u64) -> TracedRun {
 /// * `begin`: the prefix that the trace line must have.
 fn moments(run: &TracedRun, lane: &str, begin: &str) -> Vec<f64> {
     let (origin, _) = run.of("world", "the workload begins").next().unwrap();
-    run.of(lane, begin).map(|(at, _)| at - origin).collect()
+    until_healed(run, lane, begin).map(|(at, _)| at - origin).collect()
+}
+
+/// After the faults of all hosts are healed, the gateways return to their first nodes.
+fn until_healed<'a>(
+    run: &'a TracedRun,
+    lane: &'a str,
+    begin: &'a str,
+) -> impl Iterator<Item = (f64, &'a str)> {
+    let (healed, _) = run.of("world", "all faults are healed").next().unwrap();
+    run.of(lane, begin).filter(move |(at, _)| *at < healed)
 }
 
 #[test]
@@ -69,7 +79,7 @@ fn push_and_pull_hop_each_for_itself_and_rest_at_the_core() {
     let core = run.of("world", "calm; the core:").next().unwrap().1.to_owned();
     for gateway in ["gw1", "gw2"] {
         for socket in ["PUSH goes to ", "PULL goes to "] {
-            let (_, last) = run.of(gateway, socket).last().unwrap();
+            let (_, last) = until_healed(&run, gateway, socket).last().unwrap();
             assert!(core.contains(&last[..2]), "{gateway} {socket}{last}, {core}");
         }
     }

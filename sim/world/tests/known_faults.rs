@@ -2,9 +2,12 @@
 
 use super::run_apart;
 
+/// A seed takes another course when the server's timing changes, so one is not enough.
 #[track_caller]
 fn passes(scenario: &str) {
-    assert_eq!(run_apart(scenario, 0).failures(), [""; 0]);
+    for seed in 0..8 {
+        assert_eq!(run_apart(scenario, seed).failures(), [""; 0], "seed {seed}");
+    }
 }
 
 #[test]
@@ -36,4 +39,22 @@ fn known_fault_no_key_stream_serves_twice_after_a_disk_is_set_back() {
 fn known_fault_a_command_waits_for_the_end_of_a_multicast_session() {
     let counts = run_apart(include_str!("command_in_session.toml"), 0).counts;
     assert_eq!(counts.downlinks, counts.queued);
+}
+
+#[test]
+#[ignore = "known fault: with skipFCntCheck, a wrong clock doubles the events of a partition"]
+fn known_fault_a_wrong_clock_doubles_no_event() {
+    passes(include_str!("wrong_clock.toml"));
+}
+
+#[test]
+#[ignore = "known fault: a voter whose disk is set back can make the cluster lose committed data"]
+fn known_fault_no_committed_entry_is_lost_after_a_disk_is_set_back() {
+    passes(include_str!("voter_set_back.toml"));
+}
+
+#[test]
+#[ignore = "known fault: a command for a deleted device gets a PUBACK in MQTT 3.1.1, and vanishes"]
+fn known_fault_a_refused_command_is_not_acknowledged() {
+    passes(include_str!("refused_command.toml"));
 }
