@@ -191,7 +191,7 @@ fn is_known_to_the_simulator(word: &str, page: &[Block]) -> bool {
         || word.ends_with(".html")
         || word.ends_with(".json") && root().join(word).exists()
         || command_line.lines().any(is_verb)
-        || text_of("src/base/planted_bugs/lib.rs").contains(&format!(": \"{word}\", ["))
+        || text_of("src/base/planted_bugs/lib.rs").contains(&format!(": \"{word}\";"))
 }
 
 /// Runs the shell script `script` in an empty folder, with the contents of `prelude.sh` prepended.
