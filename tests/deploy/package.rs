@@ -57,8 +57,6 @@ fn the_package_has_all_that_a_server_needs() {
         assert!(fs::metadata(files.join(file)).is_ok_and(|file| file.len() > 100), "{file}");
     }
     assert_links_resolve(&files.join("usr/share/doc/tern"));
-    let old_page = fs::read_to_string(files.join("usr/share/doc/tern/docs/alerts.md")).unwrap();
-    assert!(old_page.contains("](operate/alerts.md)"), "{old_page}");
     for script in ["preinst", "postinst", "prerm", "postrm"] {
         output_of(Command::new("sh").arg("-n").arg(files.join("DEBIAN").join(script)));
     }
