@@ -10,16 +10,16 @@ use clock::{Duration, Instant, Now};
 use lorawan::{CounterSample, DevEui, GatewayEui, TxStatus};
 use planted_bugs::Bug;
 
-use super::candidates::{CLASS_C_TRIES, Candidate};
+use super::candidates::{CLASS_C_TRIES, Candidate, Timing};
 use super::outgoing::Outgoing;
-use super::ping_slots::{TimedSlot, device_slot};
+use super::ping_slots::{BEACON_PAUSE, TimedSlot, device_slot};
 use crate::machine::answer::downlink::{DownlinkContent, Window, build, class_c_window};
 use crate::machine::effect::{Effect, NotSent};
 use crate::machine::receive::forward::Owner;
 use crate::machine::schedule::airtime::Priority;
 use crate::machine::views::{Devices, GatewayAccess, SessionView};
 use crate::machine::{Mac, PROPOSAL_TIMEOUT};
-use crate::multicast::PING_SLOT_LEAD;
+use crate::multicast::{PING_SLOT_LEAD, TURN_BEGINS_WITHIN};
 use crate::transition::{
     ClassBCStep, OVERHEAD_LEN, class_b_c_airtime, class_b_c_step, downlink_dwell_time, windows_last,
 };
@@ -150,11 +150,6 @@ impl ClassBCScheduler {
         if self.devices.contains_key(&dev_eui) {
             self.note_repeat(at, dev_eui, session);
         }
-    }
-
-    /// Keeps the next item behind a frame that has left later than the log expects.
-    pub(crate) fn note_late_frame(&mut self, now: Instant, dev_eui: DevEui, airtime: Duration) {
-        self.hold(now, (dev_eui, BusyWith::Frame), CLASS_C_TRIES + airtime);
     }
 
     pub(crate) fn hold(&mut self, from: Instant, busy: (DevEui, BusyWith), time: Duration) {
@@ -290,6 +285,23 @@ impl Mac {
     /// Like [`Self::awaits_answer`], but also while a class C frame for the device is on its way.
     pub(crate) fn is_in_windows(&self, now: Instant, dev_eui: DevEui) -> bool {
         self.awaits_answer(now, dev_eui) || self.class_b_c.is_held(now, (dev_eui, BusyWith::Frame))
+    }
+
+    /// Keeps the next item behind a frame that may leave later than the log expects.
+    pub(super) fn note_late_frame(
+        &mut self,
+        now: Now,
+        dev_eui: DevEui,
+        through: &Candidate,
+        airtime: Duration,
+    ) {
+        let mut lasts = CLASS_C_TRIES + airtime;
+        if through.timing == Timing::Immediately
+            && self.may_meet_beacon(now, through.gateway, airtime)
+        {
+            lasts += TURN_BEGINS_WITHIN + airtime + BEACON_PAUSE;
+        }
+        self.class_b_c.hold(now.instant, (dev_eui, BusyWith::Frame), lasts);
     }
 
     pub(crate) fn handle_class_b_c_due(&mut self, now: Now, devices: &impl Devices) {

@@ -543,16 +543,16 @@ impl Mac {
         let is_unsent = sending.is_refused_for_now();
         let Outgoing { dev_eui, counter, .. } = sending.frame;
         if let Some((downlink_id, candidate)) = last {
+            let airtime = candidate.slot(sending.frame.bytes.len()).airtime();
+            let is_unexpected = sending.attempts.len() > 1 || self.local.has(dev_eui);
+            if candidate.timing.is_class_c() && is_unexpected && !is_unsent {
+                self.note_late_frame(now, dev_eui, &candidate, airtime);
+            }
             if status == Some(TxStatus::Ok) {
                 let f_cnt_down = counter.map(|counter| counter.f_cnt_down);
                 let outcome = FrameOutcome::Sent { window: candidate.window.number, f_cnt_down };
                 self.report_frame(now, dev_eui, Some(candidate.gateway), outcome);
-                let airtime = candidate.slot(sending.frame.bytes.len()).airtime();
                 self.effects.push_back(Effect::Transmitted { dev_eui, airtime });
-                let is_unexpected = sending.attempts.len() > 1 || self.local.has(dev_eui);
-                if candidate.timing.is_class_c() && is_unexpected {
-                    self.class_b_c.note_late_frame(now.instant, dev_eui, airtime);
-                }
             }
             if let Some(counter) = counter.filter(|counter| !counter.reported) {
                 if status == Some(TxStatus::Ok) {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use clock::Duration;
 use lorawan::{DownlinkMacCommand, FCtrl, MacCommand as _, TxStatus, UplinkMacCommand};
 
+use super::super::send::class_b_c::BusyWith;
 use super::super::{FrameOutcome, LogCode, NotSent};
 use super::world::{GATEWAY, SECOND, World, confirmed_up, data_up, plain_up};
 use crate::fixtures::{DEV_EUI, bytes, lora};
@@ -421,7 +422,8 @@ fn a_confirmed_item_of_a_quiet_class_c_device_stays_out_of_its_receive_windows()
         link.class_b_c.get_or_insert_default().gateways = vec![GATEWAY];
         world.enqueue(1, true, &[7]);
         // The uplink may acknowledge a frame that has just left.
-        world.mac.class_b_c.note_late_frame(world.now().instant, DEV_EUI, Duration::ZERO);
+        let busy = (DEV_EUI, BusyWith::Frame);
+        world.mac.class_b_c.hold(world.now().instant, busy, Duration::from_millis(1_200));
         world.hear_868(second_uplink_at, &plain_up(11));
         world.run_to(second_uplink_at + 1_000);
         let is_sent = world.device().queue[0].state != crate::transition::ItemState::Queued;

@@ -189,6 +189,24 @@ fn a_class_c_frame_keeps_clear_of_the_beacon_of_a_gateway_that_was_not_heard_yet
 }
 
 #[test]
+fn the_next_item_waits_for_a_frame_that_a_second_gateway_holds_back_for_its_beacon() {
+    // The station's silence ends 1.5 s later, and a beacon is due 110 s after the start of a test.
+    for (at_ms, waits) in [(60_000, false), (103_500, true)] {
+        let mut world = World::new("EU868");
+        world.state.gateways.insert(SECOND, true);
+        let round_trip = Duration::from_millis(20);
+        let link = LinkView { round_trip, acks_on_air: true, takes_both_windows: true };
+        world.state.link = Some(link);
+        world.acks.push_back(None);
+        world.run_to(at_ms);
+        assert_eq!(send_class_c(&mut world, &[GATEWAY, SECOND]), [GATEWAY, SECOND]);
+        world.run_to(at_ms + 9_000);
+        let dev_eui = *world.state.devices.keys().next().unwrap();
+        assert_eq!(world.mac.is_in_windows(world.now().instant, dev_eui), waits, "{at_ms}");
+    }
+}
+
+#[test]
 fn a_multicast_turn_that_a_slow_commit_has_moved_up_to_a_beacon_outlasts_it() {
     let lasts = |commit_ms: u64| {
         let mut world = World::new("EU868");
