@@ -1,11 +1,12 @@
 //! Makes the start of a node fail or wait in the ordinary ways. Each message must name the file,
 //! the setting or the node that is meant, and say what to do.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tests::process::plain;
@@ -85,6 +86,37 @@ fn a_file_that_is_missing_damaged_or_in_use_is_named() {
     let lock = fs::File::create(node.data().join("lock")).unwrap();
     lock.lock().unwrap();
     fails(node, &["is in use by", "Stop that process"]);
+}
+
+/// The simulator flips bits only in the storage, the write-ahead log and the history.
+#[test]
+fn with_a_flipped_bit_in_a_small_file_a_node_serves_or_names_the_file() {
+    const DEVICE: &str = "70b3d57ed0001234";
+    let mut node = Tern::start(BINARY.as_ref(), "EU868", &[]);
+    node.ok(&["application", "add", "office"]);
+    node.ok(&["profile", "add", "room"]);
+    node.ok(&["device", "add", DEVICE, "--app-key", &"2b".repeat(16)]);
+    let keys = node.json(&["device", "keys", DEVICE]);
+    node.kill();
+    let files = fs::read_dir(node.data()).unwrap().map(|entry| entry.unwrap().path());
+    let is_small = |file: &PathBuf| (1..1_024).contains(&file.metadata().unwrap().len());
+    let files: BTreeSet<_> = files.filter(is_small).collect();
+    assert!(files.len() >= 5, "{files:?}");
+    for file in files {
+        let whole = fs::read(&file).unwrap();
+        let mut damaged = whole.clone();
+        damaged[whole.len() / 2] ^= 1;
+        fs::write(&file, damaged).unwrap();
+        if file.ends_with("data.key") {
+            node.spawn();
+            assert!(!node.ended(SOON).success());
+            has_all(&node.log(), &["data.key does not open", "Put back"]);
+            fs::write(&file, whole).unwrap();
+        }
+        node.start_again();
+        assert_eq!(node.json(&["device", "keys", DEVICE]), keys, "{file:?}");
+        node.kill();
+    }
 }
 
 #[test]
