@@ -5,6 +5,7 @@
 
 mod answers;
 mod calls;
+mod commands;
 mod readings;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use self::answers::Answers;
 use self::calls::Calls;
+use self::commands::Commands;
 use self::readings::Readings;
 use crate::oracle::{Fact, Observation, RaftStep};
 
@@ -53,6 +55,9 @@ measures! {
     Asked "asked" "confirmed uplinks and join-requests that a gateway has heard, with repeats";
     Unanswered "unanswered" "those of them after which the device has taken no downlink";
     SilenceS "silence_s" "seconds of the longest wait of a device for an answer";
+    Commands "commands" "commands that were queued, and not cancelled";
+    Unsent "unsent" "commands that no gateway has accepted";
+    Missed "missed" "commands that a gateway has accepted, and their device has not taken";
     Rejected "rejected" "downlinks that their device has rejected for their counter";
     Untimely "untimely" "downlinks that a gateway has refused as too late or too early";
     Overlapping "overlapping" "downlinks that a gateway has refused because of another one";
@@ -69,7 +74,7 @@ impl Measure {
 
     /// Returns whether more of it is worse. The others tell how much has happened.
     pub const fn is_cost(self) -> bool {
-        !matches!(self, Self::Readings | Self::Asked)
+        !matches!(self, Self::Readings | Self::Asked | Self::Commands)
     }
 }
 
@@ -98,25 +103,34 @@ impl Measures {
 
     /// Returns what an operator wants to know of one run.
     pub fn summary(&self) -> Vec<String> {
-        let causes = [
+        let losses = [
             (self.get(Measure::Unheard), "no gateway heard"),
             (self.get(Measure::Stranded), "did not get from a gateway to a node"),
             (self.get(Measure::Lost), "a node took and then lost or refused"),
         ];
-        let missing: u64 = causes.iter().map(|(count, _)| count).sum();
+        let missing: u64 = losses.iter().map(|(count, _)| count).sum();
         let mut lines = vec![format!(
             "{} readings were sent, and {missing} are missing; the slowest took {} s to be stored",
             self.get(Measure::Readings),
             self.get(Measure::DelayS),
         )];
-        let causes = causes.iter().filter(|(count, _)| *count > 0);
-        lines.extend(causes.map(|(count, why)| format!("  {count} that {why}")));
+        lines.extend(causes(&losses));
         lines.push(format!(
             "{} of {} frames that asked for an answer got none; a device waited {} s at most",
             self.get(Measure::Unanswered),
             self.get(Measure::Asked),
             self.get(Measure::SilenceS),
         ));
+        let (unsent, missed) = (self.get(Measure::Unsent), self.get(Measure::Missed));
+        lines.push(format!(
+            "{} commands were queued, and {} have not arrived",
+            self.get(Measure::Commands),
+            unsent + missed,
+        ));
+        lines.extend(causes(&[
+            (unsent, "no gateway accepted"),
+            (missed, "a gateway accepted, and the device did not take"),
+        ]));
         for measure in [
             Measure::Doubled,
             Measure::Misdated,
@@ -134,6 +148,10 @@ impl Measures {
     }
 }
 
+fn causes(all: &[(u64, &str)]) -> impl Iterator<Item = String> {
+    all.iter().filter(|(count, _)| *count > 0).map(|(count, why)| format!("  {count} that {why}"))
+}
+
 /// Takes the figures of one run. It counts what happens until the faults are healed.
 #[derive(Debug, Default)]
 pub struct Meter {
@@ -141,6 +159,7 @@ pub struct Meter {
     readings: Readings,
     answers: Answers,
     calls: Calls,
+    commands: Commands,
     term: Option<u64>,
     is_calm: bool,
 }
@@ -150,6 +169,7 @@ impl Meter {
     pub fn observe(&mut self, seen: &Observation) {
         self.readings.observe(seen, self.is_calm, &mut self.measures);
         self.calls.observe(&seen.fact, self.is_calm, &mut self.measures);
+        self.commands.observe(&seen.fact, self.is_calm, &mut self.measures);
         if self.is_calm {
             return;
         }
@@ -168,7 +188,7 @@ impl Meter {
         self.is_calm
     }
 
-    /// Returns the figures so far. Those of readings and calls come at the end of the run.
+    /// Returns the figures so far. Those of readings, commands and calls come at the end.
     pub const fn measures(&self) -> &Measures {
         &self.measures
     }

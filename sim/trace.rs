@@ -30,6 +30,8 @@ pub struct Trace {
     events: u64,
     format: Format,
     lanes: Lanes,
+    /// The lanes that have had an event.
+    seen: BTreeSet<String>,
     out: Box<dyn Write + Send>,
 }
 
@@ -63,7 +65,14 @@ impl std::fmt::Debug for Trace {
 impl Trace {
     /// Creates an empty trace that writes its lines to `out`.
     pub fn new(format: Format, out: Box<dyn Write + Send>) -> Self {
-        Self { hash: Sha256::new(), events: 0, format, lanes: Lanes::All, out }
+        Self {
+            hash: Sha256::new(),
+            events: 0,
+            format,
+            lanes: Lanes::All,
+            seen: BTreeSet::new(),
+            out,
+        }
     }
 
     /// Restricts the output to events from the given sources (nodes, gateways and so on).
@@ -89,6 +98,9 @@ impl Trace {
             self.hash.update((part.len() as u64).to_le_bytes());
             self.hash.update(part);
         }
+        if !self.seen.contains(lane) {
+            self.seen.insert(lane.to_owned());
+        }
         if !self.lanes.shows(lane) {
             return Ok(());
         }
@@ -113,6 +125,14 @@ impl Trace {
             self.hash.update((part.len() as u64).to_le_bytes());
             self.hash.update(part);
         }
+    }
+
+    /// Errors: a lane that should be printed has had no event, as after a typing mistake.
+    pub fn check_lanes(&self) -> Result<(), String> {
+        let Lanes::Only(wanted) = &self.lanes else { return Ok(()) };
+        let Some(empty) = wanted.difference(&self.seen).next() else { return Ok(()) };
+        let seen: Vec<_> = self.seen.iter().map(String::as_str).collect();
+        Err(format!("this run has no lane {empty}, only {}", seen.join(", ")))
     }
 
     /// Flushes the trace's output.
@@ -143,6 +163,15 @@ mod tests {
             trace.event(Duration::from_nanos(*nanos), lane, text).unwrap();
         }
         trace.digest()
+    }
+
+    #[test]
+    fn a_lane_without_events_is_named() {
+        let lanes = Lanes::Only(["n1".to_owned(), "gw".to_owned()].into());
+        let mut trace = Trace::new(Format::Text, Box::new(io::sink())).only(lanes);
+        trace.event(Duration::ZERO, "n1", "up").unwrap();
+        trace.event(Duration::ZERO, "gw1", "heard").unwrap();
+        assert_eq!(trace.check_lanes().unwrap_err(), "this run has no lane gw, only gw1, n1");
     }
 
     #[test]

@@ -22,6 +22,7 @@ mod sabotage;
 mod shrink;
 mod subprocess;
 mod tally;
+mod unaided;
 
 use std::io::{self, Write as _};
 use std::ops::Range;
@@ -60,6 +61,14 @@ enum Verb {
     /// Enable each deliberately planted bug in turn, and verify that the invariant checkers detect
     /// it.
     Sabotage(sabotage::SabotageArgs),
+    /// Count the planted bugs that a swarm finds by itself, without the scenarios made for them.
+    Unaided {
+        /// The scenario file.
+        scenario: PathBuf,
+        /// The seeds that it may use. END is exclusive.
+        #[arg(long, value_name = "FIRST..END", value_parser = parse_seeds)]
+        seeds: Range<u64>,
+    },
     /// Test the invariant checkers: enable one deliberate bug that they should always detect.
     Canary,
     /// Search for the smallest scenario that fails in the same way as a given run.
@@ -179,11 +188,11 @@ struct Run {
     /// Write an HTML page that visualizes the run. The HTML file is self-contained.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Enable the deliberately planted bug with this name in the simulated nodes.
-    /// `cargo sim sabotage` lists the available bugs.
-    #[arg(long, value_name = "NAME", value_parser = parse_bug)]
-    bug: Option<Bug>,
-    /// With --bug: end the run as soon as the checkers that must catch the bug have done so.
+    /// Enable the planted bugs with these names in the simulated nodes. `cargo sim sabotage` lists
+    /// the available bugs.
+    #[arg(long, value_name = "NAMES", value_parser = parse_bug, value_delimiter = ',')]
+    bug: Vec<Bug>,
+    /// With --bug: end the run as soon as the checkers that must catch the first bug have done so.
     #[arg(long, requires = "bug", conflicts_with = "seeds")]
     until_caught: bool,
 }
@@ -256,6 +265,9 @@ fn dispatch(cli: Cli) -> ExitStatus {
     match cli.verb {
         Some(Verb::Meta { scenario, seed }) => meta::meta(&scenario, seed, &RunOptions::default()),
         Some(Verb::Sabotage(ask)) => sabotage::run(&ask).unwrap_or_else(unusable),
+        Some(Verb::Unaided { scenario, seeds }) => {
+            unaided::run(&scenario, seeds).unwrap_or_else(unusable)
+        }
         Some(Verb::Canary) => sabotage::canary().unwrap_or_else(unusable),
         Some(Verb::Shrink { scenario, seed, bug, checker, out, runs }) => {
             shrink::run(&shrink::ShrinkArgs { scenario, seed, bug, checker, out, runs })
@@ -302,10 +314,7 @@ fn simulate(run: Run) -> ExitStatus {
             return ExitStatus::Unusable;
         }
         let options = batch::Options {
-            extras: RunOptions {
-                bug: run.bug.map(|bug| bug.name().to_owned()),
-                ..RunOptions::default()
-            },
+            extras: RunOptions::with_bugs(&run.bug),
             json: run.json,
             keep_going: run.keep_going,
             double: run.double,

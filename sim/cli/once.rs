@@ -32,7 +32,12 @@ pub(super) struct OutputOptions {
 }
 
 /// Simulates a scenario with one seed, prints the report, and returns the exit code.
-pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &OutputOptions) -> ExitStatus {
+pub(super) fn run(
+    path: &Path,
+    seed: u64,
+    mut bugs: Vec<Bug>,
+    wanted: &OutputOptions,
+) -> ExitStatus {
     let scenario = match load::load(path) {
         Ok(scenario) => scenario,
         Err(why) => {
@@ -40,7 +45,9 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &OutputOptio
             return ExitStatus::Unusable;
         }
     };
-    let bug = bug.or_else(|| scenario.plant.as_deref().and_then(load::bug));
+    if bugs.is_empty() {
+        bugs.extend(scenario.plant.as_deref().and_then(load::bug));
+    }
     let (format, lanes) = match &wanted.log {
         None => (Format::Silent, Lanes::All),
         Some(log) if wanted.json => (Format::Json, lanes(log)),
@@ -63,15 +70,18 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &OutputOptio
     if page.is_some() {
         record.draw();
     }
-    if let Some(bug) = bug.filter(|_| wanted.until_caught) {
-        match Catch::of(bug) {
+    if let Some(bug) = bugs.first().filter(|_| wanted.until_caught) {
+        match Catch::of(*bug) {
             Ok(catch) => record.end_after(catch.checkers),
             Err(why) => return unusable(why),
         }
     }
-    let report = world::run(&scenario, seed, bug, &record);
+    let report = world::run(&scenario, seed, &bugs, &record);
     // Print the remaining events of the run before the report.
     record.flush();
+    if let Err(why) = record.check_lanes() {
+        complain(&format!("--log: {why}"));
+    }
     if let (Some(page), Some(file)) = (page, &wanted.html) {
         let replay = format!("cargo sim {} --seed {seed}", path.display());
         let picture = record.picture(&scenario, &report, &replay);

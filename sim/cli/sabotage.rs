@@ -164,7 +164,7 @@ fn violated_checkers(
     until_caught: bool,
 ) -> Result<BTreeSet<String>, String> {
     let path = catch.path();
-    let extras = RunOptions { bug: Some(catch.bug.name().to_owned()), log: false, until_caught };
+    let extras = RunOptions { until_caught, ..RunOptions::with_bugs(&[catch.bug]) };
     if catch.checkers == [DETERMINISM] {
         let (_, compared) = meta::compare(&path, seed, &extras)?;
         return Ok(if compared.is_ok() { [].into() } else { [DETERMINISM.to_owned()].into() });

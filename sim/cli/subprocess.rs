@@ -4,6 +4,8 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use planted_bugs::Bug;
+
 use crate::world::Report;
 
 /// The number of kernel clock ticks per second. `/proc/self/stat` reports CPU times in clock ticks.
@@ -12,13 +14,20 @@ const TICKS_PER_S: f64 = 100.0;
 /// Options for a simulation run, other than the scenario and the seed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RunOptions {
-    /// The name of the deliberate bug to enable in the simulated nodes. If this is `None`, the
-    /// scenario file determines which deliberate bug, if any, is enabled.
+    /// The names of the bugs to plant, with commas between them. If this is `None`, the scenario
+    /// file determines which bug, if any, is planted.
     pub(super) bug: Option<String>,
     /// Whether to print every event of the simulation.
     pub(super) log: bool,
     /// Whether the run ends as soon as its planted bug is caught.
     pub(super) until_caught: bool,
+}
+
+impl RunOptions {
+    pub(super) fn with_bugs(bugs: &[Bug]) -> Self {
+        let names: Vec<_> = bugs.iter().map(|bug| bug.name()).collect();
+        Self { bug: (!bugs.is_empty()).then(|| names.join(",")), ..Self::default() }
+    }
 }
 
 /// Simulates one seed in a child process. Returns the child's complete standard output, and the

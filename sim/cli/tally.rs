@@ -169,7 +169,7 @@ pub(super) fn table(folder: &Path, each: u64) -> ExitStatus {
             tally.sum.simulated_s / tally.cpu_s.max(0.01)
         ));
     }
-    print_line("");
+    print_line("\nThe sums of each run's figures:");
     for &measure in Measure::ALL {
         print_line(&format!("{:>9} {}", sum.measures.get(measure), measure.description()));
     }

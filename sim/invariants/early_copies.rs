@@ -1,50 +1,30 @@
-//! The part of S32 that checks local delivery: early copies equal their events, and come in time.
+//! The part of S32 that checks local delivery: early copies equal their events.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::time::Duration;
 
-use mac::FrameId;
 use store::Id;
 
-use crate::oracle::{DeliveryFact, EventCopy, Fact, FrameStep, UplinkId};
+use crate::oracle::{DeliveryFact, EventCopy, Fact};
 
 #[derive(Debug, Default)]
 pub(super) struct EarlyCopies {
     early: Vec<EventCopy>,
     finals: BTreeMap<Id, EventCopy>,
-    first_arrivals: BTreeMap<UplinkId, Duration>,
-    /// From when to when each node has buffered each uplink.
-    buffered: BTreeMap<(String, FrameId), (UplinkId, Range<Duration>)>,
 }
 
 impl EarlyCopies {
-    pub(super) fn wrong(&mut self, at: Duration, fact: &Fact) -> Option<String> {
-        if let Fact::Frame { node, step } = fact {
-            self.note_buffer(at, node, step);
-        } else if let Fact::Delivery(DeliveryFact::AtSite(copy)) = fact {
-            self.note_arrival(at, EventCopy::clone(copy));
-        } else if let Fact::Delivery(DeliveryFact::OwedAtSite { nodes, within }) = fact {
-            return self.overdue(nodes, *within).or_else(|| self.other_time());
+    pub(super) fn wrong(&mut self, fact: &Fact) -> Option<String> {
+        if let Fact::Delivery(DeliveryFact::AtSite(copy)) = fact {
+            self.note_arrival(EventCopy::clone(copy));
+        } else if let Fact::Delivery(DeliveryFact::OwedAtSite { .. }) = fact {
+            return self.other_time();
         } else if matches!(fact, Fact::Ended { .. }) {
             return self.early.iter().find_map(|early| self.difference(early));
         }
         None
     }
 
-    fn note_buffer(&mut self, at: Duration, node: &str, step: &FrameStep) {
-        if let FrameStep::Buffered { name, uplink, .. } = step {
-            let new = || (uplink.clone(), at..Duration::MAX);
-            self.buffered.entry((node.to_owned(), *name)).or_insert_with(new);
-        } else if let FrameStep::Forgotten(name) = step
-            && let Some((_, time)) = self.buffered.get_mut(&(node.to_owned(), *name))
-        {
-            time.end = time.end.min(at);
-        }
-    }
-
-    fn note_arrival(&mut self, at: Duration, copy: EventCopy) {
-        self.first_arrivals.entry(UplinkId::from(&copy.reading)).or_insert(at);
+    fn note_arrival(&mut self, copy: EventCopy) {
         if copy.is_early {
             self.early.push(copy);
         } else {
@@ -73,15 +53,6 @@ impl EarlyCopies {
             })
         })
     }
-
-    fn overdue(&self, nodes: &[String], within: Duration) -> Option<String> {
-        self.buffered.iter().find_map(|((node, _), (uplink, time))| {
-            let due = time.start + within;
-            let is_late = self.first_arrivals.get(uplink).is_none_or(|at| *at > due);
-            (nodes.contains(node) && time.end > due && is_late)
-                .then(|| format!("{node} buffers {uplink:?}, which its site lacks at {due:?}"))
-        })
-    }
 }
 
 #[cfg(test)]
@@ -106,8 +77,8 @@ mod tests {
     fn an_early_copy_has_the_id_the_content_and_the_time_of_its_event() {
         let is_right = |early: EventCopy| {
             let mut checker = EarlyCopies::default();
-            checker.note_arrival(Duration::ZERO, early.clone());
-            checker.note_arrival(Duration::ZERO, EventCopy { is_early: false, ..copy() });
+            checker.note_arrival(early.clone());
+            checker.note_arrival(EventCopy { is_early: false, ..copy() });
             checker.difference(&early).is_none() && checker.other_time().is_none()
         };
         assert!(is_right(copy()));
@@ -115,26 +86,5 @@ mod tests {
         assert!(!is_right(EventCopy { reading: reading(1, "9"), ..copy() }));
         assert!(!is_right(EventCopy { object: Some("{}".to_owned()), ..copy() }));
         assert!(!is_right(EventCopy { time: WallTime::from_unix_secs(1), ..copy() }));
-    }
-
-    #[test]
-    fn what_a_node_of_the_site_buffers_comes_in_time() {
-        let (mut checker, uplink) = (EarlyCopies::default(), UplinkId::from(&copy().reading));
-        let name = FrameId {
-            dev_eui: uplink.device,
-            session_epoch: mac::SessionEpoch(1),
-            f_cnt: 1,
-            digest: mac::Digest::of(lorawan::MType::UnconfirmedDataUp, None, &[]),
-        };
-        checker.note_buffer(
-            Duration::ZERO,
-            "n3",
-            &FrameStep::Buffered { name, uplink, primary: 3 },
-        );
-        checker.note_arrival(Duration::from_secs(9), copy());
-        let is_late = |node: &str, seconds| {
-            checker.overdue(&[node.to_owned()], Duration::from_secs(seconds)).is_some()
-        };
-        assert!(is_late("n3", 8) && !is_late("n3", 9) && !is_late("n1", 8));
     }
 }

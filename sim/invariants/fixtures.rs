@@ -68,7 +68,7 @@ pub(crate) fn event(id: &str, reading: Reading) -> Event {
 }
 
 /// Builds a sample transmit request for a downlink in RX1 on 868.1 MHz.
-pub(super) fn transmission() -> Transmission {
+pub(crate) fn transmission() -> Transmission {
     Transmission {
         node: "n1".to_owned(),
         gateway: gateway(1),
@@ -132,7 +132,7 @@ pub(super) fn join_accept(nonce: u16, join_nonce: u32, bytes: &'static [u8]) -> 
 
 /// Builds a simulation event in which a node sends a downlink to a gateway. The downlink carries
 /// either an application payload on port 10 or no payload.
-pub(super) fn downlink(f_cnt: u32, payload: Option<&'static [u8]>) -> Fact {
+pub(crate) fn downlink(f_cnt: u32, payload: Option<&'static [u8]>) -> Fact {
     Fact::DownlinkSent {
         how: transmission(),
         device: device(1),

@@ -84,7 +84,7 @@ const ELSEWHERE: [(&str, &str, &str); 6] = [
     (
         "V7",
         "after the faults, and during a steady one, every device is acknowledged and takes a \
-         command within a fixed number of tries",
+         new command within a fixed number of tries",
         "sim/world/checks/devices.rs",
     ),
 ];

@@ -9,7 +9,6 @@
 mod buffered;
 mod cases;
 mod copies;
-mod deleted;
 mod early_copies;
 mod f_cnt_ranges;
 #[cfg(test)]
@@ -21,6 +20,7 @@ mod local_joins;
 #[cfg(test)]
 mod manual;
 mod membership;
+mod old_uplinks;
 mod periods;
 mod s10_one_log;
 mod s12_permitted;
@@ -60,6 +60,7 @@ mod s7_no_loss_after_ack;
 mod s8_downlink_queue;
 mod tampering;
 mod v10_booked_airtime;
+mod v11_local_delivery;
 pub(crate) mod v3_replicas;
 mod v4_buffered_uplinks;
 mod v6_members;
@@ -115,6 +116,7 @@ pub use v6_members::Members;
 pub use v8_not_stranded::NotStranded;
 pub use v9_dialogue_ends::DialogueEnds;
 pub use v10_booked_airtime::BookedAirtime;
+pub use v11_local_delivery::LocalDelivery;
 
 use crate::oracle::Observation;
 
@@ -215,6 +217,7 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
         Box::new(NotStranded::default()),
         Box::new(DialogueEnds::default()),
         Box::new(BookedAirtime::default()),
+        Box::new(LocalDelivery::default()),
     ]
 }
 

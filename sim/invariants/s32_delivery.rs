@@ -5,9 +5,9 @@
 //! targets take everything, an operator sends again what the integrations list, and the checker
 //! compares what the targets have taken with the event log.
 //!
-//! An early copy from a node without a quorum is known by its event id. It has the id, the reading
-//! and the values of the final event, which must still come. With `integrations.local_within` it
-//! has its time, too, and comes that soon after a node of the site has buffered the uplink.
+//! An early copy from a node without a quorum is known by its event id. It has the id and the
+//! reading of the final event, which must still come, and its values unless the codec was late.
+//! With `integrations.local_within` it has its time, too.
 //!
 //! Source: docs/guides/integrations.md.
 
@@ -86,7 +86,7 @@ impl Invariant for Delivery {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
-        if let Some(text) = self.early.wrong(seen.at, &seen.fact) {
+        if let Some(text) = self.early.wrong(&seen.fact) {
             return vec![violation("S32", seen, text)];
         }
         let Fact::Delivery(fact) = &seen.fact else { return Vec::new() };

@@ -11,8 +11,8 @@
 //! * The server accepts each uplink only once, even if the device has several sessions.
 //!
 //! A device with `skipFCntCheck` may restart at any time, so a frame that comes again looks like a
-//! new one. Its uplink may give a further event if the device has sent it again, a gateway or a
-//! paused node has delayed it, or frames have been replayed since.
+//! new one. Its uplink may give a further event if the device has sent it again, a gateway has
+//! delayed it, a node was paused before its commit, or frames have been replayed since.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5; docs/guides/devices.md.
 
@@ -24,7 +24,7 @@ use scenario::FaultKind;
 
 use super::periods::Periods;
 use super::{Cases, Invariant, Rule, Violation, violation};
-use crate::oracle::{Event, Fact, Observation, Reading, ResettingDevices, UplinkId};
+use crate::oracle::{Event, Fact, FrameStep, Observation, Reading, ResettingDevices, UplinkId};
 
 /// Checks that the server creates at most one event for each uplink (invariant S6).
 #[derive(Debug, Default)]
@@ -36,8 +36,10 @@ pub struct AcceptOnce {
     sent_again: BTreeSet<UplinkId>,
     /// The uplinks that a gateway has delayed.
     delayed: BTreeSet<UplinkId>,
-    /// When frames were replayed, or waited in the sockets of a paused node.
+    /// When a node first applied the acceptance of each uplink.
+    committed: BTreeMap<UplinkId, Duration>,
     replays: Periods,
+    pauses: Periods,
     /// Maps each accepted uplink to the index of its record in the event log. The key consists of
     /// the DevEUI, DevAddr, session number and frame counter.
     accepted: BTreeMap<(DevEui, DevAddr, u64, u32), u64>,
@@ -69,9 +71,7 @@ impl AcceptOnce {
         let reading = &event.reading;
         let first = *self.readings.entry(reading.clone()).or_insert(index);
         let may_reset = self.resets.contains(reading.device);
-        let is_replayed =
-            self.sent.get(reading).is_some_and(|sent| self.replays.touch(*sent, Duration::MAX));
-        let is_delayed = may_reset && (is_replayed || self.delayed.contains(&reading.into()));
+        let is_delayed = may_reset && self.may_come_late(reading);
         let is_sent_again = may_reset && self.sent_again.contains(&reading.into());
         self.cases.judge(Rule::Acceptances);
         if first != index && !is_delayed && !is_sent_again {
@@ -81,6 +81,15 @@ impl AcceptOnce {
         let first = *self.accepted.entry(counter).or_insert(index);
         (first != index && !is_delayed)
             .then(|| format!("{counter:?} accepted at {first} and again at {index}"))
+    }
+
+    fn may_come_late(&self, reading: &Reading) -> bool {
+        let uplink = UplinkId::from(reading);
+        let Some(&sent) = self.sent.get(reading) else { return false };
+        let committed = self.committed.get(&uplink).copied().unwrap_or(sent);
+        self.delayed.contains(&uplink)
+            || self.pauses.touch(sent, committed)
+            || self.replays.touch(sent, Duration::MAX)
     }
 
     fn repeated(log: &[Event]) -> Option<String> {
@@ -111,14 +120,16 @@ impl Invariant for AcceptOnce {
                 self.delayed.insert(uplink.clone());
             }
             Fact::Fault {
-                kind:
-                    FaultKind::Replay
-                    | FaultKind::BitFlips
-                    | FaultKind::ForgedGateways
-                    | FaultKind::Pause,
+                kind: FaultKind::Replay | FaultKind::BitFlips | FaultKind::ForgedGateways,
                 begins,
                 ..
             } => self.replays.switch(seen.at, *begins),
+            Fact::Fault { kind: FaultKind::Pause, begins, .. } => {
+                self.pauses.switch(seen.at, *begins);
+            }
+            Fact::Frame { step: FrameStep::Accepted(acceptance), .. } => {
+                self.committed.entry(acceptance.uplink.clone()).or_insert(seen.at);
+            }
             Fact::Begins(setting) => self.resets = setting.resets,
             Fact::Accepted { index, session_epoch, event } => {
                 wrong.extend(self.genuine(event));
@@ -137,7 +148,7 @@ impl Invariant for AcceptOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{SETTING, event, judge, reading, uplink_sent as sent};
+    use super::super::fixtures::{SETTING, event, judge, reading, taken, uplink_sent as sent};
     use super::*;
     use crate::oracle::Setting;
 
@@ -188,6 +199,13 @@ mod tests {
             |begins| Fact::Fault { kind: FaultKind::Replay, target: String::new(), begins };
         let after_replay = [replay(true), replay(false)].into_iter().chain(timely);
         assert_eq!(judge(&mut AcceptOnce::default(), after_replay).len(), 1);
+        let pause = || Fact::Fault { kind: FaultKind::Pause, target: String::new(), begins: true };
+        let commit = || taken(&reading(1, "21.5"));
+        for (between, wrong) in [([pause(), commit()], 0), ([commit(), pause()], 1)] {
+            let history = [may_reset.clone(), sent(1, "21.5")].into_iter().chain(between);
+            let history = history.chain([first.clone(), again.clone()]);
+            assert_eq!(judge(&mut AcceptOnce::default(), history).len(), wrong);
+        }
         let delayed = Fact::ForwardsAgain((&reading(1, "21.5")).into());
         let late = [may_reset, sent(1, "21.5"), delayed, first, again];
         assert!(judge(&mut AcceptOnce::default(), late).is_empty());

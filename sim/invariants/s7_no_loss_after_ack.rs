@@ -14,12 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lorawan::DevEui;
-use store::Proposal;
 
 use super::buffered::BufferedUplinks;
-use super::deleted::DeletedDevices;
 use super::{Cases, Invariant, Rule, Violation, violation};
-use crate::oracle::{Event, Fact, FrameStep, Observation, Reading, deleted_by};
+use crate::oracle::{DeviceFact, Event, Fact, FrameStep, Observation, Reading};
 
 /// Records when and how an uplink was acknowledged or delivered. From that moment on, the server
 /// must not lose the uplink.
@@ -41,9 +39,7 @@ pub struct NoLossAfterAck {
     buffered: BufferedUplinks,
     /// The time of the most recent data loss on each node's disk.
     spoilt: BTreeMap<String, Duration>,
-    /// The time at which each device was last deleted from the server.
-    deleted: BTreeMap<DevEui, Duration>,
-    unregistered: DeletedDevices,
+    deleted: BTreeSet<DevEui>,
     cases: Cases,
 }
 
@@ -69,21 +65,12 @@ impl NoLossAfterAck {
             .then(|| format!("acknowledged, but neither in the log nor on a disk: {reading:?}"))
     }
 
-    fn proposed(&mut self, proposals: &[Proposal], at: Duration) {
-        for proposal in proposals {
-            for device in deleted_by(&proposal.command) {
-                self.deleted.insert(device, at);
-            }
-        }
-    }
-
     /// Returns whether the uplink has lost its device or all its disks before it was committed.
     fn has_ended_in_buffer(&self, reading: &Reading, promise: &Promise) -> bool {
         let Some(disks) = &promise.disks else { return false };
         let is_spoilt = |node: &String| self.spoilt.get(node).is_some_and(|at| *at >= promise.at);
         let has_no_disk = !disks.is_empty() && disks.iter().all(is_spoilt);
-        let has_no_device = self.unregistered.contains(reading.device)
-            || self.deleted.get(&reading.device).is_some_and(|at| *at >= promise.at);
+        let has_no_device = self.deleted.contains(&reading.device);
         (has_no_disk || has_no_device) && !self.buffered.is_accepted(&reading.into())
     }
 
@@ -113,7 +100,6 @@ impl Invariant for NoLossAfterAck {
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
         self.buffered.observe(&seen.fact);
-        self.unregistered.observe(&seen.fact);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::DownlinkSent { acknowledges: Some(reading), .. } => {
@@ -126,7 +112,9 @@ impl Invariant for NoLossAfterAck {
             Fact::Delivered { event, .. } => {
                 self.promise(&event.reading, seen.at, "delivered to a client");
             }
-            Fact::Logged { proposals, .. } => self.proposed(proposals, seen.at),
+            Fact::Device(device, DeviceFact::Deleted) => {
+                self.deleted.insert(*device);
+            }
             Fact::Ended { log } => {
                 let lost = self.lost(log).into_iter();
                 return lost.map(|text| violation("S7", seen, text)).collect();
@@ -212,14 +200,12 @@ mod tests {
     fn only_a_waiting_uplink_may_be_lost_with_its_device() {
         let found = |history: Vec<Fact>| found(history).len();
         let [in_log, acked] = decided(1);
-        let delete = || logged(9, [Command::DeleteDevice(device(1))]);
-        assert_eq!(found(vec![in_log.clone(), acked.clone(), delete(), nothing()]), 1);
-        assert_eq!(found(vec![delete(), in_log, acked.clone(), nothing()]), 1);
-        let batch = |number| {
-            logged(9, [Command::DeleteDeviceBatch(vec![(device(number), store::Id([0; 16]))])])
-        };
+        let deleted = |number| Fact::Device(device(number), DeviceFact::Deleted);
+        assert_eq!(found(vec![in_log.clone(), acked.clone(), deleted(1), nothing()]), 1);
+        assert_eq!(found(vec![deleted(1), in_log, acked.clone(), nothing()]), 1);
         let [keeps, _] = buffered("n3", reading(1, "21.5"));
-        let cut_off = |number| vec![batch(number), keeps.clone(), acked.clone(), nothing()];
-        assert_eq!([found(cut_off(1)), found(cut_off(2))], [0, 1]);
+        let cut_off = |first| found(vec![first, keeps.clone(), acked.clone(), nothing()]);
+        let only_logged = logged(9, [Command::DeleteDevice(device(1))]);
+        assert_eq!([deleted(1), deleted(2), only_logged].map(cut_off), [0, 1, 1]);
     }
 }

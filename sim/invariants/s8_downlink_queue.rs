@@ -21,7 +21,7 @@
 //!   to enqueue.
 //! * A downlink that leaves the queue ends in a `txack`, `ack` or `log` event, unless a user has
 //!   removed it. An `ack` event says `acknowledged` only if the device has taken the downlink.
-//!   With `skipFCntCheck`, a replayed uplink can say so, too.
+//!   With `skipFCntCheck`, an old uplink that was accepted again or late can say so, too.
 //! * A local downlink is written to disk before it is answered, and again before it is sent. It
 //!   reaches the log, and has one outcome. Its order holds among the downlinks of its node.
 //!
@@ -38,10 +38,9 @@ use lorawan::{DevAddr, DevEui, TxStatus};
 use scenario::Capabilities;
 
 use super::local_items::LocalItems;
+use super::old_uplinks::OldUplinks;
 use super::{Cases, Invariant, Rule, Violation, violation};
-use crate::oracle::{
-    CallOutcome, DeviceFact, Fact, Observation, Permits, PullRespId, ResettingDevices,
-};
+use crate::oracle::{CallOutcome, DeviceFact, Fact, Observation, Permits, PullRespId};
 
 /// The maximum number of attempts to deliver one queued downlink. A new attempt begins whenever the
 /// payload is sent with a new frame counter. The server makes only one attempt, even for a
@@ -79,7 +78,7 @@ struct Item {
 #[derive(Debug, Default)]
 pub struct DownlinkQueue {
     class_c: bool,
-    resets: ResettingDevices,
+    old_uplinks: OldUplinks,
     capabilities: BTreeMap<DevEui, Capabilities>,
     items: BTreeMap<(DevEui, Bytes), Item>,
     /// For each queue, the most recently queued downlink that has been sent. Each map value holds
@@ -211,7 +210,8 @@ impl DownlinkQueue {
         }
         let is_untrue = |key: &&_| self.items.get(*key).is_some_and(|item| !item.has_arrived);
         let all = permits.acknowledged_items.iter();
-        let (device, payload) = all.filter(|key| !self.resets.contains(key.0)).find(is_untrue)?;
+        let (device, payload) =
+            all.filter(|key| !self.old_uplinks.has_passed_for_new(key.0)).find(is_untrue)?;
         Some(format!("{payload:02x?} counts as acknowledged, and has never reached {device}"))
     }
 
@@ -234,6 +234,7 @@ impl Invariant for DownlinkQueue {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.old_uplinks.observe(&seen.fact);
         // Tokens repeat, so a new request ends the one that had its token.
         if let Fact::DownlinkSent { how, .. }
         | Fact::JoinAcceptSent { how, .. }
@@ -245,7 +246,7 @@ impl Invariant for DownlinkQueue {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         let wrong = match &seen.fact {
             Fact::Begins(setting) => {
-                (self.class_c, self.resets) = (setting.class_c, setting.resets);
+                self.class_c = setting.class_c;
                 None
             }
             Fact::EnqueueRequested { device, payload, confirmed } => {

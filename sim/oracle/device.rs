@@ -19,6 +19,8 @@ pub struct Rejoin {
 pub enum DeviceFact {
     /// The operator has registered it.
     Registered(Capabilities),
+    /// A node has applied its deletion.
+    Deleted,
     /// The event log has a session with this address that no join-request has begun.
     Rejoined(DevAddr),
     /// This node writes a join to its disk, which it or another node answers without a quorum.

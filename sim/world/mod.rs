@@ -97,10 +97,8 @@ fn bounds(scenario: &Scenario) -> Bounded {
 
 /// Runs a scenario with a seed, and returns the result. A panic during the run is reported as a
 /// violation. Call this function only once per process.
-///
-/// * `bug`: the planted bug to activate during the run, if any.
-pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) -> Report {
-    let _planted = bug.map(planted_bugs::plant);
+pub fn run(scenario: &Scenario, seed: u64, bugs: &[Bug], record: &Record) -> Report {
+    let _planted: Vec<_> = bugs.iter().copied().map(planted_bugs::plant).collect();
     let story = match scenario.for_seed(seed) {
         Ok(story) => story,
         Err(why) => return Report { seed, unmet: vec![why.to_string()], ..Report::default() },

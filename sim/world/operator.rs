@@ -476,7 +476,7 @@ impl Operator {
     pub(crate) async fn enqueue(&self, dev_eui: DevEui, number: u32, cancel: f64, rng: &mut Rng) {
         let (confirmed, repents) = (rng.chance(CONFIRMED), rng.chance(cancel));
         let pause = rng.between(&CANCELS_AFTER);
-        let payload = Bytes::from([&dev_eui.to_be_bytes()[6..], &number.to_be_bytes()].concat());
+        let payload = command_payload(dev_eui, number);
         self.record.queues(dev_eui, &payload, confirmed);
         let item = wire::QueueItem {
             dev_eui: dev_eui.to_string(),
@@ -528,6 +528,11 @@ impl Operator {
             }
         }
     }
+}
+
+/// Returns a payload that no other downlink of the run has.
+pub(super) fn command_payload(dev_eui: DevEui, number: u32) -> Bytes {
+    [&dev_eui.to_be_bytes()[6..], &number.to_be_bytes()].concat().into()
 }
 
 pub(super) fn in_hex(key: &Key) -> String {

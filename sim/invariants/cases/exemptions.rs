@@ -51,8 +51,6 @@ exemptions! {
         "The disks that had it have lost their data.";
     CounterJump "counter-jump" "one gateway, for 20 s"
         "The gateway's counter has jumped, so what was scheduled goes out at another time.";
-    CountersLost "counters-lost" "one device"
-        "It has lost a frame counter or DevNonce that must rise, so its frames look like replays.";
     HeldBack "held-back"
         "one `imme` frame, for 8 s after a node's start, a gateway's move, or a late packet"
         "The node could not know that the gateway would put it behind other frames.";

@@ -97,11 +97,12 @@ rules! {
     Failures "V3" 100 "a look at a member's history" [];
     Buffered "V4" 100 "an uplink that leaves a node's buffer" [];
     Voters "V6" 100 "a member that must be up at the end" [];
-    Devices "V7" 90 "a device that is called" [CountersLost, NoAirtime];
+    Devices "V7" 90 "a device that is called" [NoAirtime];
     Reach "V8 uplinks" 100 "an uplink after 320 on a steady link" [];
     Tuning "V8 downlinks" 100 "a downlink at a time at which its device listens" [];
     Dialogue "V9" 100 "an uplink after 40 on a steady link" [];
     Airtime "V10" 100 "a node's account of a sub-band at the end" [];
+    EarlyCopies "V11" 100 "an uplink that a node of a site buffers for long" [];
     Witness "witness" 70 "a transmit request, which must be for a known device and uplink"
         [Tampered];
 }

@@ -1,5 +1,6 @@
-//! V7: calls every device. Each must join if it has no session, be acknowledged, and take a
-//! command, each within `bounds.tries` frames that a gateway has heard.
+//! V7: calls every device. Each must join if it has no session, be acknowledged, and take a new
+//! command, each within `bounds.tries` frames that a gateway has heard. In class B or C it must
+//! take the command without an uplink.
 //!
 //! The device is the judge. All are first called together, for one try. Those that fail are then
 //! called one by one, so that no other frame is in their way.
@@ -7,6 +8,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 
 use super::airtime::{USED_UP_FOR_ANSWERS, USED_UP_FOR_ITEMS};
@@ -15,7 +17,7 @@ use crate::invariants::{Exemption, Rule};
 use crate::runtime::sleep_virtual;
 use crate::world::World;
 use crate::world::fleet::device::{DeviceAction, Outcomes};
-use crate::world::operator::Operator;
+use crate::world::operator::{Operator, command_payload};
 
 /// Time between two looks at a device.
 const LOOKS: Duration = Duration::from_millis(100);
@@ -24,9 +26,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// After a frame at SF12 in RX2, a station leaves that band unused for nearly this long.
 const BAND_FREE_AFTER: Duration = Duration::from_secs(16);
 /// The windows of the last uplink close after 4 s; the rest is for a gateway that is busy.
-const CLASS_C_WITHIN: Duration = Duration::from_secs(15);
+const GATEWAY_FREE_WITHIN: Duration = Duration::from_secs(15);
 /// A device that has enabled all 64 channels is heard on one in eight.
-const UNHEARD_MAX: u32 = 100;
+const UNCOUNTED_MAX: u32 = 100;
 /// The commands of a call are numbered above those of the workload.
 const FIRST_COMMAND: u32 = 1 << 31;
 
@@ -36,6 +38,15 @@ enum Step {
     Join,
     Acknowledgement,
     Command,
+}
+
+/// One step of the call of one device.
+struct Call {
+    place: usize,
+    step: Step,
+    before: Outcomes,
+    /// The payloads that the call has queued.
+    commands: Vec<Bytes>,
 }
 
 impl World {
@@ -51,11 +62,8 @@ impl World {
     /// Calls these devices, and reports those that are not served.
     ///
     /// * `hosts`: the nodes and gateways that must serve.
-    pub(super) async fn call_devices(&self, hosts: &[String], mut places: Vec<usize>) {
+    pub(super) async fn call_devices(&self, hosts: &[String], places: Vec<usize>) {
         self.record.note("world", "the devices are called");
-        for _ in places.extract_if(.., |place| self.fleet.look(*place).has_lost_counters) {
-            self.record.count_case(Rule::Devices, Some(Exemption::CountersLost));
-        }
         let first_tries = (0..).zip(&places).map(|(turn, place)| async move {
             sleep_virtual(PAUSE * turn).await;
             self.call(*place, 1).await
@@ -86,42 +94,46 @@ impl World {
         for step in [Step::Join, Step::Acknowledgement, Step::Command] {
             self.wait_until_idle(place).await;
             let before = self.fleet.look(place).outcomes;
-            let (mut heard, mut unheard) = (0, 0);
-            while !self.has_achieved(place, step, before) {
-                if heard == tries || unheard == UNHEARD_MAX {
+            let mut call = Call { place, step, before, commands: Vec::new() };
+            let (mut counted, mut uncounted) = (0, 0);
+            while !self.has_achieved(&call) {
+                if counted == tries || uncounted == UNCOUNTED_MAX {
                     return Err(step);
                 }
                 if tries > 1 {
                     sleep_virtual(BAND_FREE_AFTER).await;
                 }
-                match self.try_step(place, step).await {
-                    true => heard += 1,
-                    false => unheard += 1,
+                if step == Step::Command && call.commands.len() <= counted as usize {
+                    call.commands.push(self.queue_command(place).await);
+                }
+                match self.try_step(&call).await {
+                    true => counted += 1,
+                    false => uncounted += 1,
                 }
             }
         }
         Ok(())
     }
 
-    fn has_achieved(&self, place: usize, step: Step, before: Outcomes) -> bool {
-        let device = self.fleet.look(place);
-        match step {
+    fn has_achieved(&self, call: &Call) -> bool {
+        let device = self.fleet.look(call.place);
+        match call.step {
             Step::Join => device.has_session,
-            Step::Acknowledgement => device.outcomes.acknowledged > before.acknowledged,
-            Step::Command => device.outcomes.downlinks > before.downlinks,
+            Step::Acknowledgement => device.outcomes.acknowledged > call.before.acknowledged,
+            Step::Command => call.commands.iter().any(|command| self.record.has_arrived(command)),
         }
     }
 
-    /// Returns whether the try counts. It does not if nobody has heard the device, or if the
-    /// gateways have spent the time on the class C items of others.
-    async fn try_step(&self, place: usize, step: Step) -> bool {
+    /// Returns whether the try counts. It does not if nobody has heard the device, or if the time
+    /// has gone to older commands: its own, or in class B and C those of any device.
+    async fn try_step(&self, call: &Call) -> bool {
+        let Call { place, step, .. } = *call;
         let before = self.fleet.look(place);
-        if step == Step::Command {
-            self.queue_command(place).await;
-        }
         if step == Step::Command && before.is_listening {
-            let (end, arrived) = (virtual_now() + CLASS_C_WITHIN, self.record.counts().downlinks);
-            while !self.has_achieved(place, step, before.outcomes) && virtual_now() < end {
+            let ping_period = Duration::from_secs(1 << self.scenario.class_b.periodicity);
+            let end = virtual_now() + GATEWAY_FREE_WITHIN + ping_period;
+            let arrived = self.record.counts().downlinks;
+            while !self.has_achieved(call) && virtual_now() < end {
                 sleep_virtual(LOOKS).await;
             }
             return self.record.counts().downlinks == arrived;
@@ -130,13 +142,14 @@ impl World {
         let action = if step == Step::Join { DeviceAction::Join } else { DeviceAction::Uplink };
         self.fleet.order(place, action);
         self.wait_until_idle(place).await;
-        let is_heard = self.fleet.look(place).outcomes.heard > before.outcomes.heard;
+        let after = self.fleet.look(place).outcomes;
+        let is_heard = after.heard > before.outcomes.heard;
         if !is_heard && let Some(relay) = self.relay_of(place) {
             // The server sets a relay up in the answers to its uplinks.
             self.fleet.order(relay, DeviceAction::Uplink);
             self.wait_until_idle(relay).await;
         }
-        is_heard
+        is_heard && (step != Step::Command || after.downlinks == before.outcomes.downlinks)
     }
 
     fn relay_of(&self, place: usize) -> Option<usize> {
@@ -144,10 +157,12 @@ impl World {
         (0..place).rfind(|before| can(place).behind_relay && can(*before).relay)
     }
 
-    async fn queue_command(&self, place: usize) {
+    async fn queue_command(&self, place: usize) -> Bytes {
         let number = FIRST_COMMAND + self.record.counts().queued;
         let mut rng = self.seed.stream(&format!("command {number}"));
-        self.application_of(place).enqueue(self.devices[place].1, number, 0.0, &mut rng).await;
+        let dev_eui = self.devices[place].1;
+        self.application_of(place).enqueue(dev_eui, number, 0.0, &mut rng).await;
+        command_payload(dev_eui, number)
     }
 
     /// While a site is cut off, only its own node can take a command for its devices.

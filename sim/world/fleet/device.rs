@@ -16,7 +16,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Instant;
-use emulator::{AppUplink, Device, DeviceClass, Missed, OnAir, RejoinType, Sent, WINDOW_TOLERANCE};
+use emulator::{
+    AppUplink, Device, DeviceClass, Missed, OnAir, RejoinType, RisingCounters, Sent,
+    WINDOW_TOLERANCE,
+};
 use lorawan::{DevEui, Frame};
 use scenario::{Scenario, SpanRange};
 
@@ -79,10 +82,8 @@ pub(crate) struct DeviceLook {
     /// Whether it is transmitting, or waits for a downlink.
     pub(crate) is_busy: bool,
     pub(crate) has_session: bool,
-    /// Whether it takes a downlink at any time.
+    /// Whether it takes a downlink without an uplink, in class B or C.
     pub(crate) is_listening: bool,
-    /// Whether it has lost a frame counter or DevNonce that no server may accept again.
-    pub(crate) has_lost_counters: bool,
     pub(crate) outcomes: Outcomes,
 }
 
@@ -118,9 +119,8 @@ pub(crate) struct SimDevice {
     joining: bool,
     /// True if the device has already sent a frame.
     begun: bool,
-    /// Whether its DevNonces or frame counters must rise.
-    must_remember: bool,
-    has_forgotten: bool,
+    /// The counters that it has lost with its memory. They are restored when the workload ends.
+    forgotten: RisingCounters,
     numbers: u32,
     place: u32,
     /// The uplinks that the device has sent so far. After a reset, the device sends the uplinks in
@@ -194,10 +194,6 @@ impl SimDevice {
         // checkers detect every lost or duplicated uplink.
         let is_forgetful = place.is_multiple_of(2)
             && root.personal.as_ref().is_some_and(|personal| personal.may_reset);
-        let must_remember = match &root.personal {
-            Some(personal) => !personal.may_reset,
-            None => config.version != emulator::DeviceVersion::V1_0_3,
-        };
         let is_first = scenario
             .fuota
             .devices
@@ -205,8 +201,7 @@ impl SimDevice {
             .is_some_and(|all| *all.0.start() == u64::from(place) + 1);
         Self {
             outcomes: Outcomes::default(),
-            must_remember,
-            has_forgotten: false,
+            forgotten: RisingCounters::default(),
             device: Device::new(config),
             script: is_forgetful.then(Vec::new),
             has_equal_payloads: scenario.devices.equal_payloads
@@ -265,6 +260,7 @@ impl SimDevice {
         self.next = None;
         self.rejoins_at = None;
         self.behaviour.every = None;
+        self.device.restore_counters(self.forgotten);
         // MAC answers go first, and a dwell time then leaves no room for a command.
         self.behaviour.asks = 0.0;
         if let Some(script) = self.script.take() {
@@ -276,8 +272,11 @@ impl SimDevice {
         DeviceLook {
             is_busy: !self.is_idle(),
             has_session: self.device.is_activated() && !self.joining,
-            is_listening: self.root.capabilities.class_c && self.device.class() == DeviceClass::C,
-            has_lost_counters: self.must_remember && self.has_forgotten,
+            is_listening: match self.device.class() {
+                DeviceClass::A => false,
+                DeviceClass::B => self.root.capabilities.class_b,
+                DeviceClass::C => self.root.capabilities.class_c,
+            },
             outcomes: self.outcomes,
         }
     }
@@ -364,6 +363,10 @@ impl SimDevice {
     /// Restarts the device.
     pub(crate) fn reboot(&mut self, now: Instant, memory_lost: bool) {
         let pause = self.streams.reboots.between(&BOOT);
+        // A server with `skipFCntCheck` must cope by itself.
+        if memory_lost && !self.root.personal.as_ref().is_some_and(|personal| personal.may_reset) {
+            self.forgotten = self.forgotten.highest(self.device.rising_counters());
+        }
         if self.root.capabilities.fuota && !memory_lost {
             self.device.reboot_with_nvm();
         } else {
@@ -371,7 +374,6 @@ impl SimDevice {
         }
         (self.sending, self.receiving) = (None, None);
         (self.joining, self.rejoins_at) = (false, None);
-        self.has_forgotten |= memory_lost;
         if memory_lost && self.script.is_some() {
             self.numbers = 0;
         }

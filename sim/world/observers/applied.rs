@@ -22,7 +22,7 @@ use crate::marks::Mark;
 use crate::node_world::ApplyObserver;
 use crate::oracle::{
     Acceptance, AdminStep, DeliveryFact, DeviceFact, Fact, FrameStep, ListedMember, MemberStep,
-    MulticastFact, RaftStep, UplinkId,
+    MulticastFact, RaftStep, UplinkId, deleted_by,
 };
 use crate::sometimes;
 use crate::world::record::Record;
@@ -72,6 +72,12 @@ impl ApplyRecorder {
             let members = state.multicast_members(*id).collect();
             let fact = MulticastFact::Finished(group.mc_addr, step.f_cnt, members);
             self.record.observe(Fact::Multicast(fact));
+        }
+    }
+
+    fn report_deleted(&self, command: &Command, state: &State) {
+        for device in deleted_by(command).into_iter().filter(|one| state.device(*one).is_none()) {
+            self.record.observe(Fact::Device(device, DeviceFact::Deleted));
         }
     }
 
@@ -209,6 +215,7 @@ impl ApplyObserver for ApplyRecorder {
             self.report_ranges(*index, &proposal.command, reply, state);
             self.report_claim(&proposal.command, reply, state);
             self.report_multicast(&proposal.command, reply, state);
+            self.report_deleted(&proposal.command, state);
             if let Some(change) = applied_change(&self.node, proposal, reply, state) {
                 self.record.observe(Fact::Admin(AdminStep::Applied(change)));
             }

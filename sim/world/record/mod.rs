@@ -63,6 +63,8 @@ struct Inner {
     deliveries: u64,
     decoder: Decoder,
     joined: BTreeSet<DevEui>,
+    /// The payloads that devices have taken.
+    arrived: BTreeSet<Bytes>,
     logs: LogCopies,
     /// The nodes whose disks have lost data during the run, each with whether it lost all of it.
     disks_lost: BTreeMap<String, bool>,
@@ -207,6 +209,7 @@ impl Record {
             deliveries: 0,
             decoder: Decoder::default(),
             joined: BTreeSet::new(),
+            arrived: BTreeSet::new(),
             logs: LogCopies::default(),
             disks_lost: BTreeMap::new(),
             secrets: Secrets::default(),
@@ -512,7 +515,12 @@ impl Record {
         let at = virtual_now();
         let mut inner = locked(&self.0);
         inner.counts.downlinks += 1;
+        inner.arrived.insert(payload.clone());
         inner.traced_fact(at, lane, text, Fact::Arrived { device, payload });
+    }
+
+    pub(crate) fn has_arrived(&self, payload: &Bytes) -> bool {
+        locked(&self.0).arrived.contains(payload)
     }
 
     /// Records that a node's disk has lost some data, or all data if `wiped` is true. Returns all
@@ -579,6 +587,11 @@ impl Record {
     /// Flushes the trace to its output.
     pub fn flush(&self) {
         locked(&self.0).trace.flush();
+    }
+
+    /// Returns what is wrong with the lanes that the trace was asked to print, if anything.
+    pub fn check_lanes(&self) -> Result<(), String> {
+        locked(&self.0).trace.check_lanes()
     }
 
     /// Returns the result of the run.

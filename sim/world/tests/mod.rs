@@ -5,6 +5,7 @@ mod known_faults;
 mod radio;
 
 use super::*;
+use crate::measures::Measure;
 use crate::trace::{Format, Trace};
 
 const CALM: &str = r#"
@@ -30,7 +31,7 @@ pub(super) fn run_apart(text: &str, seed: u64) -> Report {
     scenario.bounds.memory_mib = MEMORY_MIB;
     let thread = std::thread::spawn(move || {
         let record = Record::new(Trace::new(Format::Silent, Box::new(std::io::sink())));
-        run(&scenario, seed, None, &record)
+        run(&scenario, seed, &[], &record)
     });
     thread.join().unwrap()
 }
@@ -57,7 +58,8 @@ fn what_does_not_come_about_is_reported_and_no_violation() {
 fn a_gateway_nobody_hears_brings_no_violation_and_a_healed_one_every_device() {
     let deaf = CALM.replace("[workload]", "[gateways]\nhears = 0.0\n[workload]");
     let report = run_apart(&deaf, 3);
-    assert_eq!((report.exit_code(), report.counts.accepted), (3, 4), "two of each: {report:?}");
+    assert_eq!((report.exit_code(), report.measures.get(Measure::Asked)), (0, 0), "{report:?}");
+    assert!(report.counts.acknowledged >= 4, "two of each: {report:?}");
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub(super) fn simulate(text: &str, seed: u64) -> TracedRun {
     let paper = TraceBuffer::default();
     let out: Box<dyn Write + Send> = Box::new(paper.clone());
     let thread = std::thread::spawn(move || {
-        run(&scenario, seed, None, &Record::new(Trace::new(Format::Text, out)))
+        run(&scenario, seed, &[], &Record::new(Trace::new(Format::Text, out)))
     });
     let report = thread.join().unwrap();
     let text = String::from_utf8(locked(&paper.0).clone()).unwrap();

@@ -6,7 +6,7 @@
 //! in that part of the server. Unless the Cargo feature `plant` is enabled, the function
 //! [`planted`] always returns `false`. When the `plant` feature is disabled, the compiler also
 //! removes each bug's code and name from the binary. Only the simulator and the builds of
-//! tests enable the feature `plant`. The simulator calls `plant` to enable one deliberate bug
+//! tests enable the feature `plant`. The simulator calls `plant` to enable a deliberate bug
 //! for the current thread. Each run of the simulator uses one thread, so parallel tests do not
 //! affect each other.
 //!

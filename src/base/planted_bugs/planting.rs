@@ -1,43 +1,40 @@
 //! Enables a deliberate bug for the current thread, until the returned RAII guard is dropped. This
 //! module exists only with the feature `plant`.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::marker::PhantomData;
 
 use crate::Bug;
 
 thread_local! {
-    static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
+    static PLANTED: RefCell<Vec<Bug>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Returns whether the given deliberate bug is enabled on the current thread.
 #[must_use]
 pub fn planted(bug: Bug) -> bool {
-    PLANTED.get() == Some(bug)
+    PLANTED.with_borrow(|all| all.contains(&bug))
 }
 
 /// An RAII guard that keeps a deliberate bug enabled. Dropping the guard disables the bug.
 #[derive(Debug)]
 #[must_use = "dropping it removes the bug"]
 pub struct Planted {
+    bug: Bug,
     /// The raw pointer type makes the guard `!Send`, so the guard cannot move to another thread.
     _here: PhantomData<*const ()>,
 }
 
 /// Enables a deliberate bug for the current thread.
-///
-/// Panics if another bug is already enabled, because a simulation run must test only one bug at a
-/// time.
 pub fn plant(bug: Bug) -> Planted {
-    let before = PLANTED.replace(Some(bug));
-    assert!(before.is_none(), "{before:?} is planted already");
+    PLANTED.with_borrow_mut(|all| all.push(bug));
     crate::props::forget();
-    Planted { _here: PhantomData }
+    Planted { bug, _here: PhantomData }
 }
 
 impl Drop for Planted {
     fn drop(&mut self) {
-        PLANTED.set(None);
+        PLANTED.with_borrow_mut(|all| all.retain(|bug| *bug != self.bug));
     }
 }
 
@@ -58,10 +55,12 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "Some(DedupOff) is planted already")]
-    fn a_second_bug_is_refused() {
+    fn each_guard_removes_only_its_own_bug() {
         let _first = plant(Bug::DedupOff);
-        let _second = plant(Bug::StaleDisk);
+        let second = plant(Bug::StaleDisk);
+        assert!(planted(Bug::DedupOff) && planted(Bug::StaleDisk));
+        drop(second);
+        assert!(planted(Bug::DedupOff) && !planted(Bug::StaleDisk));
     }
 
     #[test]

@@ -59,4 +59,5 @@ pub use forwarder::{
     BeaconConf, Forwarder, ForwarderConfig, ForwarderCounts, ForwarderEffect, GpsConfig, Socket,
 };
 pub use global_conf::{Concentrator, FskConf, GlobalConf, LoraStdConf, MultiSfConf, RadioConf};
+pub use reboot::RisingCounters;
 pub use relay::{RXR_DELAY, RelayRole};

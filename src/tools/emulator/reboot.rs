@@ -12,7 +12,49 @@ use crate::device::Device;
 use crate::gps_clock::GpsClock;
 use crate::session::Session;
 
+/// The next values of the counters that a server accepts only if they rise.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RisingCounters {
+    dev_nonce: u16,
+    rj_count1: u16,
+    /// That of an ABP session. A join begins a new one.
+    fcnt_up: u32,
+}
+
+impl RisingCounters {
+    /// Returns the higher value of each counter.
+    #[must_use]
+    pub fn highest(self, other: Self) -> Self {
+        Self {
+            dev_nonce: self.dev_nonce.max(other.dev_nonce),
+            rj_count1: self.rj_count1.max(other.rj_count1),
+            fcnt_up: self.fcnt_up.max(other.fcnt_up),
+        }
+    }
+}
+
 impl Device {
+    /// Returns the counters that the device would lose with its memory.
+    pub fn rising_counters(&self) -> RisingCounters {
+        RisingCounters {
+            dev_nonce: self.next_dev_nonce.unwrap_or(u16::MAX),
+            rj_count1: self.rj_count1,
+            fcnt_up: self.next_fcnt_up().unwrap_or(0),
+        }
+    }
+
+    /// Raises the counters to at least these, as a technician does after a loss of the memory.
+    pub fn restore_counters(&mut self, counters: RisingCounters) {
+        let RisingCounters { dev_nonce, rj_count1, fcnt_up } =
+            self.rising_counters().highest(counters);
+        (self.next_dev_nonce, self.rj_count1) = (Some(dev_nonce), rj_count1);
+        if let (Activation::Abp { .. }, Some(session)) =
+            (&self.config.activation, &mut self.session)
+        {
+            session.next_fcnt_up = Some(fcnt_up);
+        }
+    }
+
     /// Turns the device off and on again. An OTAA device loses its session, and the multicast
     /// groups that were set up over the air. An ABP device of LoRaWAN 1.1 returns to its first
     /// radio settings and sends ResetInd.
