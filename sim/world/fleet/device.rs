@@ -138,6 +138,8 @@ pub(crate) struct SimDevice {
     /// Whether its stack began the last uplink. That does not move the application's next one.
     is_own_uplink: bool,
     last_sent: Option<Sent>,
+    /// Whether its last data frame had the ClassB bit.
+    has_told_class_b: bool,
     /// How many MAC requests it had heard at its last uplink.
     requests_heard: u32,
     /// Share of the frames outside its receive windows that it misses, besides the usual loss.
@@ -222,6 +224,7 @@ impl SimDevice {
             is_in_window: false,
             is_own_uplink: false,
             last_sent: None,
+            has_told_class_b: false,
             requests_heard: 0,
             misses: if is_first { scenario.fuota.first_misses.0 } else { 0.0 },
             is_abroad: scenario.partner.is_abroad(place),
@@ -274,7 +277,7 @@ impl SimDevice {
             has_session: self.device.is_activated() && !self.joining,
             is_listening: match self.device.class() {
                 DeviceClass::A => false,
-                DeviceClass::B => self.root.capabilities.class_b,
+                DeviceClass::B => self.has_told_class_b,
                 DeviceClass::C => self.root.capabilities.class_c,
             },
             outcomes: self.outcomes,

@@ -28,8 +28,10 @@ impl SimDevice {
                 DeviceEffect::Transmit { frame, sent } => {
                     let carried = self.carried(sent)?;
                     self.report_sent(sent, &carried, frame.airtime);
+                    self.has_told_class_b = matches!(sent, Sent::Data { .. })
+                        && frame.phy_payload[F_CTRL] & CLASS_B != 0;
                     if let FrameContent::Data { reading, .. } = &carried
-                        && frame.phy_payload[F_CTRL] & CLASS_B != 0
+                        && self.has_told_class_b
                     {
                         let fact = DeviceFact::ClassBUplink(reading.into());
                         self.record.observe(Fact::Device(reading.device, fact));
