@@ -1,5 +1,11 @@
 //! Decoded values are shown with their names and units, and raise an alert beyond a threshold.
 
+use std::net::UdpSocket;
+use std::time::UNIX_EPOCH;
+
+use clock::WallTime;
+use demo::gateway_socket::push_data;
+use gateway::semtech::Rxpk;
 use mqtt::{ClientConfig, Qos, Version};
 use serde_json::{Value, json};
 use tests::mqtt_client::MqttClient;
@@ -51,6 +57,29 @@ fn a_freezer_that_stays_too_warm_is_one_alert_also_while_it_flaps() {
     assert_eq!(open(), first);
     duration(1);
     await_alert(&node, "value_out_of_range", false);
+}
+
+#[test]
+fn a_thaw_in_a_gateways_backlog_is_an_alert_although_the_freezer_is_cold_again() {
+    let node = single();
+    set_codec(&node, "return { data: { t: [0, -20, 6, 6, 6, -18][bytes[3]] } };");
+    node.ok(&["threshold", "add", "load", "t", "--above", "-15"]);
+    send(&node, 1, 1);
+    send(&node, 1, 5);
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let now_s = UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed();
+    let heard = |f_cnt: u32| WallTime::from_unix_secs(now_s - 600 * i64::from(5 - f_cnt));
+    for f_cnt in 2..5 {
+        let live = traffic::rxpk(1, traffic::data(0, f_cnt, false));
+        let stored = Rxpk { gateway_time: Some(heard(f_cnt)), is_stored: true, ..live };
+        let datagram = push_data(traffic::GATEWAY.parse().unwrap(), 1, stored);
+        socket.send_to(&datagram, node.udp()).unwrap();
+    }
+    await_alert(&node, "value_out_of_range", true);
+    let open = node.json(&["alert", "list", "--kinds", "value_out_of_range"]);
+    let detail = open["result"][0]["detail"].as_str().unwrap();
+    assert!(detail.contains(&format!("“t” was above -15 from {} to ", heard(2))), "{detail}");
+    await_value(&node, "t", "-18");
 }
 
 #[test]

@@ -17,15 +17,18 @@ pub const FINISH_FIRST: &str = "upgrade every node, then run `tern cluster upgra
 pub enum Feature {
     /// What `apply` has to say is stored as a code: see [`crate::Text`].
     Codes,
+    /// Thresholds also judge the readings that come late: see [`crate::model::Excursion`].
+    Excursions,
 }
 
 impl Feature {
-    const ALL: &[Self] = &[Self::Codes];
+    const ALL: &[Self] = &[Self::Codes, Self::Excursions];
 
     /// What `tern cluster upgrade status` lists while the feature is switched off.
     const fn description(self) -> &'static str {
         match self {
             Self::Codes => "codes in place of texts in stored events and replies",
+            Self::Excursions => "thresholds for readings that come late",
         }
     }
 

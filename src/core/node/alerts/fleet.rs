@@ -180,7 +180,7 @@ impl Search<'_> {
         let key = AlertKey { tenant, kind, subject: AlertSubject::Device(device.dev_eui) };
         let open = self.alerts.get(&key);
         let passed = thresholds::passed(state, device, self.now, open)?;
-        if open.is_some() {
+        if open.is_some() || passed.is_certain {
             self.findings.values.insert(key, passed.clone());
         }
         self.add(key, &device.name, || passed.detail);

@@ -35,7 +35,7 @@ pub struct Findings {
     pub(super) uncertain: BTreeSet<AlertKey>,
     /// What the leader should find, too. It gets a head start, so that only one of them tells.
     pub(super) left_to_leader: BTreeSet<AlertKey>,
-    /// How the values of devices with an open alert are now.
+    /// How the values of devices are that have an open alert, or are certain to get one.
     pub(super) values: BTreeMap<AlertKey, Passed>,
     /// Whether the devices and gateways were searched, too.
     pub(super) has_fleet: bool,
@@ -99,14 +99,16 @@ impl Rules {
                 Some(_) | None => {}
             }
         }
-        for (key, now) in findings.values.iter().filter(|(_, it)| it.has_more || it.has_fewer) {
+        let of_open = findings.values.iter().filter(|(key, _)| alerts.get(key).is_some());
+        for (key, now) in of_open.filter(|(_, it)| it.has_more || it.has_fewer) {
             steps.insert(*key, AlertStep::Detail(*key, now.detail.clone(), now.has_more));
         }
         let (mut open, mut left_out) = (alerts.open().len(), 0);
         for (key, found) in findings.found.iter().filter(|(key, _)| alerts.get(key).is_none()) {
             let first = *self.first_seen.entry(*key).or_insert(now);
             let head_start = HEAD_START * u32::from(findings.left_to_leader.contains(key));
-            if !self.is_due(now.instant, first.instant + head_start) {
+            let is_certain = findings.values.get(key).is_some_and(|values| values.is_certain);
+            if !is_certain && !self.is_due(now.instant, first.instant + head_start) {
                 continue;
             }
             if key.tenant.is_some() && open >= TENANT_ALERTS_MAX {

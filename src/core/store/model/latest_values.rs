@@ -7,6 +7,7 @@ use core::cmp::Reverse;
 use clock::WallTime;
 use minicbor::{Decode, Encode};
 
+use super::excursion::{Excursion, Sample};
 use super::{Number, Threshold};
 
 /// Maximum number of values of one device.
@@ -77,6 +78,10 @@ pub struct LatestValues {
     /// How many values the last uplink had no room for.
     #[n(2)]
     omitted: u32,
+    /// The last one of each threshold.
+    #[n(3)]
+    #[cbor(with = "mac::cbor_default", has_nil)]
+    excursions: Vec<(Threshold, Excursion)>,
 }
 
 impl LatestValues {
@@ -100,6 +105,32 @@ impl LatestValues {
     pub fn crossing(&self, threshold: &Threshold) -> Option<Crossing> {
         let noted = self.crossings.iter().find(|(of, _)| of.has_range_of(threshold));
         noted.map(|(_, crossing)| *crossing).or_else(|| self.side(threshold).filter(|it| it.is_out))
+    }
+
+    /// Returns the last time in which a value was out of a threshold's range.
+    pub fn excursion(&self, threshold: &Threshold) -> Option<Excursion> {
+        self.excursions.iter().find(|(of, _)| of.has_range_of(threshold)).map(|(_, one)| *one)
+    }
+
+    /// Call this before [`Self::take`].
+    pub(crate) fn follow_excursions(
+        &mut self,
+        reading: &Reading,
+        thresholds: &[&Threshold],
+        now: WallTime,
+    ) {
+        let sample = |key: &str| {
+            let (_, scalar) = reading.values.iter().find(|(of, _)| of == key)?;
+            let (number, latest_at) = (Number::new(scalar.number?), self.get(key).map(|it| it.at));
+            Some(Sample { number, at: reading.at, is_late: reading.is_late, latest_at })
+        };
+        let after = |threshold: &&Threshold| {
+            let known = self.excursion(threshold);
+            let followed = |sample| Excursion::follow(known, sample, threshold, now);
+            let excursion = sample(&threshold.key).map_or(known, followed)?;
+            Some(((*threshold).clone(), excursion))
+        };
+        self.excursions = thresholds.iter().filter_map(after).collect();
     }
 
     fn side(&self, threshold: &Threshold) -> Option<Crossing> {

@@ -7,6 +7,7 @@ mod application;
 mod device;
 mod earlier_replies;
 mod ended_sessions;
+mod excursion;
 mod gateway;
 mod gateway_credentials;
 mod last_reply;
@@ -28,6 +29,7 @@ pub use device::{Device, DeviceKeys, DeviceStatus, ItemState, QueueItem, UsedNon
 pub use earlier_replies::EarlierReplies;
 pub(crate) use ended_sessions::ENDED_MAX;
 pub use ended_sessions::EndedSession;
+pub use excursion::Excursion;
 pub use gateway::{Gateway, GatewayPlan, GatewayReport};
 pub use gateway_credentials::{
     Credential, CredentialChange, CredentialCheck, CredentialKind, GatewayCredentials,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::legacy::OldRule;
 use crate::model::{Device, Reading, Threshold};
-use crate::{Event, EventRecord, State};
+use crate::{Event, EventRecord, Feature, State};
 
 impl State {
     /// Returns the thresholds that hold for a device.
@@ -36,6 +36,7 @@ impl State {
         if self.is_under(OldRule::NoLatestValues) || self.device_serial(dev_eui) != Some(serial) {
             return None;
         }
+        let now = self.supports(Feature::Excursions).then(|| self.time());
         let device = Arc::make_mut(self.devices.get_mut(&dev_eui)?);
         let profile = self.device_profiles.get(&device.device_profile_id)?;
         if profile.is_package_port(up.f_port) {
@@ -51,7 +52,11 @@ impl State {
             codec_at: profile.updated_at.max(device.updated_at),
         };
         let is_named = |key: &str| profile.measurement(key).is_some();
-        device.values.get_or_insert_default().take(reading, &thresholds, is_named);
+        let values = device.values.get_or_insert_default();
+        if let Some(now) = now {
+            values.follow_excursions(&reading, &thresholds, now);
+        }
+        values.take(reading, &thresholds, is_named);
         Some(())
     }
 }
