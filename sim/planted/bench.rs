@@ -201,6 +201,7 @@ impl Bench {
             phy_payload: Bytes::copy_from_slice(frame),
             gateway_time: None,
             gps_time: None,
+            is_stored: false,
             frequency_hz: 868_100_000,
             modulation: EU868.modulation(5).expect("DR5 is there"),
             rssi_dbm: Some(-80),

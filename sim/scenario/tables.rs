@@ -205,6 +205,8 @@ pub struct Gateways {
     pub backlog_share: Share,
     /// For how long they wait. All backlogs are sent when the workload ends.
     pub backlog_for: SpanRange,
+    /// Whether a UDP forwarder marks the frames of its backlog as `delayed`.
+    pub marks_backlog: bool,
     /// Fraction of TX_ACK messages that are lost. With a TX_ACK, a gateway reports whether it can
     /// send a downlink.
     pub tx_ack_lost: Share,
@@ -261,6 +263,7 @@ impl Default for Gateways {
             late_by: SpanRange::ms(200, 30_000),
             backlog_share: Share(0.0),
             backlog_for: SpanRange::ms(1_000, 90_000),
+            marks_backlog: false,
             tx_ack_lost: Share(0.0),
             tx_refused: Share(0.0),
             tx_ack_late: Span(Duration::ZERO),

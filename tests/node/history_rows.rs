@@ -232,6 +232,7 @@ impl Bench {
             phy_payload: frame.to_vec().into(),
             gateway_time: None,
             gps_time: None,
+            is_stored: false,
             frequency_hz: 868_100_000,
             modulation: EU868.modulation(5).unwrap(),
             rssi_dbm: Some(-50 - 20 * i16::from(gateway)),

@@ -203,6 +203,7 @@ impl Generator {
                 phy_payload,
                 gateway_time: None,
                 gps_time: None,
+                is_stored: false,
                 frequency_hz: 868_100_000,
                 modulation: EU868.modulation(5).expect("it is one of its data rates"),
                 rssi_dbm: Some(-60),

@@ -19,6 +19,7 @@ fn rxpk(phy_payload: &'static [u8]) -> Rxpk {
         phy_payload: Bytes::from_static(phy_payload),
         gateway_time: None,
         gps_time: None,
+        is_stored: false,
         frequency_hz: 868_100_000,
         modulation: EU868.modulation(5).unwrap(),
         rssi_dbm: Some(-80),

@@ -16,13 +16,15 @@ pub(super) struct Backlog {
     share: f64,
     lasts: Range<Duration>,
     ends_at: Duration,
+    pub(super) is_marked: bool,
 }
 
 impl Backlog {
     pub(super) fn of(scenario: &Scenario, seed: Seed) -> Self {
         let (share, lasts) =
             (scenario.gateways.backlog_share.0, scenario.gateways.backlog_for.0.clone());
-        Self { seed, share, lasts, ends_at: scenario.duration.0 }
+        let is_marked = scenario.gateways.marks_backlog;
+        Self { seed, share, lasts, ends_at: scenario.duration.0, is_marked }
     }
 
     /// Returns for how long a frame waits that is heard now.

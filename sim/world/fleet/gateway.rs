@@ -374,7 +374,8 @@ impl SimGateway {
             if let FrameContent::Data { reading, .. } = carried.as_ref() {
                 record.observe(Fact::ForwardsAgain(reading.into()));
             }
-            self.forwarder.forward_again(frame, signal, now + late_by);
+            let is_stored = held_for.is_some() && self.backlog.is_marked;
+            self.forwarder.forward_again(frame, signal, now + late_by, is_stored);
         }
         true
     }

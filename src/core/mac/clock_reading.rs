@@ -38,6 +38,14 @@ pub(crate) fn gateway_time(reception: &Reception) -> Option<WallTime> {
     reception.gps_micros.map(|micros| GpsTime::from_micros(micros).to_wall()).or(reception.gw_time)
 }
 
+/// Returns the times that a gateway has told, the better one first.
+pub(crate) fn told_times(
+    gps_time: Option<GpsTime>,
+    gateway_time: Option<WallTime>,
+) -> impl Iterator<Item = WallTime> {
+    gps_time.map(GpsTime::to_wall).into_iter().chain(gateway_time)
+}
+
 impl ClockReading {
     pub(crate) fn of(rx: &Uplink) -> Option<Self> {
         Some(Self { time: rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time)?, tmst: rx.tmst? })

@@ -61,7 +61,7 @@ pub use link::{
 pub use local_join::{JoinLane, LOCAL_NONCE_WINDOW};
 pub use local_queue::{LocalAttempt, LocalItem, LocalQueue, LocalState, QueueKey};
 pub use machine::{
-    AirtimeReport, AirtimeUse, AnswerTrace, AttemptTrace, Awaited, BUFFER_BYTES_DEFAULT,
+    AirtimeReport, AirtimeUse, AnswerTrace, Arrival, AttemptTrace, Awaited, BUFFER_BYTES_DEFAULT,
     BufferPosition, BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT,
     Devices, Durability, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
     GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinServerFailure, JoinView, LinkView,

@@ -111,6 +111,8 @@ pub struct Uplink {
     /// GPS time at which the gateway received the frame; `None` if the gateway did not report a GPS
     /// time.
     pub gps_time: Option<GpsTime>,
+    /// Whether the gateway says that it has stored the frame while it had no line.
+    pub is_stored: bool,
     /// Frequency of the frame in hertz, as the gateway reports it.
     pub frequency_hz: u32,
     /// The modulation of the frame.

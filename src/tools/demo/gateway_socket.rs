@@ -131,6 +131,7 @@ pub fn reception(phy_payload: Bytes, frequency_hz: u32, modulation: Modulation) 
         phy_payload,
         gateway_time: None,
         gps_time: None,
+        is_stored: false,
         frequency_hz,
         modulation,
         rssi_dbm: None,

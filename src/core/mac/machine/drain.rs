@@ -2,11 +2,9 @@
 //! buffers its uplinks if it cannot wait for that.
 
 use clock::{Duration, Instant, Now};
-use lorawan::Uplink;
 
 use super::Mac;
 use super::flow::{Body, Flow, Stage};
-use super::views::Devices;
 use crate::{AcceptUplink, RECEPTIONS_MAX};
 
 /// How long a node that is shutting down waits for a peer's downlink, so that it can pass the
@@ -32,12 +30,6 @@ impl Mac {
         for accept in self.flows.iter().filter_map(uncommitted).collect::<Vec<_>>() {
             self.keep_late(now, &accept);
         }
-    }
-
-    /// Buffers a data uplink that arrives when the node no longer answers devices. Returns false if
-    /// it is no such frame of a known session.
-    pub fn keep_uplink(&mut self, now: Now, devices: &impl Devices, rx: &Uplink) -> bool {
-        self.verify_late(now, devices, rx, now.wall)
     }
 
     /// Returns true if the node has unfinished work. Unfinished work means an uncommitted uplink,

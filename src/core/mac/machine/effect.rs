@@ -20,8 +20,8 @@ pub enum Effect {
     Unwrapped {
         /// The end device's frame.
         uplink: Box<Uplink>,
-        /// When it was heard, if its receive windows are over.
-        late_since: Option<WallTime>,
+        /// How it has come.
+        arrival: super::Arrival,
     },
     /// Propose this uplink to the Raft log, and pass the reply to `handle_uplink_reply`.
     Accept {

@@ -53,6 +53,7 @@ pub use effect::{
 };
 pub use error::{LogCode, UplinkError, WrongPlan};
 pub use local::queues::LocalQueues;
+pub use receive::entrance::Arrival;
 pub use receive::forward::Owner;
 pub use schedule::airtime::{AirtimeReport, AirtimeUse};
 pub use send::for_partner::PartnerDownlink;

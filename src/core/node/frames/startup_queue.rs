@@ -46,6 +46,7 @@ mod tests {
             received_at: now.instant,
             gateway_time: None,
             gps_time: None,
+            is_stored: false,
             frequency_hz: 868_100_000,
             modulation: Modulation::Lora {
                 spreading_factor: 7,

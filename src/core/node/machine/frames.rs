@@ -8,7 +8,7 @@ use broker::StreamId;
 use clock::{Duration, Now};
 use gateway::{Failure, GatewaySettings, Output, Refusal, SendError, semtech};
 use lorawan::{Downlink, Frame, GatewayEui, TxAck, TxStatus, Uplink};
-use mac::{FrameTrace, NodeId, UplinkError};
+use mac::{Arrival, FrameTrace, NodeId, UplinkError};
 use store::{Command, Proposal};
 
 use super::Node;
@@ -41,26 +41,43 @@ impl Node {
             self.keep_acknowledged(now, &uplink);
             return Ok(());
         }
+        self.receive(now, &uplink, Arrival::Live)
+    }
+
+    /// Hands a reception to the MAC layer.
+    ///
+    /// Errors: as for [`Self::handle_uplink`].
+    pub(super) fn receive(
+        &mut self,
+        now: Now,
+        uplink: &Uplink,
+        arrival: Arrival,
+    ) -> Result<(), UplinkError> {
         let (mac, devices) = self.cx.mac_with_view(now);
-        let taken = mac.handle_uplink(now, &devices, uplink.clone());
-        match &taken {
-            Ok(()) => self.cx.metrics.uplinks.count("taken_up"),
-            Err(error) if self.roaming.take_visitor(&mut self.cx, now, (&uplink, true), error) => {
+        let taken = mac.handle_uplink(now, &devices, uplink, arrival);
+        let visitor = (uplink, arrival == Arrival::Live && !uplink.is_stored);
+        match (&taken, arrival.via()) {
+            (Ok(()), None) => self.cx.metrics.uplinks.count("taken_up"),
+            (Ok(()), Some(_)) => self.cx.metrics.uplinks.count("taken_over"),
+            (Err(error), None) if self.roaming.take_visitor(&mut self.cx, now, visitor, error) => {
                 self.cx.metrics.uplinks.count("for_partner");
             }
-            Err(error) => {
-                drops::count_refused_uplink(&mut self.cx, now, &uplink, error);
-                self.report_refused_uplink(now, &uplink, None, error.clone());
+            (Err(error), via) => {
+                // The node that has forwarded the frame takes it back.
+                if via.is_none() {
+                    drops::count_refused_uplink(&mut self.cx, arrival.time(now), uplink, error);
+                }
+                self.report_refused_uplink(now, uplink, via, error.clone());
             }
         }
         taken
     }
 
-    fn handle_unwrapped(&mut self, now: Now, uplink: Uplink, late_since: Option<clock::WallTime>) {
+    fn handle_unwrapped(&mut self, now: Now, uplink: Uplink, arrival: Arrival) {
         self.cx.metrics.uplinks.count("relayed");
-        match late_since {
-            Some(wall) => drop(self.handle_delayed_uplink(now, Now { wall, ..now }, &uplink)),
-            None => drop(self.handle_uplink(now, uplink)),
+        match arrival {
+            Arrival::Live => drop(self.handle_uplink(now, uplink)),
+            Arrival::Waited(_) | Arrival::Forwarded(_) => drop(self.receive(now, &uplink, arrival)),
         }
     }
 
@@ -81,12 +98,11 @@ impl Node {
         }
         let serves = self.cx.phase == Phase::Serving && !self.cx.halted;
         for (arrived, uplink) in self.startup_queue.take() {
-            let then = Now { wall: arrived.wall, ..now };
             if serves && now.instant.since(arrived.instant) < ANSWERABLE_FOR {
-                self.handle_uplink(then, uplink).ok();
-                continue;
-            }
-            if !self.handle_delayed_uplink(now, then, &uplink) {
+                self.handle_uplink(Now { wall: arrived.wall, ..now }, uplink).ok();
+            } else if has_reading(&uplink) {
+                self.receive(now, &uplink, Arrival::Waited(arrived.wall)).ok();
+            } else {
                 self.cx.metrics.uplinks_refused.count("not_serving");
             }
         }
@@ -110,36 +126,18 @@ impl Node {
                 self.queue_until_started(arrived, uplink);
                 continue;
             }
-            let is_data = matches!(Frame::parse(&uplink.phy_payload), Ok(Frame::Data(_)));
+            let is_data = has_reading(uplink);
             if !is_data && waited < JOIN_ANSWERABLE_FOR {
                 self.handle_output(now, output);
                 continue;
             }
             self.cx.metrics.uplinks.count("deferred");
-            if is_too_late || !self.handle_delayed_uplink(now, then, uplink) {
+            if is_too_late || !is_data {
                 self.count_overload(now, 0, 1);
+            } else {
+                self.receive(now, uplink, Arrival::Waited(then.wall)).ok();
             }
         }
-    }
-
-    /// Keeps the reading of a frame whose receive windows are over. Returns false if the frame is
-    /// no data uplink, and thus has none.
-    ///
-    /// * `then`: the present instant, with the wall time of the frame's arrival.
-    fn handle_delayed_uplink(&mut self, now: Now, then: Now, uplink: &Uplink) -> bool {
-        let (mac, devices) = self.cx.mac_with_view(now);
-        match mac.handle_delayed_uplink(then, &devices, uplink) {
-            Ok(true) => self.cx.metrics.uplinks.count("taken_up"),
-            Ok(false) => return false,
-            Err(error) if self.roaming.take_visitor(&mut self.cx, now, (uplink, false), &error) => {
-                self.cx.metrics.uplinks.count("for_partner");
-            }
-            Err(error) => {
-                drops::count_refused_uplink(&mut self.cx, then, uplink, &error);
-                self.report_refused_uplink(now, uplink, None, error);
-            }
-        }
-        true
     }
 
     /// Counts, shows and records a reception that was refused at once.
@@ -161,7 +159,7 @@ impl Node {
         let is_owed = gateway::is_from_connection(uplink)
             || !self.cx.halted && self.cx.state.is_partner_gateway(uplink.gateway);
         let (mac, devices) = self.cx.mac_with_view(now);
-        if is_owed && mac.keep_uplink(now, &devices, uplink) {
+        if is_owed && mac.handle_uplink(now, &devices, uplink, Arrival::Waited(now.wall)).is_ok() {
             self.cx.metrics.uplinks.count("taken_up");
         } else {
             self.cx.metrics.uplinks_refused.count("not_serving");
@@ -301,8 +299,8 @@ impl Node {
             mac::Effect::AnnounceBuffered(accept) => {
                 return provisional::publish(&mut self.cx, now, &accept);
             }
-            mac::Effect::Unwrapped { uplink, late_since } => {
-                return self.handle_unwrapped(now, *uplink, late_since);
+            mac::Effect::Unwrapped { uplink, arrival } => {
+                return self.handle_unwrapped(now, *uplink, arrival);
             }
             mac::Effect::Send(downlink) => return self.send(now, &downlink),
             mac::Effect::SendThroughPartner { downlink, is_rx2 } => {
@@ -478,6 +476,11 @@ impl Node {
             }
         }
     }
+}
+
+/// Only a data frame is worth anything once its receive windows are over.
+fn has_reading(uplink: &Uplink) -> bool {
+    matches!(Frame::parse(&uplink.phy_payload), Ok(Frame::Data(_)))
 }
 
 fn settings_of(gateway: &store::model::Gateway) -> GatewaySettings {

@@ -213,11 +213,7 @@ impl Node {
             return self.cx.metrics.uplinks_refused.count("not_serving");
         }
         let uplink = handed_over.build(now.instant, self.cx.peers.transit(from));
-        let (mac, devices) = self.cx.mac_with_view(now);
-        match mac.handle_forwarded(now, &devices, uplink.clone(), from) {
-            Ok(()) => self.cx.metrics.uplinks.count("taken_over"),
-            Err(error) => self.report_refused_uplink(now, &uplink, Some(from), error),
-        }
+        self.receive(now, &uplink, mac::Arrival::Forwarded(from)).ok();
     }
 
     /// Records that a gateway has sent a PULL_DATA to this node, so that this node can send

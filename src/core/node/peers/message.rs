@@ -221,6 +221,9 @@ pub(crate) struct ForwardedUplink {
     context: Bytes,
     #[n(16)]
     extras: Option<Box<lorawan::RxExtras>>,
+    #[n(17)]
+    #[cbor(with = "mac::cbor_default", has_nil)]
+    is_stored: bool,
 }
 
 impl ForwardedUplink {
@@ -243,6 +246,7 @@ impl ForwardedUplink {
             missing: MissingMetadata::of(uplink),
             context: uplink.context.clone(),
             extras: uplink.extras.clone(),
+            is_stored: uplink.is_stored,
         }
     }
 
@@ -258,6 +262,7 @@ impl ForwardedUplink {
             received_at: now.saturating_sub(Duration::from_micros(self.age_us) + transit),
             gateway_time: self.gateway_time,
             gps_time: self.gps_micros.map(GpsTime::from_micros),
+            is_stored: self.is_stored,
             frequency_hz: self.frequency_hz,
             modulation: self.modulation,
             rssi_dbm: (!missing.rssi).then_some(self.rssi_dbm),
@@ -452,6 +457,7 @@ mod tests {
             received_at: NOW,
             gateway_time: None,
             gps_time: None,
+            is_stored: false,
             frequency_hz: 868_100_000,
             modulation: SF7,
             rssi_dbm: Some(-80),
@@ -490,7 +496,7 @@ mod tests {
             assert_eq!(heard(&handed_over(&uplink(len))), uplink(len));
             assert_eq!(ordered(&request(&downlink(len))), downlink(len));
         }
-        let missing = Uplink { tmst: None, ..uplink(3) };
+        let missing = Uplink { tmst: None, is_stored: true, ..uplink(3) };
         assert_eq!(heard(&handed_over(&missing)), missing);
     }
 

@@ -149,6 +149,7 @@ mod tests {
             received_at: at(millis).instant,
             gateway_time: None,
             gps_time: None,
+            is_stored: false,
             frequency_hz: 868_100_000,
             modulation: EU868.modulation(5).unwrap(),
             rssi_dbm: Some(rssi_dbm),

@@ -85,6 +85,7 @@ pub(crate) fn receptions_of(
             received_at: now.instant,
             gateway_time: data.received_at,
             gps_time: None,
+            is_stored: false,
             frequency_hz: data.frequency_hz,
             modulation: data.modulation,
             rssi_dbm: info.rssi_dbm,

@@ -178,6 +178,7 @@ fn uplink(now: Instant, gateway: GatewayEui, frame: UplinkFrame) -> Result<Uplin
         received_at: now,
         gateway_time: wall_time(rx.gw_time),
         gps_time: rx.time_since_gps_epoch.and_then(Time::micros).map(GpsTime::from_micros),
+        is_stored: false,
         frequency_hz: tx.frequency,
         modulation: modulation.ok_or_else(|| Failure::unreadable("its modulation is not known"))?,
         rssi_dbm: i16::try_from(rx.rssi).ok(),

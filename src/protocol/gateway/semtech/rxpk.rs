@@ -101,6 +101,8 @@ pub struct Rxpk {
     pub gateway_time: Option<WallTime>,
     /// GPS time of the reception, in whole milliseconds.
     pub gps_time: Option<GpsTime>,
+    /// `delayed`, with which Kerlink's forwarder marks the frames of its backlog.
+    pub is_stored: bool,
     /// Frequency in hertz.
     pub frequency_hz: u32,
     /// The modulation of the frame.
@@ -167,6 +169,7 @@ impl Rxpk {
             phy_payload: received_payload(&data)?,
             gateway_time: fields.text("time").as_deref().and_then(plausible_time),
             gps_time: gps_millis.map(|millis| GpsTime::from_micros(millis * 1_000)),
+            is_stored: fields.text("delayed").as_deref() == Some("true"),
             frequency_hz,
             modulation,
             rssi_dbm: signal.rssi_dbm,
@@ -198,6 +201,7 @@ impl Rxpk {
             received_at,
             gateway_time: self.gateway_time,
             gps_time: self.gps_time,
+            is_stored: self.is_stored,
             frequency_hz: self.frequency_hz,
             modulation: self.modulation,
             rssi_dbm: self.rssi_dbm,
@@ -223,6 +227,9 @@ impl Rxpk {
         }
         if let Some(gps_time) = self.gps_time {
             let _ = write!(json, r#""tmms":{},"#, gps_time.as_micros() / 1_000);
+        }
+        if self.is_stored {
+            json.push_str(r#""delayed":true,"#);
         }
         let _ = write!(json, r#""chan":{},"rfch":{}"#, self.channel, self.rf_chain);
         if self.antenna != 0 {

@@ -165,6 +165,7 @@ impl Frame {
                 .map(GpsTime::to_wall)
                 .or(own_time.map(WallTime::from_unix_micros)),
             gps_time,
+            is_stored: false,
             frequency_hz: self.freq,
             modulation: modulation
                 .ok_or_else(|| Failure::unreadable("`DR` is not in the region"))?,

@@ -313,13 +313,15 @@ impl Forwarder {
     /// Makes the forwarder send a received uplink at the given instant, in a PUSH_DATA of its own
     /// and with the `tmst` of its reception. After [`Self::handle_frame`] that is a datagram which
     /// the network delivers twice. Without it, it is a frame from a backlog.
-    pub fn forward_again(&mut self, frame: &OnAir, signal: Signal, at: Instant) {
+    ///
+    /// * `is_stored`: whether the forwarder says so, as Kerlink's does.
+    pub fn forward_again(&mut self, frame: &OnAir, signal: Signal, at: Instant, is_stored: bool) {
         if self.is_on()
             && self.again.len() < DUPLICATES_MAX
             && let Some(rxpk) = self.rxpk(frame, signal)
         {
             self.again_number += 1;
-            self.again.insert((at, self.again_number), rxpk);
+            self.again.insert((at, self.again_number), Rxpk { is_stored, ..rxpk });
         }
     }
 
@@ -449,6 +451,7 @@ impl Forwarder {
             phy_payload: frame.phy_payload.clone(),
             gateway_time: gps_time.map(GpsTime::to_wall),
             gps_time,
+            is_stored: false,
             frequency_hz: frame.frequency_hz,
             modulation: frame.modulation,
             rssi_dbm: Some(signal.rssi_dbm),

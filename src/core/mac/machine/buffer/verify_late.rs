@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use clock::{Now, WallTime};
-use lorawan::{DevAddr, DevEui, Direction, Frame, Uplink};
+use lorawan::{DevAddr, DevEui, Uplink};
 
 use super::other_lanes::dev_addr_of;
 use super::unverified::RETRY_DELAYS;
 use super::waiting_uplink::{Awaited, Storage, WaitingUplink};
 use crate::machine::Mac;
 use crate::machine::error::UplinkError;
-use crate::machine::receive::verify::{FCntPolicy, authenticate, may_be_of};
+use crate::machine::receive::verify::may_be_of;
 use crate::machine::views::{Devices, SessionView};
 use crate::{JoinLane, SessionEpoch};
 
@@ -177,34 +177,22 @@ impl Mac {
         }
     }
 
-    /// Tries again to authenticate a saved uplink, and proposes the uplink to the Raft log if it
-    /// now matches a session. Returns false if the uplink matches no session.
-    pub(crate) fn verify_late(
+    /// Verifies a saved uplink again. Returns whether its wait is over.
+    fn verify_late(
         &mut self,
         now: Now,
         devices: &impl Devices,
         rx: &Uplink,
         received_at: WallTime,
     ) -> bool {
-        let Ok(Frame::Data(frame)) = Frame::parse(&rx.phy_payload) else { return false };
-        if frame.direction != Direction::Up {
+        // The new record is written before the old ones are deleted.
+        if let Err(error) = self.retry_uplink(now, devices, rx, received_at)
+            && !matches!(error, UplinkError::FCntTooLow { .. } | UplinkError::LateCopy { .. })
+        {
+            // The log takes a local join before the downlinks of its session.
+            self.await_conf_f_cnt(devices, received_at, rx, &error);
             return false;
         }
-        let verified = match authenticate(devices, self.config.net_id, &frame, rx, FCntPolicy::Any)
-        {
-            Ok(verified) => verified,
-            Err(error) => {
-                // The log takes a local join before the downlinks of its session.
-                self.await_conf_f_cnt(devices, received_at, rx, &error);
-                return false;
-            }
-        };
-        let then = Now { wall: received_at, ..now };
-        let mut accept = self.data_body(then, devices, &frame, rx, verified).accept;
-        accept.receptions = vec![self.rx_info(then, rx, None).reception];
-        // The new record is written before the old ones are deleted.
-        self.keep_late(now, &accept);
-        self.unwrap_late(now, devices, rx, &accept);
         let mut storage = Storage { effects: &mut self.effects, is_partitioned: false };
         self.unverified.remove(&mut storage, rx);
         true

@@ -2,18 +2,23 @@
 //!
 //! Many gateways have a wrong clock, and a frame that is taken for an old one gets no answer. So a
 //! gateway's time proves a delay only if it was right at an earlier uplink, and has advanced with
-//! the concentrator's counter since. The delay is measured on this node's monotonic clock.
+//! the concentrator's counter since. The delay is measured on this node's monotonic clock. GPS time
+//! needs no such proof, but only this node's wall clock can tell how old it is.
 
 use std::collections::BTreeMap;
 
-use clock::{Duration, GpsTime, Instant, Now, WallTime};
+use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{GatewayEui, Uplink};
 
-use crate::clock_reading::{agree, gateway_time};
+use crate::clock_reading::{CLOCK_SET_AFTER, agree, gateway_time, told_times};
+use crate::machine::views::Devices;
 use crate::{ClockReading, Reception};
 
 /// No receive window opens so long after an uplink. RX2 has at most 16 s.
 pub(crate) const LATE_AFTER: Duration = Duration::from_secs(20);
+/// A copy of an unconfirmed uplink needs its gateway's time before it passes for a new reading,
+/// which it does after 12 s.
+const SLOW_AFTER: Duration = Duration::from_secs(8);
 /// A device sends no further frame so soon after an uplink.
 const LIVE_WITHIN: Duration = Duration::from_secs(1);
 /// A backlog comes faster than it was heard. If frames have the same delay after so long, they are
@@ -26,13 +31,35 @@ const PACE_SHOWN_AFTER: Duration = Duration::from_millis(500);
 /// The delays of two live frames differ by no more.
 const JITTER_MAX: Duration = Duration::from_millis(250);
 
-/// What is known of a gateway's clock.
+/// When a gateway has heard a frame, by what the gateway tells.
 #[derive(Clone, Copy, Debug)]
-enum GatewayClock {
+pub(crate) enum Heard {
+    /// Within the last second, for certain.
+    JustNow,
+    /// Nothing shows that it was long before its arrival.
+    Unknown,
+    /// At this time, more than [`SLOW_AFTER`] ago. A receive window may still open.
+    Slow(WallTime),
+    /// Long ago, unless this node's wall clock is ahead.
+    InDoubt(Doubt),
+    /// At this time, and its receive windows are over for certain.
+    LongAgo(WallTime),
+}
+
+/// What is known of a gateway's clock.
+#[derive(Clone, Copy, Debug, Default)]
+struct GatewayClock {
+    trust: Trust,
+    /// Set while it brings frames that seem old, and none whose time is right.
+    doubt: Option<Doubt>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum Trust {
+    #[default]
+    Unproven,
     /// It has agreed with the cluster's at this reading.
     Right { at: Instant, reading: ClockReading },
-    /// It has not agreed with the cluster's since its first frame, which had this time.
-    Unproven { since: Instant, first: WallTime, pace: Pace },
     /// It has put a frame into the past that another gateway brought at the same moment.
     Wrong,
 }
@@ -58,29 +85,57 @@ impl Pace {
     }
 }
 
-/// How long a frame has taken from a gateway whose clock is right.
-struct Delay {
-    heard: WallTime,
-    delay: Duration,
-    tolerance: Duration,
+/// A run of frames that are old, unless this node's wall clock is ahead.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Doubt {
+    /// When the newest of them was heard.
+    pub(crate) heard: WallTime,
+    /// The first of them had another delay, which no wrong clock explains.
+    pub(crate) catches_up: bool,
+    /// When the first has arrived, and when it was heard.
+    first: (Instant, WallTime),
+    pace: Pace,
 }
 
-/// A frame that is late, unless this node's wall clock is ahead.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct ProbablyLate {
-    pub(super) heard: WallTime,
-    /// The gateway's first frame had another delay, which no wrong clock explains.
-    pub(super) catches_up: bool,
-    /// The gateway brings frames at the pace at which it hears them, so its backlog seems over.
-    pub(super) has_live_pace: bool,
+impl Doubt {
+    /// Returns the run that ends with a frame of this time.
+    fn after(before: Option<Self>, now: Instant, heard: WallTime) -> Self {
+        let first = before.map_or((now, heard), |before| before.first);
+        let mut pace = before.map_or(Pace { earlier: first, is_live: false }, |before| before.pace);
+        pace.note(now, heard);
+        let catches_up = !agree(first.1.saturating_add(now.since(first.0)), heard);
+        Self { heard, catches_up, first, pace }
+    }
+
+    /// Returns false once the run has lasted too long for a backlog.
+    fn may_be_backlog(self, now: Instant) -> bool {
+        let lasts = if self.catches_up { BACKLOG_LASTS_MAX } else { CATCHES_UP_WITHIN };
+        now.since(self.first.0) < lasts
+    }
+
+    /// Returns whether frames come at the pace at which they are heard, as after a backlog.
+    pub(crate) const fn has_live_pace(self) -> bool {
+        self.pace.is_live
+    }
 }
 
 /// The clocks of the gateways.
 #[derive(Debug, Default)]
 pub(crate) struct GatewayClocks(BTreeMap<GatewayEui, GatewayClock>);
 
-fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+/// Returns when a frame was heard, if its gateway's clock was right `elapsed` ago.
+fn proven(elapsed: Duration, right: ClockReading, reading: ClockReading) -> Heard {
+    let delay = right.time.saturating_add(elapsed).since(reading.time);
+    let tolerance = reading.tolerance(right);
+    if delay > LATE_AFTER + tolerance {
+        Heard::LongAgo(reading.time)
+    } else if delay > SLOW_AFTER + tolerance {
+        Heard::Slow(reading.time)
+    } else if delay < LIVE_WITHIN {
+        Heard::JustNow
+    } else {
+        Heard::Unknown
+    }
 }
 
 impl GatewayClocks {
@@ -91,9 +146,10 @@ impl GatewayClocks {
             let has_witness = receptions.iter().any(|other| other.gateway != one.gateway);
             if let Some(reading) = ClockReading::if_right(one) {
                 let at = now.instant.saturating_sub(now.wall.since(one.ns_time));
-                self.0.insert(one.gateway, GatewayClock::Right { at, reading });
+                let trust = Trust::Right { at, reading };
+                self.0.insert(one.gateway, GatewayClock { trust, doubt: None });
             } else if has_witness && one.ns_time.since(time) > LATE_AFTER {
-                self.0.insert(one.gateway, GatewayClock::Wrong);
+                self.0.insert(one.gateway, GatewayClock { trust: Trust::Wrong, doubt: None });
             }
         }
     }
@@ -102,67 +158,58 @@ impl GatewayClocks {
         self.0.retain(|gateway, _| is_kept(*gateway));
     }
 
-    /// Returns when the gateway heard a frame, if its receive windows are over for certain.
-    pub(super) fn proven_late(&self, now: Instant, rx: &Uplink) -> Option<WallTime> {
-        self.proven_older(now, rx, LATE_AFTER)
+    /// Learns from a frame whose MIC is right.
+    pub(crate) fn note_verified(&mut self, gateway: GatewayEui, heard: Heard) {
+        if let Heard::InDoubt(doubt) = heard {
+            self.0.entry(gateway).or_default().doubt = Some(doubt);
+        }
     }
 
-    /// Returns when the gateway heard a frame, if that is longer ago than `age` for certain.
-    pub(super) fn proven_older(
-        &self,
-        now: Instant,
-        rx: &Uplink,
-        age: Duration,
-    ) -> Option<WallTime> {
-        let Delay { heard, delay, tolerance } = self.proven_delay(now, rx)?;
-        (delay > age + tolerance).then_some(heard)
-    }
-
-    /// Returns whether the gateway has heard the frame just now, for certain.
-    pub(crate) fn proven_live(&self, now: Instant, rx: &Uplink) -> bool {
-        self.proven_delay(now, rx).is_some_and(|proven| proven.delay < LIVE_WITHIN)
-    }
-
-    fn proven_delay(&self, now: Instant, rx: &Uplink) -> Option<Delay> {
-        let GatewayClock::Right { at, reading } = *self.0.get(&rx.gateway)? else { return None };
-        let heard = ClockReading::of(rx).filter(|heard| heard.continues(reading))?;
-        let advance_us = heard.time.unix_micros().checked_sub(reading.time.unix_micros())?;
-        let delay = Duration::from_micros(micros(now.since(at)).saturating_sub_signed(advance_us));
-        Some(Delay { heard: heard.time, delay, tolerance: heard.tolerance(reading) })
-    }
-
-    /// Returns when the gateway heard a frame that is late by the node's wall clock. This serves a
-    /// node that has had no timely frame from the gateway since its start.
+    /// Returns when a frame was heard.
     ///
-    /// * `stored`: the last right reading that the cluster has stored.
-    pub(super) fn probably_late(
-        &mut self,
+    /// * `now`: the present instant, with the wall time of the frame's arrival.
+    /// * `stored`: gives the last right reading of the gateway that the cluster has stored.
+    pub(crate) fn heard(
+        &self,
         now: Now,
         rx: &Uplink,
-        stored: ClockReading,
-    ) -> Option<ProbablyLate> {
-        let heard = ClockReading::of(rx).filter(|heard| {
-            heard.continues(stored)
-                && now.wall.since(heard.time) > LATE_AFTER + heard.tolerance(stored)
-        })?;
-        let known = self.0.entry(rx.gateway).or_insert(GatewayClock::Unproven {
-            since: now.instant,
-            first: heard.time,
-            pace: Pace { earlier: (now.instant, heard.time), is_live: false },
-        });
-        let GatewayClock::Unproven { since, first, pace } = known else { return None };
-        pace.note(now.instant, heard.time);
-        let (elapsed, has_live_pace) = (now.instant.since(*since), pace.is_live);
-        let catches_up = !agree(first.saturating_add(elapsed), heard.time);
-        let lasts = if catches_up { BACKLOG_LASTS_MAX } else { CATCHES_UP_WITHIN };
-        (elapsed < lasts).then_some(ProbablyLate { heard: heard.time, catches_up, has_live_pace })
+        stored: impl FnOnce() -> Option<ClockReading>,
+    ) -> Heard {
+        let GatewayClock { trust, doubt } = self.0.get(&rx.gateway).copied().unwrap_or_default();
+        let is_plausible = |time: &WallTime| {
+            !matches!(trust, Trust::Wrong) && (CLOCK_SET_AFTER..now.wall).contains(time)
+        };
+        if rx.is_stored {
+            let mut told = told_times(rx.gps_time, rx.gateway_time);
+            return Heard::LongAgo(told.find(is_plausible).unwrap_or(now.wall));
+        }
+        let Some(reading) = ClockReading::of(rx) else { return Heard::Unknown };
+        if let Trust::Right { at, reading: right } = trust
+            && reading.continues(right)
+        {
+            return proven(now.instant.since(at), right, reading);
+        }
+        let age = now.wall.since(reading.time);
+        let is_vouched_for = |stored: ClockReading| {
+            reading.continues(stored) && age > LATE_AFTER + reading.tolerance(stored)
+        };
+        let seems_old = age > LATE_AFTER
+            && is_plausible(&reading.time)
+            && (rx.gps_time.is_some() || stored().is_some_and(is_vouched_for));
+        let doubt = seems_old.then(|| Doubt::after(doubt, now.instant, reading.time));
+        doubt.filter(|one| one.may_be_backlog(now.instant)).map_or(Heard::Unknown, Heard::InDoubt)
     }
 
-    /// Returns a reception's GPS time and the time of its gateway's own clock, unless that gateway
-    /// is known to tell wrong times.
-    pub(super) fn claims(&self, reception: &Reception) -> impl Iterator<Item = WallTime> {
-        let is_wrong = matches!(self.0.get(&reception.gateway), Some(GatewayClock::Wrong));
-        let gps = reception.gps_micros.map(|micros| GpsTime::from_micros(micros).to_wall());
-        gps.into_iter().chain(reception.gw_time).filter(move |_| !is_wrong)
+    /// Returns the first plausible one of the times that a gateway has told for an old frame.
+    pub(crate) fn claimed(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        gateway: GatewayEui,
+        mut told: impl Iterator<Item = WallTime>,
+    ) -> Option<WallTime> {
+        let is_wrong = self.0.get(&gateway).is_some_and(|one| matches!(one.trust, Trust::Wrong));
+        let oldest = Duration::from_secs(devices.gap_horizon().late_max_s.into()) * 2;
+        told.find(|heard| !is_wrong && *heard < now.wall && now.wall.since(*heard) < oldest)
     }
 }

@@ -132,7 +132,7 @@ impl RecentFrames {
     }
 
     /// Returns whether the session's newest frame is remembered, and came without this gateway.
-    pub(super) fn lacks_gateway(
+    pub(crate) fn lacks_gateway(
         &self,
         dev_eui: DevEui,
         session: &DeviceSession,

@@ -253,6 +253,7 @@ impl Flow {
             received_at: copy.received_at,
             gateway_time: reception.gw_time,
             gps_time: reception.gps_micros.map(clock::GpsTime::from_micros),
+            is_stored: false,
             frequency_hz: copy.frequency_hz,
             modulation: copy.modulation,
             rssi_dbm: reception.known_rssi_dbm(),

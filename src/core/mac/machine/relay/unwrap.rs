@@ -1,7 +1,7 @@
 //! Takes an end device's frame out of a relay's uplink, and decides between the ways of a frame.
 
 use bytes::Bytes;
-use clock::{Duration, Now, WallTime};
+use clock::{Duration, Now};
 use lorawan::{
     Aes, DevEui, Direction, ForwardUplinkReq, Frame, RELAY_F_PORT, RelayRx, RxExtras, Uplink,
 };
@@ -11,6 +11,7 @@ use crate::machine::effect::{Effect, LogLevel};
 use crate::machine::error::{LogCode, UplinkError};
 use crate::machine::flow::{Body, Flow, RxInfo};
 use crate::machine::receive::dedup::strength;
+use crate::machine::receive::entrance::Arrival;
 use crate::machine::views::Devices;
 use crate::relay::relay_of;
 use crate::{AcceptUplink, SessionEpoch};
@@ -103,20 +104,22 @@ fn forwarded(devices: &impl Devices, rx: &Uplink, outer: &Outer) -> Result<Uplin
 impl Mac {
     /// Hands out the frame in a reception that has just been handled with the result `taken`. That
     /// frame has a MIC and a counter of its own, so it counts even if the relay's counter does not.
-    pub(crate) fn unwrap_live(
+    pub(crate) fn unwrap_reception(
         &mut self,
         now: Now,
         devices: &impl Devices,
-        rx: &Uplink,
+        (rx, arrival): (&Uplink, Arrival),
         taken: &Result<(), UplinkError>,
     ) {
         let outer = match (taken, self.flows.of_frame(&rx.phy_payload)) {
-            (Ok(()), Some(Flow { body: Body::Data(body), .. })) => Some(Outer::of(&body.accept)),
+            (Ok(()), Some(Flow { body: Body::Data(body), .. })) if arrival == Arrival::Live => {
+                Some(Outer::of(&body.accept))
+            }
             (Ok(()), _) => None,
             (Err(error), _) => Outer::of_refused(devices, rx, error),
         };
         if let Some(outer) = outer {
-            self.unwrap(now, devices, (rx, &outer), None);
+            self.unwrap(now, devices, (rx, &outer), arrival);
         }
     }
 
@@ -129,22 +132,8 @@ impl Mac {
         accept: &AcceptUplink,
     ) {
         if accept.f_port == Some(RELAY_F_PORT) {
-            self.unwrap(now, devices, (rx, &Outer::of(accept)), Some(accept.received_at));
-        }
-    }
-
-    /// Like [`Self::unwrap_late`], for an uplink that was refused.
-    pub(crate) fn unwrap_refused_late(
-        &mut self,
-        then: Now,
-        devices: &impl Devices,
-        rx: &Uplink,
-        error: &UplinkError,
-    ) {
-        if has_relay_port(rx)
-            && let Some(outer) = Outer::of_refused(devices, rx, error)
-        {
-            self.unwrap(then, devices, (rx, &outer), Some(then.wall));
+            let arrival = Arrival::Waited(accept.received_at);
+            self.unwrap(now, devices, (rx, &Outer::of(accept)), arrival);
         }
     }
 
@@ -153,11 +142,11 @@ impl Mac {
         now: Now,
         devices: &impl Devices,
         (rx, outer): (&Uplink, &Outer),
-        late_since: Option<WallTime>,
+        arrival: Arrival,
     ) {
         match forwarded(devices, rx, outer) {
             Ok(uplink) => {
-                self.effects.push_back(Effect::Unwrapped { uplink: Box::new(uplink), late_since })
+                self.effects.push_back(Effect::Unwrapped { uplink: Box::new(uplink), arrival })
             }
             Err(why) => {
                 self.log(now, outer.dev_eui, LogLevel::Warning, LogCode::Unknown, why.to_owned())

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use clock::{Duration, WallTime};
+use lorawan::Uplink;
 
 use super::super::{FrameOutcome, UplinkError};
 use super::dedup::world;
 use super::joins::request;
 use super::world::{SECOND, World, confirmed_up, plain_up};
+use crate::Arrival;
 use crate::fixtures::lora;
 
 fn hear_old(world: &mut World, millis: u64, f_cnt: u32, heard: WallTime) -> bool {
@@ -45,17 +47,47 @@ fn frames_with_one_gateway_time_get_times_of_their_own() {
     assert_eq!(late.map(|one| one.received_at).collect::<BTreeSet<_>>().len(), 5);
 }
 
-#[test]
-fn a_gateway_whose_clock_is_an_hour_behind_makes_no_frame_late() {
+/// Returns which of three confirmed uplinks, a minute apart, are late, and how many are answered.
+fn an_hour_behind(tell: fn(&mut Uplink, WallTime)) -> (Vec<bool>, usize) {
     let mut world = world();
     for f_cnt in 11..14 {
-        let millis = u64::from(f_cnt - 10) * 60_000;
-        world.run_to(millis);
-        let wrong = WallTime::from_unix_micros(world.now().wall.unix_micros() - 3_600_000_000);
-        assert!(hear_old(&mut world, millis, f_cnt, wrong));
+        world.run_to(u64::from(f_cnt - 10) * 60_000);
+        let mut rx = world.report(SECOND, 0, (868_100_000, lora(12, 125)), &confirmed_up(f_cnt));
+        tell(&mut rx, world.now().wall.saturating_sub(Duration::from_secs(3_600)));
+        world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Live).unwrap();
     }
     world.run_to(200_000);
-    assert_eq!(world.seen.accepted.iter().map(|one| one.late).collect::<Vec<_>>(), [false; 3]);
+    (world.seen.accepted.iter().map(|one| one.late).collect(), world.seen.sent.len())
+}
+
+#[test]
+fn a_gateway_whose_clock_is_an_hour_behind_makes_no_frame_late() {
+    assert_eq!(an_hour_behind(|rx, time| rx.gateway_time = Some(time)), (vec![false; 3], 3));
+}
+
+#[test]
+fn a_node_whose_clock_is_an_hour_ahead_of_gps_answers_every_frame() {
+    let by_gps = an_hour_behind(|rx, time| rx.gps_time = Some(time.to_gps()));
+    assert_eq!(by_gps, (vec![true, false, false], 3));
+}
+
+#[test]
+fn a_backlog_with_gps_times_keeps_them_although_the_gateway_has_restarted() {
+    for was_heard_before in [false, true] {
+        let mut world = world();
+        let begin = world.now().wall;
+        let at = |seconds| begin.saturating_add(Duration::from_secs(seconds));
+        if was_heard_before {
+            assert!(hear_old(&mut world, 1_000, 10, at(1)));
+        }
+        let times = [at(600), at(1_200), at(1_800)];
+        for (f_cnt, heard) in (11..).zip(times) {
+            assert!(hear_old(&mut world, 3_000_000 + 300 * u64::from(f_cnt), f_cnt, heard));
+        }
+        world.run_to(3_010_000);
+        let late = world.seen.accepted.iter().filter(|one| one.late);
+        assert_eq!(late.map(|one| one.received_at).collect::<Vec<_>>(), times);
+    }
 }
 
 #[test]
@@ -79,7 +111,8 @@ fn an_uplink_that_comes_live_and_delayed_has_one_record_of_its_acceptance() {
     let frame = confirmed_up(10);
     world.hear_868(1_000, &frame);
     let delayed = world.report(SECOND, 0, (868_100_000, lora(12, 125)), &frame);
-    assert_eq!(world.mac.handle_delayed_uplink(world.now(), &world.state, &delayed), Ok(true));
+    let arrival = Arrival::Waited(world.now().wall);
+    world.mac.handle_uplink(world.now(), &world.state, &delayed, arrival).unwrap();
     world.run_to(5_000);
     let outcomes: Vec<_> = world.seen.traces.iter().map(|trace| &trace.outcome).collect();
     let [FrameOutcome::Late { .. }, FrameOutcome::Repeated { responded: true, .. }] = outcomes[..]

@@ -8,6 +8,7 @@ use super::super::{FrameOutcome, UplinkError};
 use super::joins::request;
 use super::missing_metadata::reception;
 use super::world::{GATEWAY, SECOND, World, confirmed_up, plain_up};
+use crate::Arrival;
 use crate::fixtures::{DEV_ADDR, DEV_EUI, lora};
 use crate::{NodeId, RECEPTIONS_MAX, SessionEpoch};
 
@@ -26,7 +27,7 @@ fn copy(world: &World, gateway: GatewayEui, frequency_hz: u32, rssi_dbm: i16) ->
 }
 
 fn hear(world: &mut World, rx: Uplink) {
-    world.mac.handle_uplink(world.now(), &world.state, rx).unwrap();
+    world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Live).unwrap();
     world.drain();
 }
 
@@ -64,7 +65,10 @@ fn the_strongest_copy_decides_also_from_another_node() {
     let echo = copy(&world, GATEWAY, 868_300_000, -96);
     hear(&mut world, echo);
     let strong = copy(&world, SECOND, 868_500_000, -60);
-    world.mac.handle_forwarded(world.now(), &world.state, strong, NodeId(2)).unwrap();
+    world
+        .mac
+        .handle_uplink(world.now(), &world.state, &strong, Arrival::Forwarded(NodeId(2)))
+        .unwrap();
     assert_eq!(sent(&mut world), [(SECOND, 868_500_000)]);
     assert_eq!(world.seen.accepted[0].receptions.len(), 2);
 }
@@ -73,7 +77,7 @@ fn the_strongest_copy_decides_also_from_another_node() {
 fn a_copy_with_an_unknown_data_rate_does_not_cost_the_frame() {
     let mut world = world();
     let odd = Uplink { modulation: lora(10, 500), ..copy(&world, GATEWAY, 868_300_000, -20) };
-    world.mac.handle_uplink(world.now(), &world.state, odd).unwrap_err();
+    world.mac.handle_uplink(world.now(), &world.state, &odd, Arrival::Live).unwrap_err();
     let good = copy(&world, SECOND, 868_500_000, -60);
     hear(&mut world, good);
     assert_eq!(sent(&mut world), [(SECOND, 868_500_000)]);

@@ -7,6 +7,7 @@ use lorawan::Uplink;
 
 use super::super::FrameOutcome;
 use super::world::{GATEWAY, World, confirmed_up, plain_up};
+use crate::Arrival;
 use crate::fixtures::{DEV_EUI, OWNER};
 use crate::{AcceptUplink, NodeId, SessionEpoch, UplinkReply};
 
@@ -187,7 +188,7 @@ fn what_is_forwarded_is_proposed_here_and_says_who_heard_it() {
     };
     world.run_to(1_000);
     let rx = Uplink { received_at: world.now().instant, ..rx };
-    world.mac.handle_forwarded(world.now(), &world.state, rx, OTHER).unwrap();
+    world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Forwarded(OTHER)).unwrap();
     world.run_to(3_000);
     let [accept] = &world.seen.accepts[..] else { panic!("one question") };
     assert_eq!((accept.owner, accept.received_by), (OWNER, Some(OTHER)));
@@ -201,7 +202,7 @@ fn a_node_that_is_taken_for_the_owner_is_one() {
     let (_, rx) = world.seen.forwarded[0].clone();
     let rx =
         Uplink { received_at: rx.received_at + Duration::from_millis(20), tmst: Some(7), ..rx };
-    world.mac.handle_forwarded(world.now(), &world.state, rx, OTHER).unwrap();
+    world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Forwarded(OTHER)).unwrap();
     world.run_to(6_000);
     let [accept] = &world.seen.accepts[..] else { panic!("one question") };
     assert_eq!((accept.receptions.len(), accept.received_by), (2, None));

@@ -6,6 +6,7 @@ use lorawan::{DownlinkMacCommand, Frame, MacCommand as _, RxExtras, Uplink};
 
 use super::super::LinkView;
 use super::world::{GATEWAY, World, confirmed_up};
+use crate::Arrival;
 use crate::fixtures::lora;
 use crate::transition::note_gateways;
 
@@ -29,7 +30,7 @@ fn hear(world: &mut World, millis: u64, (hops, snr_ddb): (u8, i16), f_cnt: u32) 
         extras: extras.boxed().filter(|_| hops > 0),
         ..world.report(GATEWAY, snr_ddb, (RX1_HZ, lora(7, 125)), &confirmed_up(f_cnt))
     };
-    world.mac.handle_uplink(world.now(), &world.state, rx).unwrap();
+    world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Live).unwrap();
     world.drain();
 }
 

@@ -6,6 +6,7 @@ use lorawan::{CodeRate, DownlinkTiming, Modulation, Uplink};
 
 use super::super::{FrameOutcome, NotSent};
 use super::world::{GATEWAY, SECOND, World, confirmed_up, plain_up};
+use crate::Arrival;
 use crate::{MissingMetadata, NodeId};
 
 /// Returns a sample confirmed uplink as received by `gateway`, with all metadata fields filled in.
@@ -23,7 +24,7 @@ fn a_frame_without_its_gateways_counter_is_an_event_without_an_answer() {
     let mut world = World::new("EU868");
     world.run_to(1_000);
     let rx = Uplink { tmst: None, rssi_dbm: None, ..reception(&world, GATEWAY) };
-    world.mac.handle_uplink(world.now(), &world.state, rx).unwrap();
+    world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Live).unwrap();
     world.run_to(6_000);
     let [accepted] = &world.seen.accepted[..] else { panic!("one event") };
     let missing = MissingMetadata { rssi: true, snr: false, tmst: true };
@@ -38,9 +39,9 @@ fn of_two_gateways_the_one_with_a_counter_answers() {
     world.state.gateways.insert(SECOND, true);
     world.run_to(1_000);
     let louder = Uplink { tmst: None, snr_ddb: Some(90), ..reception(&world, GATEWAY) };
-    world.mac.handle_uplink(world.now(), &world.state, louder).unwrap();
+    world.mac.handle_uplink(world.now(), &world.state, &louder, Arrival::Live).unwrap();
     let rx = Uplink { tmst: Some(1_000_000), snr_ddb: None, ..reception(&world, SECOND) };
-    world.mac.handle_uplink(world.now(), &world.state, rx).unwrap();
+    world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Live).unwrap();
     world.run_to(6_000);
     let [accepted] = &world.seen.accepted[..] else { panic!("one event") };
     let received: Vec<_> = accepted.receptions.iter().map(|r| r.gateway).collect();
@@ -57,7 +58,7 @@ fn an_answer_has_the_context_of_the_reception_that_it_answers() {
     for (gateway, snr_ddb, context) in [(GATEWAY, 0, "first"), (SECOND, 90, "second")] {
         let (snr_ddb, context) = (Some(snr_ddb), context.into());
         let rx = Uplink { snr_ddb, context, ..reception(&world, gateway) };
-        world.mac.handle_uplink(world.now(), &world.state, rx).unwrap();
+        world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Live).unwrap();
     }
     world.run_to(6_000);
     let [(_, sent)] = &world.seen.sent[..] else { panic!("one answer") };

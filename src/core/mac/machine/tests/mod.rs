@@ -11,6 +11,7 @@ mod dedup;
 mod downlinks;
 mod durability;
 mod duty_cycle;
+mod entrance;
 mod foreign_gateways;
 mod forward;
 mod joins;

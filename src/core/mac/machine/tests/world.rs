@@ -15,6 +15,7 @@ use super::super::{
     Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameTrace, GatewayView, JoinView, LinkView,
     LocalJoinView, LogEvent, Mac, MacConfig, Milestone, Owner, SessionView, UplinkError,
 };
+use crate::Arrival;
 use crate::fixtures::{DEV_ADDR, DEV_EUI, OWNER, case_keys, lora, profile, sealed, session};
 use crate::transition::{
     Confirmation, DeviceStatus, DiscardReason, GapHorizon, ItemOutcome, ItemState, QueueItem,
@@ -93,6 +94,8 @@ pub(super) struct State {
     pub(super) prefixes: Vec<crate::DevAddrPrefix>,
     /// Whether the gateways that are not in `gateways` are heard. They have no path.
     pub(super) hears_foreign: bool,
+    /// The cluster's monotonic time. All gaps are of second 0.
+    pub(super) clock_s: u32,
 }
 
 impl Devices for State {
@@ -129,7 +132,7 @@ impl Devices for State {
     }
 
     fn gap_horizon(&self) -> GapHorizon {
-        HORIZON
+        GapHorizon { clock_s: self.clock_s, ..HORIZON }
     }
 
     fn sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
@@ -335,6 +338,7 @@ impl World {
                 lane_of_peer: None,
                 prefixes: Vec::new(),
                 hears_foreign: false,
+                clock_s: 0,
             },
             seen: Seen::default(),
             acks: VecDeque::new(),
@@ -384,7 +388,7 @@ impl World {
     ) -> Result<(), UplinkError> {
         self.run_to(millis);
         let rx = self.report(gateway, snr_ddb, radio, frame);
-        let result = self.mac.handle_uplink(self.now(), &self.state, rx);
+        let result = self.mac.handle_uplink(self.now(), &self.state, &rx, Arrival::Live);
         self.drain();
         result
     }
@@ -403,6 +407,7 @@ impl World {
             received_at: self.now().instant,
             gateway_time: None,
             gps_time: self.gps_time,
+            is_stored: false,
             frequency_hz,
             modulation,
             rssi_dbm: Some(-80),

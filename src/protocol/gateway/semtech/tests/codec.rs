@@ -68,6 +68,7 @@ fn a_frame_as_the_reference_forwarder_writes_it() {
         phy_payload: Bytes::from_static(&[1, 2, 3, 4]),
         gateway_time: None,
         gps_time: None,
+        is_stored: false,
         frequency_hz: 866_349_812,
         modulation: Modulation::Lora {
             spreading_factor: 7,
@@ -88,6 +89,16 @@ fn a_frame_as_the_reference_forwarder_writes_it() {
     // Encoding the decoded `rxpk` must reproduce the original JSON.
     let written = PushData { rxpks: vec![expected], ..PushData::default() }.encode(header());
     assert_eq!(written, datagram(0x00, format!(r#"{{"rxpk":[{RXPK}]}}"#).as_bytes()));
+}
+
+#[test]
+fn only_a_frame_that_is_marked_as_delayed_is_stored() {
+    for (value, is_stored) in [("true", true), ("false", false), ("null", false)] {
+        let rxpk = one(&RXPK.replacen('{', &format!(r#"{{"delayed":{value},"#), 1)).unwrap();
+        assert_eq!(rxpk.is_stored, is_stored, "{value}");
+        let push = PushData { rxpks: vec![rxpk], ..PushData::default() };
+        assert_eq!(parse_upstream(&push.encode(header())), Ok(Upstream::PushData(header(), push)));
+    }
 }
 
 #[test]
@@ -514,6 +525,7 @@ proptest! {
             phy_payload,
             gateway_time: unix_micros.map(WallTime::from_unix_micros),
             gps_time: gps_millis.map(|millis| GpsTime::from_micros(millis * 1_000)),
+            is_stored: false,
             frequency_hz,
             modulation,
             rssi_dbm: Some(rssi_dbm),

@@ -44,6 +44,7 @@ fn rxpk(tmst: u32) -> Rxpk {
         phy_payload: Bytes::from_static(&[0x40, 1, 2, 3]),
         gateway_time: None,
         gps_time: None,
+        is_stored: false,
         frequency_hz: 868_100_000,
         modulation: SF7,
         rssi_dbm: Some(-80),

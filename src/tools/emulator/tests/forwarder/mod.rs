@@ -423,7 +423,7 @@ fn a_frame_may_go_up_a_second_time_with_the_counter_of_its_reception() {
     let mut forwarder = started();
     let frame = uplink(1_000_000);
     forwarder.handle_frame(at(1_000_000), &frame, SIGNAL);
-    forwarder.forward_again(&frame, SIGNAL, at(5_000_000));
+    forwarder.forward_again(&frame, SIGNAL, at(5_000_000), false);
     forwarder.handle_timeout(at(1_010_000));
     let first = pushed(&mut forwarder);
     // When the forwarder sends an uplink a second time, the duplicate has the original `tmst`, even
@@ -443,7 +443,7 @@ fn switched_off_it_forgets_everything_and_on_again_it_pulls_first() {
     forwarder.set_faults(Faults { ack_delay: late..late, ..Faults::default() });
     let frame = uplink(1_000_000);
     forwarder.handle_frame(at(1_000_000), &frame, SIGNAL);
-    forwarder.forward_again(&frame, SIGNAL, at(3_000_000));
+    forwarder.forward_again(&frame, SIGNAL, at(3_000_000), false);
     let down = txpk(TxTiming::Counter(2_000_000)).encode(Version::V2, 1);
     forwarder.handle_datagram(at(1_000_000), Socket::Down, &down);
     drain(&mut forwarder);

@@ -1,0 +1,343 @@
+//! The one way in for every reception: of a gateway, a partner or a relay, live or stored.
+//!
+//! The node finds out when the frame was [`Heard`], verifies it, and comes to a [`Verdict`]. A live
+//! frame opens its deduplication window, or joins the one that is open. A late one is buffered.
+
+use clock::{Duration, Now, WallTime};
+use lorawan::{CrcStatus, DataFrame, DevEui, Direction, Frame, Region, Uplink};
+
+use super::verdict::{Case, Verdict};
+use super::verify::{FCntPolicy, VerifiedUplink, authenticate, check_gateway, verify_join};
+use crate::NodeId;
+use crate::machine::Mac;
+use crate::machine::activation::rejoin::verify_rejoin;
+use crate::machine::error::UplinkError;
+use crate::machine::flow::{Body, FLOWS_MAX, Flow, FlowKey, JoinBody, RxInfo, Stage};
+use crate::machine::late::gateway_clocks::Heard;
+use crate::machine::late::overtaken::is_judged_by_time;
+use crate::machine::relay::unwrap::has_relay_port;
+use crate::machine::relay::wrap::Wrapping;
+use crate::machine::trace::FlowTrace;
+use crate::machine::views::Devices;
+use crate::transition::gap_of;
+
+/// How a reception has come to this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Arrival {
+    /// Just now, from a gateway, a partner or a relay.
+    Live,
+    /// Just now, from a node that takes this one for the device's owner.
+    Forwarded(NodeId),
+    /// At this time. It has waited in this node since, and its receive windows are over.
+    Waited(WallTime),
+}
+
+impl Arrival {
+    /// Returns the present instant, with the wall time of the arrival.
+    #[must_use]
+    pub const fn time(self, now: Now) -> Now {
+        match self {
+            Self::Live | Self::Forwarded(_) => now,
+            Self::Waited(wall) => Now { wall, ..now },
+        }
+    }
+
+    /// Returns the node that has forwarded the reception.
+    #[must_use]
+    pub const fn via(self) -> Option<NodeId> {
+        match self {
+            Self::Forwarded(node) => Some(node),
+            Self::Live | Self::Waited(_) => None,
+        }
+    }
+}
+
+/// A reception, with all that is known of its time.
+pub(super) struct Received<'a> {
+    pub(super) rx: &'a Uplink,
+    pub(super) arrival: Arrival,
+    /// See [`Arrival::time`].
+    pub(super) then: Now,
+    pub(super) waited: Duration,
+    pub(super) heard: Heard,
+}
+
+impl Received<'_> {
+    /// Returns when it was heard, if its receive windows are over for certain.
+    const fn late_since(&self) -> Option<WallTime> {
+        match (self.heard, self.arrival) {
+            (Heard::LongAgo(since), _) | (_, Arrival::Waited(since)) => Some(since),
+            (_, Arrival::Live | Arrival::Forwarded(_)) => None,
+        }
+    }
+
+    pub(super) fn late_copy(&self, dev_eui: DevEui, heard: WallTime) -> UplinkError {
+        let late = self.then.wall.since(heard) + self.waited;
+        let late_ms = u64::try_from(late.as_millis()).unwrap_or(u64::MAX);
+        UplinkError::LateCopy { dev_eui, gateway: self.rx.gateway, late_ms }
+    }
+}
+
+/// A verified frame whose receive windows may be open.
+struct LiveFrame {
+    key: FlowKey,
+    region: &'static Region,
+    frequency_hz: u32,
+    body: Body,
+}
+
+impl Mac {
+    /// Handles one reception of a frame.
+    ///
+    /// * `rx`: its `received_at` is on this node's clock, also if another node has forwarded it.
+    /// * Errors: why the frame is refused. The caller shows and counts that, by
+    ///   [`UplinkError::reason`].
+    pub fn handle_uplink(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        rx: &Uplink,
+        arrival: Arrival,
+    ) -> Result<(), UplinkError> {
+        if rx.crc == CrcStatus::Bad {
+            return Err(UplinkError::Crc);
+        }
+        if devices.gateway(rx.gateway).is_none() {
+            return Err(UplinkError::UnknownGateway { gateway: rx.gateway });
+        }
+        self.forget_silent_gateways(devices);
+        let received = self.received(now, devices, rx, arrival);
+        let taken = match received.late_since() {
+            None => self.collect(devices, &received),
+            Some(_) => self.take(devices, &received).map(drop),
+        };
+        if let Err(error) = &taken {
+            self.save_unverified(received.then, devices, rx, error);
+        }
+        if arrival.via().is_none() && has_relay_port(rx) {
+            self.unwrap_reception(received.then, devices, (rx, arrival), &taken);
+        }
+        taken
+    }
+
+    /// Verifies a frame again that has waited for its session. Its refusal is counted already.
+    ///
+    /// * Errors: why it is still refused.
+    pub(crate) fn retry_uplink(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        rx: &Uplink,
+        arrived: WallTime,
+    ) -> Result<(), UplinkError> {
+        let received = self.received(now, devices, rx, Arrival::Waited(arrived));
+        let frame = Frame::parse(&rx.phy_payload)?;
+        let Frame::Data(data) = &frame else {
+            return Err(UplinkError::Unserved { mtype: frame.mtype() });
+        };
+        let verified = authenticate(devices, self.config.net_id, data, rx, FCntPolicy::New);
+        self.take_data(devices, (&received, data), verified).map(drop)
+    }
+
+    fn received<'a>(
+        &self,
+        now: Now,
+        devices: &impl Devices,
+        rx: &'a Uplink,
+        arrival: Arrival,
+    ) -> Received<'a> {
+        let then = arrival.time(now);
+        let heard = self.clocks.heard(then, rx, || devices.gateway_clock(rx.gateway));
+        Received { rx, arrival, then, waited: now.wall.since(then.wall), heard }
+    }
+
+    /// Adds a reception that may be live to the flow of its frame, or opens one.
+    fn collect(
+        &mut self,
+        devices: &impl Devices,
+        received: &Received<'_>,
+    ) -> Result<(), UplinkError> {
+        let Received { rx, then: now, arrival, .. } = *received;
+        let copy = self.rx_info(now, rx, arrival.via());
+        self.note_gps_time(copy.received_at, &copy.reception);
+        if rx.tmst.is_some() {
+            self.class_b_c.note_counter(rx.gateway, copy.counter());
+        }
+        if copy.via.is_some() {
+            self.become_owner(now, &rx.phy_payload);
+        }
+        self.admit_retransmission(now, devices, rx, &copy);
+        // An old frame of a device that may restart can have the bytes of another reading.
+        let may_be_earlier = |flow: &Flow| {
+            matches!((received.heard, flow.key), (Heard::InDoubt(_), FlowKey::Data { dev_eui, .. })
+                if is_judged_by_time(devices, dev_eui))
+        };
+        if let Some(flow) = self.flows.of_frame(&rx.phy_payload).filter(|it| !may_be_earlier(it)) {
+            check_gateway(devices, rx.gateway, flow.key.dev_eui())?;
+            flow.keep_late_path(devices, &copy);
+            let owner = flow.add_copy(copy);
+            self.forward_copy(owner, rx);
+            return Ok(());
+        }
+        if let Some(error) = self.refusals.find(now.instant, &rx.phy_payload) {
+            return Err(error);
+        }
+        let frames = self.flows.len();
+        if frames >= FLOWS_MAX {
+            return Err(UplinkError::Overloaded { frames });
+        }
+        let taken = self.take(devices, received);
+        if let Some(error) = taken.as_ref().err().filter(|error| !error.concerns_one_copy()) {
+            let until = now.instant + self.config.dedup;
+            self.refusals.insert(until, rx.phy_payload.clone(), error.clone());
+        }
+        if let Some(frame) = taken? {
+            self.open(now, devices, (rx, copy), frame);
+        }
+        Ok(())
+    }
+
+    /// Verifies a frame that no flow has. Returns it if it is live.
+    fn take(
+        &mut self,
+        devices: &impl Devices,
+        received: &Received<'_>,
+    ) -> Result<Option<LiveFrame>, UplinkError> {
+        let Received { rx, then, .. } = *received;
+        let taken = match Frame::parse(&rx.phy_payload)? {
+            Frame::Data(frame) if frame.direction == Direction::Up => {
+                let verified = self.verify_within_budget(then, devices, &frame, rx);
+                self.take_data(devices, (received, &frame), verified)
+            }
+            other => self.take_join(devices, received, &other).map(Some),
+        };
+        if let Err(error) = &taken {
+            tracing::trace!(gateway = %rx.gateway, reason = error.reason(), "frame refused");
+            self.log_refusal(then, error);
+        }
+        taken
+    }
+
+    fn verify_within_budget(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        frame: &DataFrame<'_>,
+        rx: &Uplink,
+    ) -> Result<VerifiedUplink, UplinkError> {
+        let dev_addr = frame.dev_addr;
+        self.mic_budget.check(now.instant, devices, rx.gateway, dev_addr)?;
+        let verified = authenticate(devices, self.config.net_id, frame, rx, FCntPolicy::New);
+        // A gateway's backlog must not use up its budget.
+        let is_awaited = |error: &UplinkError| {
+            matches!(*error, UplinkError::FCntTooLow { dev_eui, f_cnt, .. }
+                if devices.current_session(dev_eui)
+                    .is_some_and(|view| gap_of(view.session.gaps.as_deref(), f_cnt).is_some()))
+        };
+        if verified.as_ref().is_err_and(|error| !is_awaited(error)) {
+            self.mic_budget.spend(devices, rx.gateway, dev_addr);
+        }
+        verified
+    }
+
+    fn take_data(
+        &mut self,
+        devices: &impl Devices,
+        (received, frame): (&Received<'_>, &DataFrame<'_>),
+        mut verified: Result<VerifiedUplink, UplinkError>,
+    ) -> Result<Option<LiveFrame>, UplinkError> {
+        let Received { rx, then, heard, .. } = *received;
+        if verified.is_ok() {
+            self.clocks.note_verified(rx.gateway, heard);
+        }
+        // With the time of its reception, the cluster knows better whether it is a copy.
+        let has_time = !matches!(heard, Heard::Unknown | Heard::Slow(_));
+        if !verified.as_ref().is_ok_and(|uplink| uplink.may_reset && has_time) {
+            verified = self.recent.check_data(then.instant, frame, rx, verified);
+        }
+        let (recent, net_id) = (&self.recent, self.config.net_id);
+        match (Case { devices, recent, net_id, received, frame }).verdict(verified)? {
+            Verdict::Live(uplink, dated) => {
+                let VerifiedUplink { dev_eui, epoch, f_cnt, region, frequency_hz, .. } = uplink;
+                let body = self.live_body(devices, (received, frame), uplink, dated);
+                let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest: body.accept.digest };
+                let body = Body::Data(Box::new(body));
+                Ok(Some(LiveFrame { key, region, frequency_hz, body }))
+            }
+            Verdict::Late(uplink, dated, place) => {
+                let accept = self.buffer_late(devices, (received, frame), uplink, (dated, place));
+                self.unwrap_late(then, devices, rx, &accept);
+                Ok(None)
+            }
+            Verdict::Repeat => Ok(None),
+        }
+    }
+
+    fn take_join(
+        &self,
+        devices: &impl Devices,
+        received: &Received<'_>,
+        frame: &Frame<'_>,
+    ) -> Result<LiveFrame, UplinkError> {
+        let Received { rx, then, .. } = *received;
+        let explain = |error| self.recent.explain_join(then.instant, rx, error);
+        let (key, (region, dr, frequency_hz), is_outside) = match frame {
+            Frame::JoinRequest(signed) => {
+                let lorawan::JoinRequest { join_eui, dev_eui, dev_nonce } = signed.fields;
+                let channel = verify_join(devices, signed, rx).map_err(explain)?;
+                let key = FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin: None };
+                (key, channel, devices.has_join_server(dev_eui, join_eui))
+            }
+            Frame::Rejoin(signed) => {
+                let (key, channel) = verify_rejoin(devices, signed, rx).map_err(explain)?;
+                (key, channel, false)
+            }
+            Frame::Data(_) | Frame::JoinAccept(_) | Frame::Proprietary(_) => {
+                return Err(UplinkError::Unserved { mtype: frame.mtype() });
+            }
+        };
+        // It carries no reading, and an answer would make a session that the device never hears of.
+        if let Some(since) = received.late_since() {
+            return Err(received.late_copy(key.dev_eui(), since));
+        }
+        let body = Body::Join(Box::new(JoinBody { dr, is_outside, ..JoinBody::default() }));
+        Ok(LiveFrame { key, region, frequency_hz, body })
+    }
+
+    /// Opens the deduplication window of a frame.
+    fn open(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        (rx, copy): (&Uplink, RxInfo),
+        LiveFrame { key, region, frequency_hz, body }: LiveFrame,
+    ) {
+        let known = self.flows.of_frame(&rx.phy_payload).map_or(key, |flow| flow.key);
+        // With another MIC, one of two unchecked requests is forged, and must not hide the other.
+        let is_same = |flow: &&mut Flow| !flow.is_outside_join() || flow.frame == rx.phy_payload;
+        if let Some(flow) = self.flows.of_key(&known).filter(is_same) {
+            let owner = flow.add_copy(copy);
+            return self.forward_copy(owner, rx);
+        }
+        let via = copy.via;
+        let mut flow = Flow {
+            key,
+            frame: rx.phy_payload.clone(),
+            copies: vec![copy],
+            region,
+            frequency_hz,
+            modulation: rx.modulation,
+            received_wall: now.wall,
+            opened_at: now.instant,
+            body,
+            stage: Stage::Collecting,
+            deadline: now.instant + self.config.dedup,
+            pending: Vec::new(),
+            wrapping: Wrapping::default(),
+            trace: FlowTrace::default(),
+        };
+        self.route_frame(now, devices, &mut flow, rx, via);
+        self.decode(&mut flow);
+        self.flows.open(flow);
+    }
+}
