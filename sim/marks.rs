@@ -186,6 +186,9 @@ marks! {
     ItemPutBack "class-c-item-put-back": "a class B or C item was assigned, and then not sent";
     BufferMadeRoom "buffer-made-room": "a full buffer dropped an uplink without acknowledgement";
     AnsweredAgain "request-answered-again": "the log held a request twice, and did it once";
+    InboxHandedIn "inbox-handed-in": "frames waited in the inbox until their node served";
+    InboxOutlastedBoot "inbox-outlasted-boot": "frames waited in the inbox across a boot";
+    SessionCameAfterFrame "session-came-after-frame": "frames waited in the inbox for a session";
     EntriesSkipped "entries-skipped": "a running node went on from a snapshot";
     LiveOvertaken "live-uplink-overtaken": "the log refused a live uplink as too old";
     RejoinReplayed "rejoin-replayed" => "tern_uplinks_refused_total" "rejoin_replayed":

@@ -361,6 +361,7 @@ impl Bench {
             Effect::CheckPassword { token, .. } => {
                 self.node.handle(self.now(), Input::PasswordChecked { token, is_correct: true });
             }
+            Effect::ReadRecord { .. } => unreachable!("no frame of the bench has to wait"),
             Effect::PostMessage { .. } => unreachable!("the bench has no join server"),
             Effect::PauseReading { .. } | Effect::Withdraw(_) | Effect::Close { .. } => {}
         }

@@ -85,7 +85,7 @@ fn name(number: u8) -> String {
 
 /// Returns a node's address in the form `name:port`, which is how an operator refers to the node in
 /// a join command.
-fn place(number: u8, node: &Tern) -> String {
+pub(crate) fn place(number: u8, node: &Tern) -> String {
     format!("{}:{}", name(number), node.peers().port())
 }
 

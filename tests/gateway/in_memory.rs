@@ -107,6 +107,7 @@ fn a_single_node_that_stops_takes_its_deferred_frames_first() {
     });
     loopback.pass(Duration::from_secs(3));
     loopback.deferred_datagram(&device.push(1, false, 1_000_000), Duration::from_secs(3));
+    loopback.with_node(|node, _| node.set_datagrams_wait(false));
     loopback.pass(Duration::from_secs(1));
     assert_eq!(loopback.events.len(), 1);
 }

@@ -5,6 +5,7 @@ mod codecs;
 mod connections;
 mod duty_cycle;
 mod in_memory;
+mod inbox;
 mod lora_rs;
 mod lorawan_1_1;
 mod multicast;

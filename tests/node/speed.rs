@@ -67,6 +67,7 @@ fn the_flood_of_one_gateway_is_dropped_and_told_while_the_others_are_served() {
     let (mut tern, fleet) = with_fleet();
     tern.stop();
     tern.set("alerts.delay", "1s");
+    tern.set("storage.hold", "16MiB");
     tern.start_again();
     // An uplink from an unknown address, 200 times in a datagram.
     let one = tests::loopback::push_data(&[0x40, 9, 9, 9, 9, 0, 0, 0, 1, 2, 3, 4], 1);

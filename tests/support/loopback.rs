@@ -2,6 +2,7 @@
 //! immediately, and the test controls the time. The in-memory node is used to test the server logic
 //! as a whole, and to measure performance without disk I/O.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use api::wire::{
@@ -40,6 +41,9 @@ pub struct Loopback {
     pub events: Vec<EventRecord>,
     /// The entries of the replicated log, each with its index.
     pub log: Vec<(u64, Entry)>,
+    /// The records that the node keeps for itself.
+    records: BTreeMap<Bytes, Bytes>,
+    boot: u8,
     application: String,
     profile: String,
 }
@@ -63,12 +67,32 @@ impl Loopback {
             datagrams: Vec::new(),
             events: Vec::new(),
             log: Vec::new(),
+            records: BTreeMap::new(),
+            boot: 1,
             application: String::new(),
             profile: String::new(),
         };
-        loopback.input(Input::Quorum { available: true, disk_full: false, leader: Some(1) });
+        loopback.set_quorum(true);
         loopback.provision();
         loopback
+    }
+
+    /// Tells the node whether it has a quorum.
+    pub fn set_quorum(&mut self, available: bool) {
+        self.input(Input::Quorum { available, disk_full: false, leader: available.then_some(1) });
+    }
+
+    /// Replaces the node by one that has only its log and its records, and waits for a quorum.
+    pub fn crash(&mut self) {
+        self.boot += 1;
+        self.node = Node::new(config(), self.boot.into(), [self.boot; 32]);
+        let now = self.clock();
+        for (index, entry) in &self.log {
+            self.node.apply(now, *index, entry).expect("the log understands itself");
+        }
+        let cluster = self.node.state().cluster().expect("a cluster").id;
+        self.node.restore_local_records(now, cluster, self.records.clone());
+        self.drain();
     }
 
     fn provision(&mut self) {
@@ -237,7 +261,13 @@ impl Loopback {
             match effect {
                 Effect::SendDatagram { to, bytes, .. } => self.datagrams.push((to, bytes)),
                 Effect::Propose(proposal) => self.apply(proposal),
-                Effect::PersistRecord { token, .. } => {
+                Effect::ReadRecord { key } => {
+                    let value = self.records[&key[..]].clone();
+                    self.node.handle(self.clock(), Input::RecordRead { value });
+                }
+                Effect::DeleteRecord { key } => drop(self.records.remove(&key[..])),
+                Effect::PersistRecord { token, key, value } => {
+                    self.records.insert(key.into(), value.into());
                     self.node.handle(self.clock(), Input::RecordPersisted { token });
                 }
                 Effect::Fatal(text) => panic!("{text}"),
@@ -246,7 +276,6 @@ impl Loopback {
                 | Effect::MembersChanged
                 | Effect::History(_)
                 | Effect::TransferLeadership
-                | Effect::DeleteRecord { .. }
                 | Effect::Restart
                 | Effect::Drained
                 | Effect::Withdraw(_)
@@ -278,7 +307,8 @@ pub struct Abp {
 }
 
 impl Abp {
-    fn new(number: u32) -> Self {
+    /// Returns the device that [`Loopback::add_device`] registers under this number.
+    pub fn new(number: u32) -> Self {
         let key = |tag: u8| {
             let mut bytes = [tag; 16];
             bytes[..4].copy_from_slice(&number.to_be_bytes());

@@ -20,6 +20,7 @@ pub struct MqttClient {
     client: Client,
     stream: TcpStream,
     response: Option<ReasonCode>,
+    acknowledged: usize,
     /// Whether the broker resumed an existing session (the Session Present flag in the CONNACK).
     pub resumed: bool,
     /// The payloads of all received messages.
@@ -40,6 +41,7 @@ impl MqttClient {
             client,
             stream,
             response: None,
+            acknowledged: 0,
             resumed: false,
             received: Vec::new(),
             closed: None,
@@ -87,6 +89,17 @@ impl MqttClient {
         self.client.publish(NOW, publish, qos).ok()?;
         self.flush();
         if qos == Qos::AtMostOnce { None } else { self.response() }
+    }
+
+    /// Publishes all messages at once at QoS 1, and waits until each has its PUBACK.
+    pub fn publish_all(&mut self, topic: &str, texts: &[String]) {
+        let expected = self.acknowledged + texts.len();
+        for text in texts {
+            let publish = Publish::new(topic.parse().expect("a topic name"), text.clone());
+            self.client.publish(NOW, publish, Qos::AtLeastOnce).expect("room for it");
+        }
+        self.until(|this| this.acknowledged == expected);
+        assert_eq!(self.acknowledged, expected, "{:?}", self.closed);
     }
 
     /// Writes more than 32 MiB to the Raft log, which makes every node take a snapshot.
@@ -144,7 +157,10 @@ impl MqttClient {
                 ClientEvent::Message(one) => {
                     self.received.push(String::from_utf8_lossy(&one.payload).into())
                 }
-                ClientEvent::Published(_, reason) => self.response = Some(reason),
+                ClientEvent::Published(_, reason) => {
+                    self.acknowledged += usize::from(reason == ReasonCode::Success);
+                    self.response = Some(reason);
+                }
                 ClientEvent::Subscribed(ack) | ClientEvent::Unsubscribed(ack) => {
                     self.response =
                         Some(ack.reasons.first().copied().unwrap_or(ReasonCode::Success));

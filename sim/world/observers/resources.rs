@@ -74,8 +74,7 @@ async fn compare(machine: &Machine, operator: &Operator, record: &Record) -> boo
     // A node that has ended leaves datagrams unanswered, so that gateways turn to another.
     if arrived != counted && !machine.has_ended() {
         let text = format!(
-            "{arrived} datagrams reached the gateway port of {}, which counts {counted} of them: \
-             {families:?}",
+            "{arrived} datagrams reached the gateway port of {}, which counts {counted} of them",
             machine.name()
         );
         record.violate("refusals", text);

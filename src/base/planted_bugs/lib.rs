@@ -288,6 +288,8 @@ bugs! {
     RestartBooksAirtime: "restart-books-airtime";
     /// A node asks a gateway for a downlink that overlaps another.
     ScheduleIgnored: "schedule-ignored";
+    /// A node forgets its inbox at a boot.
+    InboxNotRestored: "inbox-not-restored";
     /// A buffered uplink enters the log without being marked as late.
     LateUnmarked: "late-unmarked";
     /// A node goes on with its downlink frame counters after another has got newer ones.

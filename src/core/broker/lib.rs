@@ -53,7 +53,7 @@ use self::delivery::retained_delivery::Slices;
 use self::effect::Tokens;
 pub use self::effect::{Effect, Token};
 use self::inbound::acknowledge::RefusedMessages;
-pub use self::inbound::gateways::{GatewayInput, GatewayNews};
+pub use self::inbound::gateways::{GatewayInput, GatewayNews, Receipt};
 pub use self::incident::Incident;
 pub use self::relay::Envelope;
 use self::session::offline::OfflineSessions;
@@ -164,7 +164,7 @@ pub struct Broker {
     takes_frames: bool,
     quorum: bool,
     incidents: Vec<Incident>,
-    gateway_inputs: Vec<GatewayInput>,
+    gateway_inputs: VecDeque<GatewayInput>,
     effects: VecDeque<Effect>,
 }
 
@@ -228,7 +228,7 @@ impl Broker {
             takes_frames: true,
             quorum: false,
             incidents: Vec::new(),
-            gateway_inputs: Vec::new(),
+            gateway_inputs: VecDeque::new(),
             effects: VecDeque::new(),
         }
     }

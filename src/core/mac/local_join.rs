@@ -4,10 +4,10 @@
 //! cannot talk. Each member therefore has a *lane*, and uses only the JoinNonces whose low four
 //! bits are that lane. This needs no reservation, so it covers devices that were never heard.
 
-use lorawan::{DevAddr, JoinNonce};
+use lorawan::JoinNonce;
 use planted_bugs::Bug;
 
-use crate::{DevAddrPrefix, FCntRange, NodeId, SessionEpoch};
+use crate::{FCntRange, NodeId, SessionEpoch};
 
 /// A node stays less than this far above the next JoinNonce of its replicated state, which allows
 /// 128 joins of one device. So the log can skip all JoinNonces that an absent node may have used.
@@ -27,13 +27,6 @@ impl JoinLane {
     pub const COUNT: u32 = 16;
     /// The lane of the joins that are committed before they are answered.
     pub const LOG: Self = Self(0);
-
-    /// Returns the lanes in which a local join can have got this address. That is one lane, unless
-    /// the address is from a `prefix` with fewer than 16 addresses.
-    pub fn of(dev_addr: DevAddr, prefix: Option<DevAddrPrefix>) -> impl Iterator<Item = Self> {
-        let telling = prefix.map_or(u32::MAX, |prefix| prefix.free_bits()) % Self::COUNT;
-        (0..Self::COUNT).filter(move |lane| (lane ^ dev_addr.to_u32()) & telling == 0).map(Self)
-    }
 
     /// Returns the lane's first JoinNonce that is not below `lowest`.
     #[must_use]

@@ -14,6 +14,7 @@ use store::{Applied, Command, Entry, Id, NodeIdentity, Proposal, RequestId, Stat
 
 use crate::audit_notes::AuditNotes;
 use crate::effect::Effect;
+use crate::frames::inbox::Inbox;
 use crate::frames::local_sessions::LocalSessions;
 use crate::integrations::LocalDeliveries;
 use crate::machine::drain::Drain;
@@ -71,6 +72,7 @@ pub(crate) struct Context {
     /// Whether this node has already logged its reminder to finish the cluster upgrade.
     pub(crate) has_advised_finish: bool,
     pub(crate) gateways: Gateways,
+    pub(crate) inbox: Inbox,
     pub(crate) mac: Mac,
     pub(crate) broker: Broker,
     pub(crate) peers: Peers,
@@ -98,6 +100,16 @@ impl Context {
 
     pub(crate) fn is_leader(&self) -> bool {
         self.leader == Some(self.node)
+    }
+
+    /// Returns whether the frames of gateways and partners go to the MAC layer.
+    pub(crate) fn takes_frames(&self) -> bool {
+        let serves = match &self.phase {
+            Phase::Starting => false,
+            Phase::Serving => true,
+            Phase::Draining(drain) => drain.takes_frames(),
+        };
+        serves && !self.halted && !self.rules.witness
     }
 
     /// Returns the MAC layer, and what it may read of the node.

@@ -75,6 +75,11 @@ pub enum Effect {
         /// The key of the record to delete.
         key: Vec<u8>,
     },
+    /// Read a local record whose write has ended, and send [`crate::Input::RecordRead`].
+    ReadRecord {
+        /// The key of the record.
+        key: Vec<u8>,
+    },
     /// Read a range of events from the event log on disk.
     ReadEvents {
         /// A request ID, which the I/O layer passes back in [`crate::Input::EventsRead`].

@@ -24,6 +24,8 @@ pub enum Token {
     QueueEdit(RequestId),
     /// The write that freezes the local queue with this id.
     QueueFrozen(RequestId),
+    /// The write of a page of the inbox.
+    Inbox(crate::PageId),
     /// Marks a write for which nothing waits.
     Unawaited,
     /// Identifies the uplink that a script decodes.
@@ -59,7 +61,7 @@ pub enum Input {
         /// Content of the datagram.
         bytes: Bytes,
     },
-    /// A datagram that has waited: for the end of an overload, or in its socket.
+    /// A datagram that has waited too long for an answer: in an overload, or in its socket.
     DeferredDatagram {
         /// As in [`Self::Datagram`].
         listener: u8,
@@ -110,6 +112,11 @@ pub enum Input {
     RecordPersisted {
         /// The request ID that the node passed in [`crate::Effect::PersistRecord`].
         token: Token,
+    },
+    /// The I/O layer has read the record of an [`crate::Effect::ReadRecord`].
+    RecordRead {
+        /// Its value; empty if there is no such record.
+        value: Bytes,
     },
     /// The I/O layer has read the events that the node requested from the event log.
     EventsRead {

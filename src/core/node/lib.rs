@@ -33,10 +33,10 @@ pub use calls::{BrokerAnswer, Snapshot, Stopping, WRITES_MAX, WriteError, WriteR
 pub use config::{BootstrapConfig, Config};
 pub use effect::{AppliedEvents, Effect};
 pub use feeds::{AwaitedEvent, EventLogRange, EventSelection, LineSelection};
+pub use frames::inbox::{INBOX, PageId};
 pub use frames::local_records::{
     BUFFERED, buffered_join, buffered_name, buffered_queue, buffered_uplink,
 };
-pub use frames::waiting_records::WAITING;
 pub use gateway_path::GatewayPath;
 pub use input::{Input, Token};
 pub use machine::Node;

@@ -6,8 +6,8 @@ use integration::payload_codec;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, Key};
 use mac::transition::{GapHorizon, QueueItem};
 use mac::{
-    DevAddrPrefix, DeviceSession, Devices, GatewayView, JoinLane, JoinView, LocalJoinView, NodeId,
-    Owner, Sealed, SessionEpoch, SessionKeys, SessionView,
+    DevAddrPrefix, DeviceSession, Devices, GatewayView, JoinView, LocalJoinView, NodeId, Owner,
+    Sealed, SessionEpoch, SessionKeys, SessionView,
 };
 use secrets::{Vault, aad_root, aad_session};
 use store::model::Device;
@@ -202,10 +202,6 @@ impl Devices for StateView<'_> {
         }
         let device = self.state.device(dev_eui).filter(|device| device.session.is_none())?;
         Some((device.pending_session.as_ref()?.epoch, device.last_seen_at?))
-    }
-
-    fn is_lane_of_peer(&self, lane: JoinLane) -> bool {
-        self.state.lane_holder(lane).is_some_and(|holder| holder != self.peers.own())
     }
 
     fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool {

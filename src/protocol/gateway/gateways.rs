@@ -75,6 +75,31 @@ impl Gateways {
         }
     }
 
+    /// Counts a PUSH_DATA that the caller keeps for [`Self::read_frames`].
+    pub fn count_waiting(&mut self, listener: u8) {
+        if let Some(Listener::Semtech(server)) = self.listeners.get_mut(usize::from(listener)) {
+            server.count_waiting();
+        }
+    }
+
+    /// Returns the frames of a PUSH_DATA that has waited, and what is refused of it.
+    pub fn read_frames(
+        &mut self,
+        now: Instant,
+        listener: u8,
+        from: SocketAddr,
+        datagram: &[u8],
+        kind_of: impl FnOnce(GatewayEui) -> GatewayKind,
+    ) -> Vec<Output> {
+        // The node may have had more listeners when the datagram came.
+        let index = usize::from(listener).min(self.listeners.len().saturating_sub(1));
+        let Some(Listener::Semtech(server)) = self.listeners.get_mut(index) else {
+            return Vec::new();
+        };
+        let outputs = server.read_frames(now, from, datagram, kind_of);
+        outputs.into_iter().map(|output| output_of(listener, output)).collect()
+    }
+
     /// Handles a gateway's TX_ACK that another node has received and forwarded to this node. The
     /// TX_ACK is ignored if none of this node's listeners is waiting for it.
     pub fn handle_stray_tx_ack(&mut self, now: Instant, datagram: &[u8]) {

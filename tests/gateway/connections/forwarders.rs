@@ -11,7 +11,7 @@ use tests::{Tern, eventually};
 use super::{
     CHANNEL_HZ, GATEWAY, OTHER, SOON, cluster, events, failure, provision, start, state_is, stats,
 };
-use crate::cluster::cluster_with;
+use crate::cluster::{cluster_with, place};
 
 fn log_in(tern: &Tern, version: Version, (user, password): (&str, &Value)) -> MqttClient {
     let config = ClientConfig::new(version, GATEWAY).account(user, password.as_str().unwrap());
@@ -99,6 +99,25 @@ fn an_orderly_stop_keeps_each_frame_that_has_a_puback_with_all_that_its_gateway_
     );
 }
 
+#[test]
+fn a_kill_loses_no_frame_that_has_a_puback() {
+    // A few PUBACKs wait for the commit, and many for the inbox.
+    let (mut tern, _) = start(&[]);
+    for (f_cnts, window) in [(1..=3, "200ms"), (4..=23, "500ms")] {
+        tern.set("uplink.deduplication", window);
+        tern.stop();
+        tern.start_again();
+        let mut bridge = account(&tern, window, &["--tenant", "tern"]);
+        let uplinks: Vec<_> =
+            f_cnts.clone().map(|n| message(GATEWAY, &data(0, n, false))).collect();
+        bridge.publish_all(&format!("gateway/{GATEWAY}/event/up"), &uplinks);
+        tern.kill();
+        tern.start_again();
+        let count = *f_cnts.end() as usize;
+        assert_eq!(events(&tern, "up", count).len(), count);
+    }
+}
+
 /// Connects a bridge that publishes at QoS 0, and has sent no frame yet.
 fn bridge_at_qos_0(tern: &Tern) -> MqttClient {
     let mut bridge = account(tern, "bridge", &["--tenant", "tern"]);
@@ -137,8 +156,8 @@ fn a_half_closed_connection_ends_also_if_the_drain_is_taken_back() {
 }
 
 #[test]
-fn frames_at_qos_0_that_a_halted_node_cannot_take_are_counted_and_an_alert() {
-    let [mut recovered, mut old] = cluster_with(|node| node.set("alerts.delay", "1s"));
+fn frames_that_a_halted_node_has_received_become_events_when_it_serves_again() {
+    let [mut recovered, mut old] = cluster_with(|_| {});
     provision(&recovered);
     old.kill();
     let recover = ["cluster", "recover", "--accept-data-loss"];
@@ -150,10 +169,11 @@ fn frames_at_qos_0_that_a_halted_node_cannot_take_are_counted_and_an_alert() {
         recovered.get("/health/ready").filter(|(status, _)| *status == 503)
     });
     (1..=3).for_each(|f_cnt| send_at_qos_0(&mut bridge, f_cnt));
-    eventually("the alert counts the frames", SOON, || {
-        let alerts = recovered.json(&["alert", "list", "--kinds", "frames_dropped"]);
-        alerts["result"][0]["detail"].as_str()?.contains("no gateways, 3 since").then_some(())
+    eventually("it keeps the frames", SOON, || {
+        recovered.get("/metrics")?.1.contains("tern_frames_kept 3").then_some(())
     });
+    old.ok(&["cluster", "join", &place(1, &recovered), "--discard-local"]);
+    assert_eq!(events(&recovered, "up", 3).len(), 3);
 }
 
 #[test]

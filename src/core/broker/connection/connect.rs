@@ -125,7 +125,7 @@ impl Broker {
                 let account = gateways::account_without_rights(id.to_string());
                 return self.log_in(view, stream, account, Some((id, token)), connect);
             }
-            self.tell_gateway(stream, id, gateways::GatewayNews::Refused(check));
+            self.tell_gateway(stream, id, gateways::GatewayNews::Refused(check), None);
         }
         self.refuse_password(view, stream, &connect);
     }

@@ -85,6 +85,8 @@ impl Broker {
 fn is_idle(view: BrokerView<'_>, client: &Client) -> bool {
     let is_dequeued = |position: &u64| !is_queued(view.state, client.name(), *position);
     client.session.is_idle()
+        && client.unacknowledged_qos1.is_empty()
+        && client.unacknowledged_qos2.is_empty()
         && client.pending_acks.is_empty()
         && client.acked.is_empty()
         && client.dequeuing.iter().all(is_dequeued)

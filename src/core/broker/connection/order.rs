@@ -45,6 +45,10 @@ impl Unacknowledged {
         self.0.push_back((packet_id, None));
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether a message with this packet id has no result yet.
     pub(crate) fn is_pending(&self, packet_id: PacketId) -> bool {
         self.0.contains(&(packet_id, None))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lorawan::GatewayEui;
-use mqtt::{Delivery, LOOKUP_BUDGET, Packet, Publish, Qos, ReasonCode, TopicName};
+use mqtt::{Delivery, LOOKUP_BUDGET, Packet, PacketId, Publish, Qos, ReasonCode, TopicName};
 use store::model::{CredentialCheck, MqttAccount, MqttScope, PasswordHash};
 use store::{MqttAction, State};
 
@@ -27,6 +27,17 @@ pub struct GatewayInput {
     pub gateway: GatewayEui,
     /// What has happened.
     pub what: GatewayNews,
+    /// Set if the client waits for [`Broker::send_receipt`].
+    pub receipt: Option<Receipt>,
+}
+
+/// The PUBACK or PUBREC that a gateway's message is owed.
+#[derive(Clone, Copy, Debug)]
+pub struct Receipt {
+    /// The client's connection.
+    pub stream: StreamId,
+    packet_id: PacketId,
+    qos: Qos,
 }
 
 /// See [`GatewayInput`].
@@ -137,14 +148,20 @@ impl Identity {
 }
 
 impl Broker {
-    /// Returns what has come for gateways since the last call.
-    pub fn take_gateway_inputs(&mut self) -> Vec<GatewayInput> {
-        core::mem::take(&mut self.gateway_inputs)
+    /// Returns the next thing that has come for a gateway.
+    pub fn poll_gateway_input(&mut self) -> Option<GatewayInput> {
+        self.gateway_inputs.pop_front()
+    }
+
+    /// Acknowledges a gateway's message. If it is not kept, the client is told to send it again.
+    pub fn send_receipt(&mut self, view: BrokerView<'_>, receipt: Receipt, is_kept: bool) {
+        let reason = if is_kept { ReasonCode::Success } else { ReasonCode::QuotaExceeded };
+        self.acknowledge(view, receipt.stream, receipt.packet_id, receipt.qos, reason);
     }
 
     /// Sets whether the node delivers frames. If it does not, a gateway that publishes one is
     /// disconnected without an acknowledgement, and so sends it again. One at QoS 0 does not, so
-    /// its frames still reach the node, which counts them.
+    /// its frames still reach the node, which keeps them.
     pub const fn set_taking_frames(&mut self, takes_frames: bool) {
         self.takes_frames = takes_frames;
     }
@@ -154,61 +171,75 @@ impl Broker {
         stream: StreamId,
         gateway: GatewayEui,
         what: GatewayNews,
+        receipt: Option<Receipt>,
     ) {
-        let peer = self.clients.get(&stream).map(|client| client.peer);
-        self.gateway_inputs.extend(peer.map(|peer| GatewayInput { stream, peer, gateway, what }));
+        if let Some(peer) = self.clients.get(&stream).map(|client| client.peer) {
+            self.gateway_inputs.push_back(GatewayInput { stream, peer, gateway, what, receipt });
+        }
     }
 
     pub(crate) fn note_unsubscribed(&mut self, stream: StreamId, filter: &str) {
         if let Some(topic) = GatewayTopic::parse(filter).filter(|topic| topic.is_command) {
-            self.tell_gateway(stream, topic.gateway, GatewayNews::Unsubscribed);
+            self.tell_gateway(stream, topic.gateway, GatewayNews::Unsubscribed, None);
         }
     }
 
-    /// Handles a message on a topic of a registered gateway, and returns its acknowledgement. Any
-    /// other message is an ordinary one, and gives `None`.
+    /// Handles a message on a topic of a registered gateway. Any other message is an ordinary one,
+    /// and gives false.
     pub(crate) fn publish_for_gateway(
         &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
         identity: &Identity,
         publish: &Publish,
-    ) -> Option<ReasonCode> {
-        let (name, state) = (publish.topic.as_str(), view.state);
-        let topic = GatewayTopic::parse(name)?;
+    ) -> bool {
+        let (name, state, qos) = (publish.topic.as_str(), view.state, publish.delivery.qos());
+        let Some(topic) = GatewayTopic::parse(name) else { return false };
         let is_ordinary = identity.may(state, MqttAction::Publish, name);
         if state.gateway(topic.gateway).is_none() {
             if !topic.is_command && (is_ordinary || identity.tenant().is_some()) {
-                self.pass_on(stream, &topic, publish);
+                self.pass_on(stream, &topic, publish, None);
             }
-            return None;
+            return false;
         }
-        match identity.check(state, topic.gateway, (MqttAction::Publish, name)) {
-            _ if topic.is_command && is_ordinary => {}
+        let packet_id = publish.delivery.packet_id();
+        let mut receipt = packet_id.map(|packet_id| Receipt { stream, packet_id, qos });
+        let reason = match identity.check(state, topic.gateway, (MqttAction::Publish, name)) {
+            _ if topic.is_command && is_ordinary => ReasonCode::Success,
             Some(check) if !topic.is_command && identity.is_admitted(check) => {
-                self.pass_on(stream, &topic, publish)
+                self.pass_on(stream, &topic, publish, receipt.take());
+                ReasonCode::Success
             }
             Some(check) if !topic.is_command => {
-                self.tell_gateway(stream, topic.gateway, GatewayNews::Refused(check));
-                return Some(ReasonCode::NotAuthorized);
+                self.tell_gateway(stream, topic.gateway, GatewayNews::Refused(check), None);
+                ReasonCode::NotAuthorized
             }
             Some(_) | None => {
                 let (name, topic) = (identity.name.clone(), name.to_owned());
                 self.incidents.push(Incident::NotAllowed { name, topic });
-                return Some(ReasonCode::NotAuthorized);
+                ReasonCode::NotAuthorized
             }
-        }
+        };
         // Those who subscribe to such topics go on seeing what an ordinary account publishes.
-        if is_ordinary {
+        if is_ordinary && reason == ReasonCode::Success {
             let message = Message::from_publish(view.now.wall, publish.clone(), &identity.name);
             let message = Arc::new(Message { qos: Qos::AtMostOnce, retain: false, ..message });
             self.deliver_shared(view, &message);
             self.deliver_in_order(view, message);
         }
-        Some(ReasonCode::Success)
+        if let Some(Receipt { packet_id, .. }) = receipt {
+            self.acknowledge(view, stream, packet_id, qos, reason);
+        }
+        true
     }
 
-    fn pass_on(&mut self, stream: StreamId, topic: &GatewayTopic<'_>, publish: &Publish) {
+    fn pass_on(
+        &mut self,
+        stream: StreamId,
+        topic: &GatewayTopic<'_>,
+        publish: &Publish,
+        receipt: Option<Receipt>,
+    ) {
         let command_topic = format!("{}/command/down", topic.root);
         let is_subscribed = TopicName::parse(&command_topic).is_ok_and(|name| {
             self.routes.lookup(&name, LOOKUP_BUDGET).matches.iter().any(|(one, _)| *one == stream)
@@ -218,11 +249,8 @@ impl Broker {
             client.sends_frames_once |= publish.delivery == Delivery::AtMostOnce;
         }
         let (kind, payload) = (topic.kind.to_owned(), publish.payload.clone());
-        self.tell_gateway(
-            stream,
-            topic.gateway,
-            GatewayNews::Message { kind, command_topic, is_subscribed, payload },
-        );
+        let message = GatewayNews::Message { kind, command_topic, is_subscribed, payload };
+        self.tell_gateway(stream, topic.gateway, message, receipt);
     }
 
     /// Sends a command to one client at QoS 0. Returns false if that cannot or may not get it.

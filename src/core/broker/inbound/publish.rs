@@ -58,10 +58,8 @@ impl Broker {
         if !self.is_new(view, stream, publish.delivery, replicated.is_some()) {
             return;
         }
-        if let Some(reason) = self.publish_for_gateway(view, stream, &identity, &publish) {
-            return packet_id
-                .into_iter()
-                .for_each(|id| self.acknowledge(view, stream, id, qos, reason));
+        if self.publish_for_gateway(view, stream, &identity, &publish) {
+            return;
         }
         let downlink =
             match self.check_publish(view, &identity, &publish.topic, &publish.payload, report) {

@@ -6,7 +6,6 @@ use clock::{Duration, WallTime};
 use lorawan::{DevAddr, DevEui, Downlink, DutyCycle, GatewayEui, TxStatus, Uplink};
 
 use super::buffer::uplink_buffer::FrameId;
-use super::buffer::waiting_uplink::WaitingUplink;
 use super::error::{LogCode, UplinkError, WrongPlan};
 use super::schedule::airtime::AirtimeReport;
 use super::trace::FrameTrace;
@@ -71,10 +70,6 @@ pub enum Effect {
     /// Write this local join to disk, and propose it when there is a quorum. After the fsync, call
     /// `handle_join_buffered`.
     BufferJoin(Box<AcceptJoin>),
-    /// Write this uplink to disk, for [`super::Mac::restore_waiting`]. Nothing waits for the write.
-    PersistWaiting(Box<WaitingUplink>),
-    /// Delete the record of a [`Self::PersistWaiting`].
-    DeleteWaiting(Box<WaitingUplink>),
     /// Write a local queue to disk.
     PersistQueue {
         /// Names the queue in [`crate::Mac::local_queues`].

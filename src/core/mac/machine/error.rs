@@ -289,6 +289,15 @@ pub enum UplinkError {
 }
 
 impl UplinkError {
+    /// Returns whether the frame may be of a session that this node does not know yet.
+    #[must_use]
+    pub const fn awaits_session(&self) -> bool {
+        matches!(
+            self,
+            Self::UnknownDevAddr { ours: true, .. } | Self::Mic { .. } | Self::MicContext { .. }
+        )
+    }
+
     /// The value of the metric label `reason` for this error.
     #[must_use]
     pub const fn reason(&self) -> &'static str {

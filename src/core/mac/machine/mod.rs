@@ -46,7 +46,6 @@ pub use activation::outside_join::JoinServerFailure;
 pub use answer::f_cnt_allocator::PersistedFCnt;
 pub use buffer::durability::Durability;
 pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferPosition, BufferStats, FrameId};
-pub use buffer::waiting_uplink::{Awaited, WaitingUplink};
 pub use effect::{
     BufferWrite, CounterKind, Effect, FCntWrite, FrameOutcome, FrameReport, LogEvent, LogLevel,
     Milestone, NotSent,
@@ -55,6 +54,7 @@ pub use error::{LogCode, UplinkError, WrongPlan};
 pub use local::queues::LocalQueues;
 pub use receive::entrance::Arrival;
 pub use receive::forward::Owner;
+pub use receive::verify::may_be_of;
 pub use schedule::airtime::{AirtimeReport, AirtimeUse};
 pub use send::for_partner::PartnerDownlink;
 pub use send::multicast::{MulticastRequest, MulticastTurn, TurnGateway};
@@ -69,7 +69,6 @@ use answer::requeue::OverduePlans;
 use buffer::buffering::LATE_AFTER;
 use buffer::channel_mask::ChannelMasks;
 use buffer::durability::DroppedFrames;
-use buffer::unverified::UnverifiedUplinks;
 use buffer::uplink_buffer::UplinkBuffer;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
 use flow::{Body, Flow, Flows, Pending, Stage};
@@ -164,7 +163,6 @@ pub struct Mac {
     flows: Flows,
     buffer: UplinkBuffer,
     dropped: DroppedFrames,
-    unverified: UnverifiedUplinks,
     masks: ChannelMasks,
     transmissions: Transmissions,
     /// Those transmissions that roaming partners have asked for.
@@ -211,7 +209,6 @@ impl Mac {
         Self {
             buffer: UplinkBuffer::new(config.buffer_bytes),
             dropped: DroppedFrames::default(),
-            unverified: UnverifiedUplinks::default(),
             masks: ChannelMasks::default(),
             config,
             flows: Flows::new(salt),
@@ -261,7 +258,6 @@ impl Mac {
             self.transmissions.next_deadline(),
             self.records.next_deadline(),
             self.buffer.next_scan.map(|at| (at, "buffered uplinks")),
-            self.unverified.next_deadline(),
             self.class_b_c.next_deadline(),
         ];
         deadlines.into_iter().flatten().min()
@@ -331,7 +327,6 @@ impl Mac {
             self.flows.put(id, flow);
         }
         self.handle_transmissions_due(now);
-        self.retry_unverified(now, devices);
         self.propose_buffered(now, devices);
         self.handle_class_b_c_due(now, devices);
         self.persist_airtime_after_clock_step(now);
@@ -397,6 +392,12 @@ impl Mac {
     #[must_use]
     pub fn frames_in_progress(&self) -> usize {
         self.flows.len()
+    }
+
+    /// Returns whether frames that have waited can be taken without harm to new ones.
+    #[must_use]
+    pub fn has_room(&self) -> bool {
+        self.flows.len() < flow::FLOWS_MAX && self.buffer.has_room()
     }
 
     /// Retries the Raft proposal for a frame, reusing the original request ID.

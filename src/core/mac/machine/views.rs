@@ -7,9 +7,7 @@ use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Key};
 
 use super::receive::forward::Owner;
 use crate::transition::{GapHorizon, QueueItem};
-use crate::{
-    DevAddrPrefix, DeviceSession, JoinLane, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys,
-};
+use crate::{DevAddrPrefix, DeviceSession, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
 
 /// A device session, together with the device settings that affect how frames are handled.
 #[derive(Clone, Copy, Debug)]
@@ -169,12 +167,6 @@ pub trait Devices {
     /// Returns whether a local join has begun this session, and the log may not have it yet.
     fn is_uncommitted(&self, dev_eui: DevEui, epoch: SessionEpoch) -> bool {
         let _ = (dev_eui, epoch);
-        false
-    }
-
-    /// Returns whether another node can answer joins in this lane.
-    fn is_lane_of_peer(&self, lane: JoinLane) -> bool {
-        let _ = lane;
         false
     }
 

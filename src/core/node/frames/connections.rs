@@ -11,7 +11,6 @@ use store::{Command, Proposal, State};
 use crate::NetworkSettings;
 use crate::context::{Advance, Context};
 use crate::input::Input;
-use crate::metrics::drops;
 
 /// Drives the stations' connections. It holds the part of their registry that never changes.
 #[derive(Debug)]
@@ -137,42 +136,33 @@ impl Registry for Registered<'_> {
     }
 }
 
-/// Passes on what MQTT clients have said of gateways.
-pub(crate) fn take_gateway_inputs(cx: &mut Context, now: Now) {
-    for GatewayInput { stream: StreamId(stream), peer: from, gateway, what } in
-        cx.broker.take_gateway_inputs()
-    {
-        let connections = &mut cx.gateways.connections;
-        match what {
-            GatewayNews::Message { kind, .. } if cx.halted => {
-                if kind == "up" && cx.state.gateway(gateway).is_some() {
-                    drops::count_unserved_uplink(cx, now, gateway);
-                }
-            }
-            GatewayNews::Message { kind, command_topic, is_subscribed, payload } => {
-                let event = gateway::mqtt::Event {
-                    stream,
-                    from,
-                    gateway,
-                    kind: &kind,
-                    command_topic: &command_topic,
-                    is_subscribed,
-                    payload: &payload,
-                };
-                connections.handle_event(now.instant, &event, cx.state.gateway(gateway).is_some());
-            }
-            GatewayNews::Unsubscribed => {
-                connections.handle_unsubscribed(now.instant, stream, gateway)
-            }
-            GatewayNews::Refused(check) => {
-                connections.handle_unsubscribed(now.instant, stream, gateway);
-                let failure = match admission(check) {
-                    Ok(Admission::Open) => Failure::NoToken,
-                    Ok(Admission::Current | Admission::Next) => Failure::WrongCredentials,
-                    Err(failure) => failure,
-                };
-                connections.fail(now.instant, from, Some(gateway), failure);
-            }
+/// Passes on what an MQTT client has said of a gateway.
+pub(crate) fn handle_gateway_input(cx: &mut Context, now: Now, input: GatewayInput) {
+    let GatewayInput { stream: StreamId(stream), peer: from, gateway, what, .. } = input;
+    let connections = &mut cx.gateways.connections;
+    match what {
+        GatewayNews::Message { kind, .. } if cx.halted && kind != "up" => {}
+        GatewayNews::Message { kind, command_topic, is_subscribed, payload } => {
+            let event = gateway::mqtt::Event {
+                stream,
+                from,
+                gateway,
+                kind: &kind,
+                command_topic: &command_topic,
+                is_subscribed,
+                payload: &payload,
+            };
+            connections.handle_event(now.instant, &event, cx.state.gateway(gateway).is_some());
+        }
+        GatewayNews::Unsubscribed => connections.handle_unsubscribed(now.instant, stream, gateway),
+        GatewayNews::Refused(check) => {
+            connections.handle_unsubscribed(now.instant, stream, gateway);
+            let failure = match admission(check) {
+                Ok(Admission::Open) => Failure::NoToken,
+                Ok(Admission::Current | Admission::Next) => Failure::WrongCredentials,
+                Err(failure) => failure,
+            };
+            connections.fail(now.instant, from, Some(gateway), failure);
         }
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant, Now};
-use mac::{AcceptJoin, JoinReply, NodeId, RequestId};
+use mac::{AcceptJoin, NodeId, RequestId};
 use secrets::aad_root;
 use store::model::LocalJoin;
 use store::{Change, Command, Reply};
@@ -125,9 +125,7 @@ impl LocalJoins {
         let Advance::Entry { entry, applied } = advance else {
             // The snapshot may have skipped the replies. To propose a join again does no harm.
             self.proposed.clear();
-            cx.local_sessions.refresh(&cx.state, None);
-            let (mac, devices) = cx.mac_with_view(now);
-            return mac.retry_waiting(now, &devices);
+            return cx.local_sessions.refresh(&cx.state, None);
         };
         for change in &applied.changes {
             if let Change::Device(dev_eui) = change {
@@ -138,18 +136,10 @@ impl LocalJoins {
             match (&proposal.command, reply) {
                 (Command::Boot { node, .. }, _) if *node == cx.node => {
                     cx.local_sessions.refresh(&cx.state, None);
-                    let (mac, devices) = cx.mac_with_view(now);
-                    mac.retry_waiting(now, &devices);
                 }
                 (Command::AcceptLocalJoin(local), Reply::Done) => {
                     self.proposed.remove(request);
                     forget(cx, records, id_of(local));
-                    let (mac, devices) = cx.mac_with_view(now);
-                    mac.handle_joined(now, &devices, id_of(local));
-                }
-                (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { session_epoch })) => {
-                    let (mac, devices) = cx.mac_with_view(now);
-                    mac.handle_joined(now, &devices, (join.dev_eui, *session_epoch));
                 }
                 (Command::AcceptLocalJoin(_), _) => self.handle_failure(now.instant, *request),
                 _ => {}
@@ -174,8 +164,7 @@ pub(crate) fn handle_shared(cx: &mut Context, records: &LocalRecords, now: Now, 
     }
     records.buffer_join(cx, &local);
     cx.local_sessions.insert(&cx.state, local);
-    let (mac, devices) = cx.mac_with_view(now);
-    mac.handle_joined(now, &devices, (dev_eui, epoch));
+    super::inbox::sessions::handle_local_join(cx, now, (dev_eui, epoch));
 }
 
 fn forget(cx: &mut Context, records: &LocalRecords, id: JoinId) {

@@ -6,16 +6,16 @@ use clock::{Now, WallTime};
 use lorawan::{DevEui, JoinNonce};
 use mac::{
     AcceptUplink, AirtimeReport, BufferWrite, CounterKind, FCntWrite, FrameId, LocalQueue, NodeId,
-    PersistedFCnt, QueueKey, SessionEpoch, WaitingUplink,
+    PersistedFCnt, QueueKey, SessionEpoch,
 };
 use planted_bugs::Bug;
 use store::Id;
 use store::model::LocalJoin;
 
 use super::airtime::{self, AIRTIME};
+use super::inbox::INBOX;
 use super::local_joins;
 use super::local_sessions::{JoinId, id_of};
-use super::waiting_records::{self, WAITING};
 use crate::context::Context;
 use crate::effect::Effect;
 use crate::input::Token;
@@ -79,7 +79,7 @@ impl LocalRecords {
                 LocalRecord::Frame(keeper, frame) => {
                     cx.mac.restore_buffered(now.instant, keeper, frame)
                 }
-                LocalRecord::Waiting(uplink) => cx.mac.restore_waiting(*uplink),
+                LocalRecord::Page => cx.inbox.restore(&key, &value),
                 LocalRecord::Airtime(at, report) => airtime.push((at, report)),
                 LocalRecord::Nothing => {}
                 LocalRecord::Unknown => unknown += 1,
@@ -133,14 +133,6 @@ impl LocalRecords {
             local_joins::share(cx, *second, (name.dev_eui, name.session_epoch));
             cx.peers.send(*second, PeerMessage::BufferUplink { frame: frame.to_vec() });
         }
-    }
-
-    pub(crate) fn persist_waiting(&self, cx: &mut Context, uplink: &WaitingUplink) {
-        waiting_records::persist(cx, self.cluster, uplink);
-    }
-
-    pub(crate) fn forget_waiting(&self, cx: &mut Context, uplink: &WaitingUplink) {
-        waiting_records::delete(cx, self.cluster, uplink);
     }
 
     fn join_key(&self, (dev_eui, epoch): JoinId) -> Vec<u8> {
@@ -201,8 +193,8 @@ impl LocalRecords {
 }
 
 pub(crate) fn prefixes(cluster: Id) -> [Vec<u8>; 5] {
-    let [buffered, waiting] = [BUFFERED, WAITING].map(|prefix| [prefix, &cluster.0].concat());
-    [USED.to_vec(), JOIN_NONCE.to_vec(), AIRTIME.to_vec(), buffered, waiting]
+    let buffered = [BUFFERED, &cluster.0].concat();
+    [USED.to_vec(), JOIN_NONCE.to_vec(), AIRTIME.to_vec(), buffered, INBOX.to_vec()]
 }
 
 /// Writes a device's next unused downlink frame counter to disk. The counter comes from a range
@@ -287,8 +279,8 @@ enum LocalRecord {
     /// An uplink that was buffered on disk. Two nodes can each hold a copy of the same uplink. The
     /// `NodeId` identifies the node that is primarily responsible for proposing the uplink.
     Frame(NodeId, Bytes),
-    /// An uplink that no known session verifies.
-    Waiting(Box<WaitingUplink>),
+    /// A page of the inbox.
+    Page,
     /// A join that was answered without a quorum.
     Join(Box<LocalJoin>),
     /// The highest JoinNonce that this node has chosen for a device.
@@ -312,9 +304,8 @@ fn read(key: &[u8], value: &Bytes) -> LocalRecord {
             _ => LocalRecord::Nothing,
         };
     }
-    if key.starts_with(WAITING) {
-        let uplink = waiting_records::decode(&value[1..]).map(Box::new);
-        return uplink.map_or(LocalRecord::Nothing, LocalRecord::Waiting);
+    if key.starts_with(INBOX) {
+        return LocalRecord::Page;
     }
     if key.starts_with(AIRTIME) {
         let record = minicbor::decode(&value[1..]);

@@ -84,7 +84,7 @@ impl QuorumLoss {
         let stats = cx.mac.buffer_stats();
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         info.kept = BufferedUplinks {
-            frames: number(stats.frames),
+            frames: number(stats.frames + cx.inbox.unread_frames()),
             acknowledged: number(stats.acked),
             since: stats.since,
             dropped: stats.dropped,
@@ -154,7 +154,7 @@ impl QuorumLoss {
         if reported >= Some(self.last_uplink) {
             return;
         }
-        if cx.quorum && cx.mac.is_settled() {
+        if cx.quorum && cx.mac.is_settled() && cx.inbox.is_settled() {
             housekeeper.start(cx, Housekeeping::Settled(index));
         } else {
             self.settle_at = Some(now.instant + SETTLE_EVERY / 10);

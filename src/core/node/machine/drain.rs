@@ -10,11 +10,11 @@
 //!    a PULL_DATA from it. While waiting, the draining node keeps accepting uplinks from its
 //!    gateways. It also keeps relaying downlinks to its gateways, including downlinks from other
 //!    nodes. If no other node is available to take over the gateways, the draining node does not
-//!    wait for them to move. It always waits for the datagrams that an overload has left.
+//!    wait for them to move. It always waits for the frames in its inbox.
 //! 2. `DrainStep::Finishing`: the node finishes processing its pending uplinks. It no longer
 //!    accepts uplinks from gateways or acknowledges gateway packets. The node waits until every
 //!    uplink that it has accepted is committed and any resulting downlink is sent. What a
-//!    gateway's connection still brings is acknowledged by then, so it is kept as a late uplink.
+//!    gateway's connection still brings is kept as a late uplink. Datagrams go to the inbox.
 //! 3. `DrainStep::Disconnecting`: as the last step of the shutdown, the node disconnects its MQTT
 //!    clients and stations. If another node can take them immediately, the draining node
 //!    disconnects them in an earlier step.
@@ -217,6 +217,7 @@ impl Node {
         if !matches!(self.cx.phase, Phase::Draining(Drain { step: DrainStep::Done, .. })) {
             self.cx.halt(now, true);
             self.cx.mac.buffer_uncommitted(now);
+            self.cx.inbox.flush();
         }
     }
 
@@ -272,6 +273,11 @@ impl Node {
                 }
                 DrainStep::Done => {
                     self.cx.broker.set_taking_frames(false);
+                    if !self.cx.disk_full {
+                        self.cx.inbox.delete_all_spent(now.instant);
+                    }
+                    self.cx.inbox.flush();
+                    self.pass_inbox_effects();
                     let end = if drain.restarts { Effect::Restart } else { Effect::Drained };
                     self.cx.effects.push_back(end);
                 }
@@ -316,7 +322,8 @@ impl Node {
                         .registered()
                         .filter(|(_, known)| known.link.is_none())
                         .any(stays);
-                drain.ends && (self.datagrams_wait || self.cx.peers.has_server() && waits)
+                let has_frames = self.datagrams_wait || !self.cx.inbox.is_settled();
+                drain.ends && (has_frames && !self.cx.halted || self.cx.peers.has_server() && waits)
             }
             DrainStep::Finishing if planted_bugs::planted(Bug::FramesDroppedAtStop) => false,
             DrainStep::Finishing => {

@@ -4,140 +4,120 @@
 
 use std::net::SocketAddr;
 
-use broker::StreamId;
-use clock::{Duration, Now};
+use broker::{BrokerView, StreamId};
+use clock::Now;
 use gateway::{Failure, GatewaySettings, Output, Refusal, SendError, semtech};
-use lorawan::{Downlink, Frame, GatewayEui, TxAck, TxStatus, Uplink};
+use lorawan::{Downlink, GatewayEui, TxAck, TxStatus, Uplink};
 use mac::{Arrival, FrameTrace, NodeId, UplinkError};
 use store::{Command, Proposal};
 
 use super::Node;
 use crate::context::Phase;
 use crate::effect::Effect;
+use crate::frames::inbox::{Content, Entry};
+use crate::frames::receipts::Place;
 use crate::frames::{airtime, codecs, connections, local_records, notices, provisional};
 use crate::input::Token;
 use crate::live_view;
-use crate::metrics::drops::{self, DropReason};
+use crate::metrics::drops;
 use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
 
-/// A frame that has waited less, for the node's start or in an overload, can still be answered.
-/// Proposed as late, it could overtake the copy that another node is about to answer.
-const ANSWERABLE_FOR: Duration = Duration::from_millis(500);
-/// The same for a join-request, whose RX1 opens after five seconds.
-const JOIN_ANSWERABLE_FOR: Duration = Duration::from_secs(4);
+/// What has become of a reception so far.
+pub(super) struct Received {
+    /// Why the MAC layer has refused it. That is counted and shown already.
+    pub(super) result: Result<(), UplinkError>,
+    place: Place,
+}
 
 impl Node {
-    /// Errors: why the MAC layer has refused the frame. That is counted and shown already.
-    pub(super) fn handle_uplink(&mut self, now: Now, uplink: Uplink) -> Result<(), UplinkError> {
-        let takes_frames = match &self.cx.phase {
-            Phase::Starting => {
-                self.queue_until_started(now, &uplink);
-                return Ok(());
-            }
-            Phase::Serving => !self.cx.halted,
-            Phase::Draining(drain) => drain.takes_frames() && !self.cx.halted,
-        };
-        if !takes_frames {
-            self.keep_acknowledged(now, &uplink);
-            return Ok(());
+    /// Takes a reception of a gateway, a partner or a relay that has just arrived.
+    pub(super) fn handle_uplink(&mut self, now: Now, uplink: &Uplink) -> Received {
+        if self.cx.takes_frames() {
+            return self.receive(now, uplink, Arrival::Live);
         }
-        self.receive(now, &uplink, Arrival::Live)
+        // A node that leaves may not return, and no other gets what a connection brings.
+        let is_leaving = matches!(self.cx.phase, Phase::Draining(_)) && !self.cx.halted;
+        let is_owed =
+            gateway::is_from_connection(uplink) || self.cx.state.is_partner_gateway(uplink.gateway);
+        if is_leaving && is_owed {
+            return self.receive(now, uplink, Arrival::Waited(now.wall));
+        }
+        let entry = Entry { arrived: now.wall, content: Content::Unread(uplink.clone()) };
+        Received { result: Ok(()), place: self.keep_for_turn(now, &entry) }
     }
 
-    /// Hands a reception to the MAC layer.
-    ///
-    /// Errors: as for [`Self::handle_uplink`].
-    pub(super) fn receive(
-        &mut self,
-        now: Now,
-        uplink: &Uplink,
-        arrival: Arrival,
-    ) -> Result<(), UplinkError> {
+    /// Hands a reception to the MAC layer. If that cannot take it yet, it goes to the inbox.
+    pub(super) fn receive(&mut self, now: Now, uplink: &Uplink, arrival: Arrival) -> Received {
         let (mac, devices) = self.cx.mac_with_view(now);
-        let taken = mac.handle_uplink(now, &devices, uplink, arrival);
-        let visitor = (uplink, arrival == Arrival::Live && !uplink.is_stored);
-        match (&taken, arrival.via()) {
-            (Ok(()), None) => self.cx.metrics.uplinks.count("taken_up"),
-            (Ok(()), Some(_)) => self.cx.metrics.uplinks.count("taken_over"),
-            (Err(error), None) if self.roaming.take_visitor(&mut self.cx, now, visitor, error) => {
-                self.cx.metrics.uplinks.count("for_partner");
-            }
-            (Err(error), via) => {
-                // The node that has forwarded the frame takes it back.
-                if via.is_none() {
-                    drops::count_refused_uplink(&mut self.cx, arrival.time(now), uplink, error);
-                }
-                self.report_refused_uplink(now, uplink, via, error.clone());
-            }
+        let result = mac.handle_uplink(now, &devices, uplink, arrival);
+        let (then, via) = (arrival.time(now), arrival.via());
+        let Err(error) = &result else {
+            self.cx.metrics.uplinks.count(if via.is_some() { "taken_over" } else { "taken_up" });
+            return Received { result, place: Place::Mac };
+        };
+        // A node that has forwarded the frame takes it back.
+        if via.is_none() && matches!(error, UplinkError::Overloaded { .. }) {
+            let entry = Entry { arrived: then.wall, content: Content::Unread(uplink.clone()) };
+            return Received { result, place: self.keep_for_turn(now, &entry) };
         }
-        taken
+        let place = match error.awaits_session() {
+            true => self.keep_for_session(now, then.wall, uplink),
+            false => Place::Mac,
+        };
+        let visitor = (uplink, arrival == Arrival::Live && !uplink.is_stored);
+        if via.is_none() && self.roaming.take_visitor(&mut self.cx, now, visitor, error) {
+            self.cx.metrics.uplinks.count("for_partner");
+            return Received { result, place };
+        }
+        if via.is_none() {
+            drops::count_refused_uplink(&mut self.cx, then, uplink, error);
+        }
+        self.report_refused_uplink(now, uplink, via, error.clone());
+        Received { result, place }
     }
 
-    fn handle_unwrapped(&mut self, now: Now, uplink: Uplink, arrival: Arrival) {
+    fn handle_unwrapped(&mut self, now: Now, uplink: &Uplink, arrival: Arrival) {
         self.cx.metrics.uplinks.count("relayed");
         match arrival {
-            Arrival::Live => drop(self.handle_uplink(now, uplink)),
-            Arrival::Waited(_) | Arrival::Forwarded(_) => drop(self.receive(now, &uplink, arrival)),
-        }
+            Arrival::Live => self.handle_uplink(now, uplink),
+            Arrival::Waited(_) | Arrival::Forwarded(_) => self.receive(now, uplink, arrival),
+        };
     }
 
-    fn queue_until_started(&mut self, now: Now, uplink: &Uplink) {
-        if self.startup_queue.push(now, uplink) {
-            self.cx.metrics.uplinks.count("queued_at_start");
-        } else {
-            self.cx.metrics.uplinks_refused.count("not_serving");
-            let gateway = uplink.gateway.to_string();
-            self.cx.metrics.drops.add(now, DropReason::UplinkStartupFull, 1, &gateway);
-        }
-    }
-
-    /// Handles the frames that have waited for the start, once it is over.
-    pub(super) fn empty_startup_queue(&mut self, now: Now) {
-        if self.cx.phase == Phase::Starting {
-            return;
-        }
-        let serves = self.cx.phase == Phase::Serving && !self.cx.halted;
-        for (arrived, uplink) in self.startup_queue.take() {
-            if serves && now.instant.since(arrived.instant) < ANSWERABLE_FOR {
-                self.handle_uplink(Now { wall: arrived.wall, ..now }, uplink).ok();
-            } else if has_reading(&uplink) {
-                self.receive(now, &uplink, Arrival::Waited(arrived.wall)).ok();
-            } else {
-                self.cx.metrics.uplinks_refused.count("not_serving");
+    /// Passes on what MQTT clients have said of gateways, and sees to the PUBACKs of their frames.
+    pub(super) fn take_gateway_inputs(&mut self, now: Now) {
+        // An acknowledgement can let the broker go on with a client's next message.
+        while let Some(input) = self.cx.broker.poll_gateway_input() {
+            self.take_gateway_outputs(now);
+            let mut receipt = input.receipt;
+            connections::handle_gateway_input(&mut self.cx, now, input);
+            while let Some(output) = self.next_gateway_output(now) {
+                let Output::Uplink(uplink) = output else {
+                    self.handle_output(now, output);
+                    continue;
+                };
+                let place = self.handle_uplink(now, &uplink).place;
+                if let Some(receipt) = receipt.take() {
+                    self.receipts.hold(&mut self.cx, now, receipt, (uplink, place));
+                }
+            }
+            if let Some(receipt) = receipt {
+                let view = BrokerView { now, state: &self.cx.state };
+                self.cx.broker.send_receipt(view, receipt, true);
             }
         }
     }
 
-    /// Handles the outputs of a datagram that has waited, in an overload or in its socket.
-    pub(super) fn take_deferred_frames(&mut self, now: Now, waited: Duration) {
-        if waited < ANSWERABLE_FOR {
-            return;
+    pub(super) fn take_gateway_outputs(&mut self, now: Now) {
+        while let Some(output) = self.next_gateway_output(now) {
+            self.handle_output(now, output);
         }
-        let then = Now { wall: now.wall.saturating_sub(waited), ..now };
-        let is_too_late = matches!(self.cx.phase, Phase::Draining(it) if it.has_finished_frames());
-        while let Some(output) = self.cx.gateways.poll_output() {
-            self.history.count_output(now.instant, &self.cx.state, &output);
-            let Output::Uplink(uplink) = &output else {
-                self.handle_output(now, output);
-                continue;
-            };
-            if self.cx.phase == Phase::Starting {
-                let arrived = Now { instant: now.instant.saturating_sub(waited), ..then };
-                self.queue_until_started(arrived, uplink);
-                continue;
-            }
-            let is_data = has_reading(uplink);
-            if !is_data && waited < JOIN_ANSWERABLE_FOR {
-                self.handle_output(now, output);
-                continue;
-            }
-            self.cx.metrics.uplinks.count("deferred");
-            if is_too_late || !is_data {
-                self.count_overload(now, 0, 1);
-            } else {
-                self.receive(now, uplink, Arrival::Waited(then.wall)).ok();
-            }
-        }
+    }
+
+    fn next_gateway_output(&mut self, now: Now) -> Option<Output> {
+        let output = self.cx.gateways.poll_output()?;
+        self.history.count_output(now.instant, &self.cx.state, &output);
+        Some(output)
     }
 
     /// Counts, shows and records a reception that was refused at once.
@@ -151,19 +131,6 @@ impl Node {
         self.cx.metrics.uplinks_refused.count(error.reason());
         self.show(now, live_view::refused_uplink(now, uplink.gateway, &error));
         self.records.add_refused(now, &self.cx.state, FrameTrace::refused(now, uplink, via, error));
-    }
-
-    /// TCP or MQTT has acknowledged a frame that a connection brings, so no other node gets it. Nor
-    /// does a roaming partner's.
-    fn keep_acknowledged(&mut self, now: Now, uplink: &Uplink) {
-        let is_owed = gateway::is_from_connection(uplink)
-            || !self.cx.halted && self.cx.state.is_partner_gateway(uplink.gateway);
-        let (mac, devices) = self.cx.mac_with_view(now);
-        if is_owed && mac.handle_uplink(now, &devices, uplink, Arrival::Waited(now.wall)).is_ok() {
-            self.cx.metrics.uplinks.count("taken_up");
-        } else {
-            self.cx.metrics.uplinks_refused.count("not_serving");
-        }
     }
 
     pub(super) fn handle_output(&mut self, now: Now, output: Output) {
@@ -195,7 +162,7 @@ impl Node {
             Output::SecondWindowUnused { gateway, downlink_id } => {
                 self.release_window(now, (gateway, downlink_id))
             }
-            Output::Uplink(uplink) => drop(self.handle_uplink(now, uplink)),
+            Output::Uplink(uplink) => drop(self.handle_uplink(now, &uplink)),
             Output::Stat { gateway, stat } => {
                 self.cx.metrics.uplinks.count("gateway_stat");
                 self.records.add_report(now, gateway, &stat);
@@ -282,12 +249,6 @@ impl Node {
             mac::Effect::BufferJoin(join) => {
                 return self.local_joins.buffer(&mut self.cx, &self.local_records, *join);
             }
-            mac::Effect::PersistWaiting(uplink) => {
-                return self.local_records.persist_waiting(&mut self.cx, &uplink);
-            }
-            mac::Effect::DeleteWaiting(uplink) => {
-                return self.local_records.forget_waiting(&mut self.cx, &uplink);
-            }
             mac::Effect::PersistQueue { key, token } => {
                 let token = token.map_or(Token::Unawaited, Token::Mac);
                 return self.local_records.persist_queue(&mut self.cx, key, token);
@@ -300,7 +261,7 @@ impl Node {
                 return provisional::publish(&mut self.cx, now, &accept);
             }
             mac::Effect::Unwrapped { uplink, arrival } => {
-                return self.handle_unwrapped(now, *uplink, arrival);
+                return self.handle_unwrapped(now, &uplink, arrival);
             }
             mac::Effect::Send(downlink) => return self.send(now, &downlink),
             mac::Effect::SendThroughPartner { downlink, is_rx2 } => {
@@ -476,11 +437,6 @@ impl Node {
             }
         }
     }
-}
-
-/// Only a data frame is worth anything once its receive windows are over.
-fn has_reading(uplink: &Uplink) -> bool {
-    matches!(Frame::parse(&uplink.phy_payload), Ok(Frame::Data(_)))
 }
 
 fn settings_of(gateway: &store::model::Gateway) -> GatewaySettings {

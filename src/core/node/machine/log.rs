@@ -9,7 +9,7 @@ use store::{Applied, ApplyError, Command, Entry, ProposalError, Reply, RequestId
 use super::Node;
 use crate::context::Advance;
 use crate::effect::{AppliedEvents, Effect};
-use crate::frames::{class_b_c, new_sessions};
+use crate::frames::{class_b_c, inbox};
 use crate::metrics::drops;
 
 impl Node {
@@ -68,7 +68,7 @@ impl Node {
         if self.housekeeper.has_reported() {
             self.local_records.forget_ended_sessions(&mut self.cx);
         }
-        new_sessions::follow(&mut self.cx, now, advance);
+        inbox::sessions::follow(&mut self.cx, now, advance);
         class_b_c::follow(&mut self.cx, now, advance);
         self.multicast.follow(&self.cx, now, advance);
         self.fuota.follow(&self.cx, now, advance);

@@ -13,6 +13,7 @@
 mod calls;
 pub(crate) mod drain;
 mod frames;
+mod inbox;
 mod log;
 mod peers;
 mod roaming;
@@ -24,11 +25,11 @@ use std::sync::Arc;
 
 use broker::{Broker, BrokerView};
 use bytes::Bytes;
-use clock::{Instant, Now};
+use clock::{Duration, Instant, Now};
 use codec::Report;
 use gateway::{Acknowledging, Connections, Gateways};
 use lorawan::GatewayEui;
-use mac::Mac;
+use mac::{Mac, MacConfig};
 use planted_bugs::Bug;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -46,6 +47,7 @@ use crate::frames::codecs;
 use crate::frames::connections::{self, Stations};
 use crate::frames::gateway_reports::ProposedReports;
 use crate::frames::held_events::HeldDecoder;
+use crate::frames::inbox::Inbox;
 use crate::frames::join_servers::JoinServerCalls;
 use crate::frames::local_downlinks::hand_over::HandOver;
 use crate::frames::local_downlinks::intake::Intake;
@@ -56,7 +58,7 @@ use crate::frames::local_sessions::LocalSessions;
 use crate::frames::mesh_heartbeats::ProposedHeartbeats;
 use crate::frames::multicast::Senders;
 use crate::frames::no_quorum::QuorumLoss;
-use crate::frames::startup_queue::StartupQueue;
+use crate::frames::receipts::Receipts;
 use crate::fuota::Fuota;
 use crate::history::History;
 use crate::input::{Input, Token};
@@ -76,7 +78,9 @@ pub struct Node {
     proposed_reports: ProposedReports,
     proposed_heartbeats: ProposedHeartbeats,
     stations: Stations,
-    startup_queue: StartupQueue,
+    receipts: Receipts,
+    /// When the inbox has something to do.
+    inbox_at: Option<Instant>,
     /// Whether the I/O layer has a backlog of datagrams.
     datagrams_wait: bool,
     unregistered_frames: u64,
@@ -130,7 +134,7 @@ impl Node {
             rng.fill_bytes(&mut part);
             part
         };
-        let dedup = config.mac.dedup;
+        let MacConfig { dedup, buffer_bytes, .. } = config.mac;
         let mac = Mac::new(config.mac, draw());
         let broker = Broker::new(config.broker, boot, draw());
         let stations = Stations::new(&config.network, &config.vault);
@@ -160,6 +164,7 @@ impl Node {
             has_left: false,
             has_advised_finish: false,
             gateways,
+            inbox: Inbox::new(buffer_bytes, rng.next_u64()),
             mac,
             broker,
             peers: Peers::new(config.node),
@@ -174,7 +179,8 @@ impl Node {
             proposed_reports: ProposedReports::default(),
             proposed_heartbeats: ProposedHeartbeats::default(),
             stations,
-            startup_queue: StartupQueue::default(),
+            receipts: Receipts::default(),
+            inbox_at: None,
             datagrams_wait: false,
             unregistered_frames: 0,
             held: HeldDecoder::default(),
@@ -239,6 +245,8 @@ impl Node {
             drain,
             self.cx.peers.paths.poll_timeout().map(|at| (at, "gateway paths")),
             self.cx.gateways.poll_timeout(),
+            self.inbox_at.map(|at| (at, "inbox")),
+            self.receipts.poll_timeout(),
             self.cx.mac.poll_timeout(),
             self.cx.broker.poll_timeout(),
             self.housekeeper.poll_timeout(),
@@ -280,6 +288,7 @@ impl Node {
         self.held.handle_timeout(&mut self.cx, now);
         self.range_claims.handle_timeout(&mut self.cx, now);
         self.roaming.handle_timeout(&mut self.cx, now);
+        self.receipts.handle_timeout(&mut self.cx, now);
         self.handle_intake_due(now);
         self.settle(now);
     }
@@ -296,11 +305,10 @@ impl Node {
         let view = BrokerView { now, state: &self.cx.state };
         match input {
             Input::Datagram { listener, from, bytes } => {
-                self.handle_datagram(now, listener, from, &bytes);
+                self.handle_datagram(now, (listener, from), &bytes, None);
             }
             Input::DeferredDatagram { listener, from, bytes, waited } => {
-                self.handle_datagram(now, listener, from, &bytes);
-                self.take_deferred_frames(now, waited);
+                self.handle_datagram(now, (listener, from), &bytes, Some(waited));
             }
             Input::StreamOpened { stream, origin } => {
                 self.cx.broker.handle_opened(view, stream, origin);
@@ -312,10 +320,12 @@ impl Node {
                 self.cx.broker.handle_drained(view, stream, bytes);
             }
             Input::StreamClosed { stream } => {
+                self.receipts.handle_closed(stream);
                 self.cx.broker.handle_closed(view, stream);
             }
             Input::ProposalFailed { request, why } => self.proposal_failed(now, request, why),
             Input::RecordPersisted { token } => self.record_persisted(now, token),
+            Input::RecordRead { value } => self.cx.inbox.handle_read(&value),
             Input::EventsRead { token, events } => {
                 self.cx.broker.handle_events_read(view, token, &events);
             }
@@ -354,10 +364,20 @@ impl Node {
         }
     }
 
-    fn handle_datagram(&mut self, now: Now, listener: u8, from: SocketAddr, bytes: &Bytes) {
-        if self.cx.halted
-            || self.cx.rules.witness
-            || connections::refuses_datagram(&mut self.cx, now, from, bytes)
+    /// * `waited`: set if the datagram comes too late for an answer.
+    fn handle_datagram(
+        &mut self,
+        now: Now,
+        (listener, from): (u8, SocketAddr),
+        bytes: &Bytes,
+        waited: Option<Duration>,
+    ) {
+        if self.cx.rules.witness || connections::refuses_datagram(&mut self.cx, now, from, bytes) {
+            return;
+        }
+        let arrived = now.wall.saturating_sub(waited.unwrap_or_default());
+        let must_wait = waited.is_some() || !self.cx.takes_frames();
+        if must_wait && self.keep_datagram(now, arrived, (listener, from), bytes) || self.cx.halted
         {
             return;
         }
@@ -374,6 +394,10 @@ impl Node {
                 let id = (dev_eui, epoch);
                 self.local_joins.handle_written(&mut self.cx, &self.local_records, now, id);
             }
+            Token::Inbox(page) => {
+                self.cx.inbox.handle_written(page);
+                self.receipts.release(&mut self.cx, now);
+            }
             Token::QueueEdit(id) => self.intake.handle_stored(&mut self.cx, now.instant, id, None),
             Token::QueueFrozen(id) => self.hand_over.handle_frozen(&mut self.cx, id),
             Token::Broker(_) | Token::Unawaited | Token::Decode(_) | Token::HeldEvent(_) => {}
@@ -382,16 +406,14 @@ impl Node {
 
     /// Passes each component's output to the component that consumes it, until no output is left.
     fn settle(&mut self, now: Now) {
-        self.empty_startup_queue(now);
-        connections::take_gateway_inputs(&mut self.cx, now);
+        self.hand_in(now);
+        self.take_gateway_inputs(now);
         loop {
-            while let Some(output) = self.cx.gateways.poll_output() {
-                self.history.count_output(now.instant, &self.cx.state, &output);
-                self.handle_output(now, output);
-            }
+            self.take_gateway_outputs(now);
             let Some(effect) = self.cx.mac.poll_effect() else { break };
             self.handle_mac_effect(now, effect);
         }
+        self.maintain_inbox(now);
         while let Some((uplink, error)) = self.roaming.poll_unclaimed() {
             self.report_refused_uplink(now, &uplink, None, error);
         }
@@ -400,7 +422,6 @@ impl Node {
         }
         let view = BrokerView { now, state: &self.cx.state };
         self.cx.broker.flush_peers(view);
-        drops::count_unverified_uplinks(&mut self.cx, now);
         for line in drops::count_broker_drops(&mut self.cx, now) {
             self.show(now, line);
         }
@@ -486,6 +507,7 @@ impl Node {
             Token::Mac(_)
             | Token::Buffer(_)
             | Token::Join(..)
+            | Token::Inbox(_)
             | Token::QueueEdit(_)
             | Token::QueueFrozen(_)
             | Token::Unawaited => {}

@@ -213,7 +213,7 @@ impl Node {
             return self.cx.metrics.uplinks_refused.count("not_serving");
         }
         let uplink = handed_over.build(now.instant, self.cx.peers.transit(from));
-        self.receive(now, &uplink, mac::Arrival::Forwarded(from)).ok();
+        self.receive(now, &uplink, mac::Arrival::Forwarded(from));
     }
 
     /// Records that a gateway has sent a PULL_DATA to this node, so that this node can send

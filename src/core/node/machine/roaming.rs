@@ -8,7 +8,6 @@ use lorawan::{NetId, Uplink};
 use mac::UplinkError;
 
 use super::Node;
-use crate::context::Phase;
 use crate::roaming::{RoamingResponse, receptions_of};
 
 impl Node {
@@ -28,7 +27,7 @@ impl Node {
             self.roaming.handle_notification(&self.cx, partner, result);
             response.send(RoamingResponse::Empty).ok();
         } else if let Body::Request(request @ Request::Uplink(data)) = &message.body
-            && !self.takes_partner_uplinks()
+            && !self.cx.takes_frames()
         {
             // The frame is kept if it can be, because ChirpStack does not try another node.
             let refusal = self.roaming.refusal_of(&self.cx, partner, (&message.header, request));
@@ -42,15 +41,6 @@ impl Node {
         }
         self.settle(now);
         receiver
-    }
-
-    fn takes_partner_uplinks(&self) -> bool {
-        let serves = match &self.cx.phase {
-            Phase::Starting => false,
-            Phase::Serving => true,
-            Phase::Draining(drain) => drain.takes_frames(),
-        };
-        serves && !self.cx.halted && !self.cx.rules.witness
     }
 
     fn handle_roaming_request(
@@ -96,7 +86,7 @@ impl Node {
 
     /// Errors: none of the receptions is taken.
     fn take_receptions(&mut self, now: Now, receptions: Vec<Uplink>) -> Result<(), UplinkError> {
-        let results = receptions.into_iter().map(|uplink| self.handle_uplink(now, uplink));
+        let results = receptions.into_iter().map(|uplink| self.handle_uplink(now, &uplink).result);
         let none = UplinkError::UnknownGateway { gateway: lorawan::GatewayEui::default() };
         results.reduce(Result::or).unwrap_or(Err(none))
     }

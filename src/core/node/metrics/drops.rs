@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use broker::Incident;
 use clock::{Duration, GpsTime, Instant, Now, WallTime};
-use lorawan::{GatewayEui, Uplink};
+use lorawan::Uplink;
 use mac::transition::{GAP_DEPTH, gap_of};
 use mac::{FrameOutcome, FrameReport, UplinkError};
 use reports::metrics::catalog;
@@ -119,8 +119,8 @@ impl DropReason {
             ),
             Self::UplinkNotServing => (
                 "uplink_not_serving",
-                "frames that came by MQTT at QoS 0 while the node served no gateways",
-                "`tern cluster status` says why; at QoS 1 a forwarder sends such frames again",
+                "frames for which the node had no room while it served no gateways",
+                "`tern cluster status` says why it does not serve",
             ),
             Self::UplinkStartupFull => (
                 "uplink_startup_full",
@@ -361,24 +361,8 @@ pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
     }
 }
 
-/// Counts a frame that a halted node cannot take, and that its gateway does not send again.
-pub(crate) fn count_unserved_uplink(cx: &mut Context, now: Now, gateway: GatewayEui) {
-    cx.metrics.uplinks_refused.count("not_serving");
-    cx.metrics.drops.add(now, DropReason::UplinkNotServing, 1, &gateway.to_string());
-}
-
-/// Counts the evicted uplinks of unknown sessions. They raise no alert, because they can be those
-/// of another network.
-pub(crate) fn count_unverified_uplinks(cx: &mut Context, now: Now) {
-    let count = cx.mac.take_evicted_unverified();
-    cx.metrics.drops.add(now, DropReason::UplinkUnverifiedFull, count, "");
-}
-
 /// Counts a refused frame as dropped, if its reading may be lost.
 pub(crate) fn count_refused_uplink(cx: &mut Context, now: Now, rx: &Uplink, error: &UplinkError) {
-    if matches!(error, UplinkError::Overloaded { .. }) {
-        cx.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
-    }
     if matches!(error, UplinkError::MicBudget { .. }) {
         cx.metrics.drops.add(now, DropReason::UplinkUnchecked, 1, &rx.gateway.to_string());
     }

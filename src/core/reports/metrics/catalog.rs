@@ -95,7 +95,7 @@ metrics! {
     FRAMES_IN_HAND: Gauge<0> = "tern_frames_in_hand" []
         "Frames of devices that this node still handles.";
     FRAMES_KEPT: Gauge<0> = "tern_frames_kept" []
-        "Uplinks buffered on this node's disk until the cluster can commit them.";
+        "Uplinks that wait on this node's disk: for a quorum, or until the node has time.";
     FRAMES_KEPT_BYTES: Gauge<0> = "tern_frames_kept_bytes" []
         "Memory and disk space of the frames that wait, in bytes.";
     JOINS_KEPT: Gauge<0> = "tern_joins_kept" []

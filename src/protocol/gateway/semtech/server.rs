@@ -216,6 +216,28 @@ impl Server {
         }
     }
 
+    /// Counts a PUSH_DATA that the caller keeps for [`Self::read_frames`].
+    pub const fn count_waiting(&mut self) {
+        self.stats.push_data += 1;
+    }
+
+    /// Returns the frames of a PUSH_DATA that has waited, and what is refused of it. Such a
+    /// datagram gets no PUSH_ACK, and says nothing of how its gateway is now.
+    pub fn read_frames(
+        &mut self,
+        now: Instant,
+        from: SocketAddr,
+        datagram: &[u8],
+        kind_of: impl FnOnce(GatewayEui) -> GatewayKind,
+    ) -> VecDeque<Output> {
+        let earlier = self.outputs.len();
+        if let Ok((header, UpstreamKind::PushData, body)) = split_upstream(datagram) {
+            let push = PushData::parse(body).map(|push| PushData { stat: None, ..push });
+            self.take_push(now, from, (header.gateway, kind_of(header.gateway)), push);
+        }
+        self.outputs.split_off(earlier)
+    }
+
     /// Handles a TX_ACK that another node received from a gateway and forwarded to this node.
     ///
     /// * Returns whether the TX_ACK matches a downlink that is in flight on this listener.
@@ -392,21 +414,29 @@ impl Server {
                 }
             }
         }
+        self.stats.push_data += u64::from(push.is_ok());
+        self.stats.unreadable += u64::from(push.is_err());
+        self.take_push(now, from, (gateway, sender), push);
+    }
+
+    fn take_push(
+        &mut self,
+        now: Instant,
+        from: SocketAddr,
+        (gateway, sender): (GatewayEui, GatewayKind),
+        push: Result<PushData, impl Into<Refusal>>,
+    ) {
         let push = match push {
             Ok(push) => push,
-            Err(error) => {
-                self.stats.unreadable += 1;
-                return self.refuse(from, Some(gateway), error.into());
-            }
+            Err(error) => return self.refuse(from, Some(gateway), error.into()),
         };
-        self.stats.push_data += 1;
         for error in push.refused {
             self.refuse(from, Some(gateway), error.into());
         }
         if let Some(error) = push.stat_refused {
             self.refuse(from, Some(gateway), Refusal::Stat(error));
         }
-        if !is_heard {
+        if sender == GatewayKind::Unregistered {
             if !push.rxpks.is_empty() {
                 let frames = push.rxpks.len();
                 self.refuse(from, Some(gateway), Refusal::Unregistered { frames });

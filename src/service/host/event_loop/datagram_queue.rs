@@ -1,6 +1,6 @@
 //! The datagrams of gateways that wait for the node's loop, and what happens to too many.
 //!
-//! | state | begins when | order | [deferred](super::deferred) |
+//! | state | begins when | order | goes to the inbox |
 //! |---|---|---|---|
 //! | normal | the queue is empty | arrival | nothing |
 //! | backlog | many have waited 50 ms | gateways in turn; urgent ones first | nothing |
@@ -19,8 +19,8 @@ use gateway::GatewayKind;
 use gateway::semtech::Preview;
 use lorawan::GatewayEui;
 
-use super::deferred::{Deferred, OVERLOAD_ENDS_AFTER};
-
+/// The overload of a gateway is over when nothing of it was deferred for so long.
+const OVERLOAD_ENDS_AFTER: Duration = Duration::from_millis(500);
 /// A longer wait is a backlog. Under overload it is the longest wait of an unconfirmed frame.
 const WAIT_TARGET: Duration = Duration::from_millis(50);
 /// A longer wait is overload, if the queue grows. Then it is the longest wait of any datagram.
@@ -51,7 +51,7 @@ pub(crate) struct Datagram {
 }
 
 impl Datagram {
-    pub(super) const fn cost(&self) -> usize {
+    const fn cost(&self) -> usize {
         self.bytes.len() + OVERHEAD
     }
 }
@@ -86,31 +86,29 @@ pub(crate) struct DatagramQueue {
     is_growing: bool,
     /// The gateways that are in overload, with the time at which a datagram was last deferred.
     overloaded_at: BTreeMap<Sender, Instant>,
-    deferred: Deferred,
-    /// Whether a datagram was deferred since [`Self::take_has_deferred`].
-    has_deferred: bool,
+    /// Those that the node has no time for, until [`Self::take_deferred`].
+    deferred: Vec<Datagram>,
     /// Datagrams, and the frames in them.
     dropped: (u64, u64),
 }
 
 impl DatagramQueue {
-    /// Returns from when on a datagram can be taken, if one waits.
-    pub(crate) fn due_at(&self) -> Option<Instant> {
-        let has_recent = !self.arrived.is_empty() || !self.round.is_empty();
-        if has_recent { Some(Instant::ZERO) } else { self.deferred.due_at() }
+    pub(crate) fn is_empty(&self) -> bool {
+        self.arrived.is_empty() && self.round.is_empty()
     }
 
     pub(crate) fn len(&self) -> usize {
         let backlog = self.gateways.values().flat_map(|queue| &queue.classes);
-        self.arrived.len() + backlog.map(VecDeque::len).sum::<usize>() + self.deferred.len()
+        self.arrived.len() + backlog.map(VecDeque::len).sum::<usize>()
     }
 
     pub(crate) fn has_backlog(&self) -> bool {
-        !self.round.is_empty() || self.deferred.due_at().is_some()
+        !self.round.is_empty()
     }
 
-    pub(crate) fn take_has_deferred(&mut self) -> bool {
-        core::mem::take(&mut self.has_deferred)
+    /// Returns the datagrams that belong into the node's inbox.
+    pub(crate) fn take_deferred(&mut self) -> Vec<Datagram> {
+        core::mem::take(&mut self.deferred)
     }
 
     /// Returns how many datagrams and frames were dropped since the last call.
@@ -168,11 +166,6 @@ impl DatagramQueue {
         Some(datagram)
     }
 
-    /// Returns a deferred datagram. Call it when [`Self::pop`] has none.
-    pub(crate) fn pop_deferred(&mut self, now: Instant) -> Option<Datagram> {
-        self.deferred.pop(now)
-    }
-
     fn pop_backlog(&mut self, now: Instant) -> Option<Datagram> {
         while let Some(&key) = self.round.front() {
             self.defer_late(now, key);
@@ -226,17 +219,10 @@ impl DatagramQueue {
         self.overloaded_at.insert(key, now);
         // The frames of an unregistered gateway would only be refused later.
         if key == Sender::Unregistered || frames == 0 {
-            return self.count_drop(frames);
+            self.dropped = (self.dropped.0 + 1, self.dropped.1 + frames as u64);
+        } else {
+            self.deferred.push(datagram);
         }
-        self.has_deferred = true;
-        self.deferred.push(now, datagram, frames);
-        while let Some(frames) = self.deferred.evict(now) {
-            self.count_drop(frames);
-        }
-    }
-
-    const fn count_drop(&mut self, frames: usize) {
-        self.dropped = (self.dropped.0 + 1, self.dropped.1 + frames as u64);
     }
 }
 
@@ -254,14 +240,10 @@ mod tests {
         Datagram { listener: 0, from, bytes, at, in_socket: Duration::ZERO }
     }
 
-    fn next(queue: &mut DatagramQueue, now: Instant) -> Option<Datagram> {
-        queue.pop(now).or_else(|| queue.pop_deferred(now))
-    }
-
     /// The waits of what was served, in milliseconds, by gateway and urgency.
     type Waits = BTreeMap<(u8, bool), Vec<u128>>;
 
-    /// Serves ten datagrams in each of so many milliseconds. Also returns the dropped frames.
+    /// Serves ten datagrams in each of so many milliseconds. Also returns how many are not.
     fn run(millis: u64, arrivals: impl Fn(u64) -> Vec<(u8, char)>) -> (Waits, u64) {
         let (mut queue, mut waits) = (DatagramQueue::default(), Waits::new());
         for (millis, now) in (0..millis).map(|millis| (millis, Instant::from_millis(millis))) {
@@ -273,12 +255,12 @@ mod tests {
                 _ => GatewayKind::Unregistered,
             });
             assert!(queue.bytes < BYTES_MAX + 100 * 2 * QUANTUM);
-            for served in core::iter::from_fn(|| next(&mut queue, now)).take(10) {
+            for served in core::iter::from_fn(|| queue.pop(now)).take(10) {
                 let key = (served.bytes[4], Preview::of(&served.bytes).is_urgent);
                 waits.entry(key).or_default().push(now.since(served.at).as_millis());
             }
         }
-        (waits, queue.take_dropped().1)
+        (waits, queue.take_dropped().1 + queue.take_deferred().len() as u64)
     }
 
     #[test]
@@ -289,11 +271,11 @@ mod tests {
     }
 
     #[test]
-    fn three_seconds_of_overload_lose_nothing_and_delay_no_later_frame() {
+    fn three_seconds_of_overload_delay_no_later_frame() {
         let count = |millis| if millis < 3_000 { 20 } else { 1 };
         let gateway = |millis| if millis < 5_000 { 1 } else { 2 };
-        let (waits, dropped) = run(9_000, |at| vec![(gateway(at), UNCONFIRMED); count(at)]);
-        assert_eq!((waits[&(1, false)].len(), dropped), (62_000, 0));
+        let (waits, deferred) = run(9_000, |at| vec![(gateway(at), UNCONFIRMED); count(at)]);
+        assert_eq!(waits[&(1, false)].len() as u64 + deferred, 62_000);
         assert!(waits[&(2, false)].iter().all(|wait| *wait == 0));
     }
 
@@ -321,7 +303,7 @@ mod tests {
             let served = served.take(if millis % 400 < 80 { 0 } else { 10 });
             quiet += served.filter(|it| it.bytes[4] == 2).count();
         }
-        assert!(queue.take_has_deferred());
+        assert!(!queue.take_deferred().is_empty());
         assert_eq!(quiet, 40);
     }
 

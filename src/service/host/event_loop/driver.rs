@@ -274,6 +274,7 @@ impl EventLoop {
                 Effect::ReadEvents { token, from, limit } => {
                     self.local.push(Local::ReadEvents(token, from, limit));
                 }
+                Effect::ReadRecord { key } => self.local.push(Local::ReadRecord(key)),
                 Effect::RunScript { token, job } => self.run_script(token, *job),
                 Effect::PostMessage { request, post } => self.post_message(request, post),
                 Effect::CheckPassword { token, password, phc } => {
@@ -448,17 +449,27 @@ impl EventLoop {
     }
 
     pub(crate) fn read_events(&mut self, token: broker::Token, from: u64, limit: usize) {
-        match read_records(self.disk.database().events(from, limit)) {
-            Ok(records) => {
-                self.node.handle(self.world.now(), Input::EventsRead { token, events: records })
-            }
+        let read = read_records(self.disk.database().events(from, limit));
+        let input = read.map(|events| Input::EventsRead { token, events });
+        self.finish_read(input, Local::ReadEvents(token, from, limit));
+    }
+
+    pub(crate) fn read_record(&mut self, key: Vec<u8>) {
+        let read = self.disk.database().local_record(&key);
+        let input = read.map(|value| Input::RecordRead { value: value.unwrap_or_default() });
+        self.finish_read(input, Local::ReadRecord(key));
+    }
+
+    fn finish_read(&mut self, read: Result<Input, StorageError>, again: Local) {
+        match read {
+            Ok(input) => self.node.handle(self.world.now(), input),
             // A disk-full error temporarily closes the storage file, which makes reads fail too.
             // Retry the read later.
             Err(StorageError::Full) => {
                 let local = self.local.clone();
                 detach(async move {
                     Runtime::sleep(READ_AGAIN).await;
-                    local.push(Local::ReadEvents(token, from, limit));
+                    local.push(again);
                 });
             }
             Err(error) => self.fatal.raise(StopReason::Failed(error.to_string())),

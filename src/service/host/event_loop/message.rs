@@ -55,6 +55,8 @@ pub(crate) enum Local {
     /// Read records from the event log. The `u64` is the sequence number of the first record to
     /// read, and the `usize` is the maximum number of records.
     ReadEvents(broker::Token, u64, usize),
+    /// Read the local record with this key.
+    ReadRecord(Vec<u8>),
     /// Propose a membership command, and send the state machine's reply to the given channel.
     Commit(Box<Proposal>, OnceTx<Reply>),
     /// A message from another node.

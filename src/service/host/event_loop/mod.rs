@@ -17,7 +17,6 @@
 
 pub(crate) mod api_queue;
 pub(crate) mod datagram_queue;
-mod deferred;
 pub(crate) mod driver;
 pub(crate) mod gateway_streams;
 pub(crate) mod handle;

@@ -192,6 +192,7 @@ impl EventLoop {
             match local {
                 Local::Input(input) => self.handle(input),
                 Local::ReadEvents(token, from, limit) => self.read_events(token, from, limit),
+                Local::ReadRecord(key) => self.read_record(key),
                 // Its caller hears that nothing was committed.
                 Local::Commit(proposal, _) if !self.node.state().may_propose(&proposal.command) => {
                 }
@@ -248,9 +249,8 @@ impl EventLoop {
 
     /// Returns when the pacer allows the next input of a gateway, if one waits.
     fn frames_due(&self) -> Option<Instant> {
-        let has_reads = !self.gateway_streams.reads.is_empty();
-        let due = if has_reads { Instant::ZERO } else { self.datagrams.due_at()? };
-        Some(due.max(self.pacer.next_at()))
+        let waits = !self.gateway_streams.reads.is_empty() || !self.datagrams.is_empty();
+        waits.then(|| self.pacer.next_at())
     }
 
     /// Gives datagrams and the connections of gateways a turn, as far as the pacer allows.
@@ -296,18 +296,30 @@ impl EventLoop {
     }
 
     fn take_datagrams(&mut self) {
-        let Some(due) = self.datagrams.due_at() else { return };
+        if self.datagrams.is_empty() {
+            return;
+        }
         let begun = self.world.now().instant;
         self.datagrams.sort(begun, |datagram, gateway| {
             self.node.gateway_kind((datagram.listener, datagram.from), gateway)
         });
-        if begun < due.max(self.pacer.next_at()) {
-            return;
+        if begun >= self.pacer.next_at() {
+            self.serve_datagrams(begun);
         }
+        self.defer_datagrams();
+    }
+
+    fn serve_datagrams(&mut self, begun: Instant) {
         self.streams_are_next = true;
         let mut now = self.world.now();
         for _ in 0..INPUTS_PER_TURN {
-            let Some(input) = self.next_datagram(now.instant) else { break };
+            let Some(datagram) = self.datagrams.pop(now.instant) else { break };
+            let input = if datagram.in_socket < STALE_AFTER {
+                let Datagram { listener, from, bytes, .. } = datagram;
+                Input::Datagram { listener, from, bytes }
+            } else {
+                deferred(now.instant, datagram)
+            };
             self.node.handle(now, input);
             self.do_effects();
             now = self.world.now();
@@ -316,22 +328,19 @@ impl EventLoop {
             }
         }
         self.pacer.note_spent(now.instant, now.instant.since(begun), self.datagrams.has_backlog());
-        let (datagrams, frames) = self.datagrams.take_dropped();
-        if self.datagrams.take_has_deferred() {
-            self.node.note_gateways_wait(now.instant);
-        }
-        self.node.count_overload(now, datagrams, frames);
     }
 
-    fn next_datagram(&mut self, now: Instant) -> Option<Input> {
-        let Datagram { listener, from, bytes, at, in_socket } = match self.datagrams.pop(now) {
-            Some(Datagram { listener, from, bytes, in_socket, .. }) if in_socket < STALE_AFTER => {
-                return Some(Input::Datagram { listener, from, bytes });
-            }
-            Some(stale) => stale,
-            None => self.datagrams.pop_deferred(now)?,
-        };
-        Some(Input::DeferredDatagram { listener, from, bytes, waited: now.since(at) + in_socket })
+    /// Gives the node the datagrams that it has no time for, which it only writes to its inbox.
+    fn defer_datagrams(&mut self) {
+        let now = self.world.now();
+        for datagram in self.datagrams.take_deferred() {
+            self.node.set_datagrams_wait(true);
+            self.node.note_gateways_wait(now.instant);
+            self.node.handle(now, deferred(now.instant, datagram));
+        }
+        let (datagrams, frames) = self.datagrams.take_dropped();
+        self.node.count_overload(now, datagrams, frames);
+        self.do_effects();
     }
 
     fn take_streams(&mut self, queue: impl Fn(&mut Self) -> &mut StreamInputs<OnceTx<()>>) {
@@ -388,6 +397,10 @@ impl EventLoop {
             }
         }
     }
+}
+
+fn deferred(now: Instant, Datagram { listener, from, bytes, at, in_socket }: Datagram) -> Input {
+    Input::DeferredDatagram { listener, from, bytes, waited: now.since(at) + in_socket }
 }
 
 /// Yields to the other tasks on this thread.

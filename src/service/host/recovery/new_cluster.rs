@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use node::{BUFFERED, WAITING};
+use node::{BUFFERED, INBOX};
 use openraft::Membership;
 use store::{Id, SnapshotReader, State};
 
@@ -120,12 +120,15 @@ fn moved_local_records(database: &Database, new: Id) -> Result<Vec<Op>, StorageE
     let old = Identity::read(database)?.map(|identity| identity.cluster);
     let mut ops = Vec::new();
     for (key, value) in database.local_records(b"")? {
-        let Some(prefix) = [BUFFERED, WAITING].into_iter().find(|one| key.starts_with(one)) else {
+        if key.starts_with(INBOX) {
+            continue;
+        }
+        let Some(of_cluster) = key.strip_prefix(BUFFERED) else {
             ops.push(Op::DropLocalRecord { key });
             continue;
         };
-        if let Some(frame) = old.and_then(|old| key[prefix.len()..].strip_prefix(&old.0)) {
-            ops.push(Op::PutLocalRecord { key: [prefix, &new.0, frame].concat().into(), value });
+        if let Some(frame) = old.and_then(|old| of_cluster.strip_prefix(&old.0)) {
+            ops.push(Op::PutLocalRecord { key: [BUFFERED, &new.0, frame].concat().into(), value });
             ops.push(Op::DropLocalRecord { key });
         }
     }
@@ -209,16 +212,16 @@ mod tests {
         };
         let record = Bytes::from_static(b"row");
         let waits = |cluster: [u8; 16]| {
-            [BUFFERED, WAITING].map(|prefix| Bytes::from([prefix, &cluster, b"frame"].concat()))
+            [[BUFFERED, &cluster, b"frame"].concat(), [INBOX, b"page"].concat()].map(Bytes::from)
         };
-        let [buffered, unverified] = waits([9; 16]);
+        let [buffered, page] = waits([9; 16]);
         let old = Batch::new()
             .with(before.note())
             .with(Op::PutLog { after: None, index: 0, record: record.clone() })
             .with(Op::PutLog { after: Some(0), index: 1, record: record.clone() })
             .with(Op::PutLocalRecord { key: record.clone(), value: record.clone() })
             .with(Op::PutLocalRecord { key: buffered, value: record.clone() })
-            .with(Op::PutLocalRecord { key: unverified, value: record.clone() })
+            .with(Op::PutLocalRecord { key: page, value: record.clone() })
             .with(Op::PutEvent { sequence: 4, record: record.clone() });
         database.commit_one(old).unwrap();
 

@@ -17,7 +17,7 @@ use crate::storage::{Batch, Op, StorageError};
 /// * Errors: if the storage cannot be read, or the file cannot be written.
 pub fn export_uplinks(world: &dyn World, disk: &dyn Disk) -> Result<(), BootstrapError> {
     let mut frames = disk.database().local_records(node::BUFFERED)?;
-    frames.extend(disk.database().local_records(node::WAITING)?);
+    frames.extend(disk.database().local_records(node::INBOX)?);
     if frames.is_empty() {
         return Ok(());
     }

@@ -15,7 +15,6 @@ use lorawan::DevEui;
 use planted_bugs::Bug;
 
 use super::uplink_buffer::{BUFFER_RETRY, BufferPosition, BufferedUplink, FrameId, ReplicaState};
-use super::waiting_uplink::Storage;
 use crate::machine::Mac;
 use crate::machine::answer::f_cnt_allocator::PersistedFCnt;
 use crate::machine::answer::respond::{bare, expected_plan};
@@ -58,10 +57,8 @@ impl Mac {
                 buffer.window = ProposalWindow::default();
             }
             (false, Some(_)) => (buffer.quorum_since, buffer.next_scan) = (None, None),
-            (true, Some(_)) | (false, None) => return,
+            (true, Some(_)) | (false, None) => {}
         }
-        let mut storage = Storage { effects: &mut self.effects, is_partitioned: !has_quorum };
-        self.unverified.handle_quorum(now.instant, &mut storage);
     }
 
     /// Buffers an uplink on disk so that it is not lost. Call this when the cluster has not
@@ -557,7 +554,7 @@ impl Mac {
             | Stage::Sending
             | Stage::Done => false,
         };
-        let is_empty = self.buffer.is_empty() && self.unverified.is_empty();
+        let is_empty = self.buffer.is_empty();
         planted_bugs::planted(Bug::SettledTooEarly) || is_empty && !self.flows.iter().any(is_open)
     }
 

@@ -238,6 +238,12 @@ impl UplinkBuffer {
         self.frames.is_empty()
     }
 
+    /// Returns whether it is less than half full, and the log keeps up with it if there is one.
+    pub(crate) fn has_room(&self) -> bool {
+        let keeps_up = self.quorum_since.is_none() || self.frames.len() < BACKLOG_MAX;
+        keeps_up && self.bytes <= self.limit / 2
+    }
+
     pub(crate) fn get(&self, id: &FrameId) -> Option<&BufferedUplink> {
         self.frames.get(id)
     }

@@ -111,19 +111,16 @@ impl Mac {
             None => self.collect(devices, &received),
             Some(_) => self.take(devices, &received).map(drop),
         };
-        if let Err(error) = &taken {
-            self.save_unverified(received.then, devices, rx, error);
-        }
         if arrival.via().is_none() && has_relay_port(rx) {
             self.unwrap_reception(received.then, devices, (rx, arrival), &taken);
         }
         taken
     }
 
-    /// Verifies a frame again that has waited for its session. Its refusal is counted already.
+    /// Verifies a frame again that [`Self::handle_uplink`] has seen, and tells nobody of a refusal.
     ///
-    /// * Errors: why it is still refused.
-    pub(crate) fn retry_uplink(
+    /// * Errors: why it is refused.
+    pub fn retry_uplink(
         &mut self,
         now: Now,
         devices: &impl Devices,
@@ -204,16 +201,25 @@ impl Mac {
         received: &Received<'_>,
     ) -> Result<Option<LiveFrame>, UplinkError> {
         let Received { rx, then, .. } = *received;
-        let taken = match Frame::parse(&rx.phy_payload)? {
-            Frame::Data(frame) if frame.direction == Direction::Up => {
-                let verified = self.verify_within_budget(then, devices, &frame, rx);
-                self.take_data(devices, (received, &frame), verified)
-            }
-            other => self.take_join(devices, received, &other).map(Some),
+        let frame = Frame::parse(&rx.phy_payload)?;
+        let taken = if let Frame::Data(data) = &frame
+            && data.direction == Direction::Up
+        {
+            let verified = self.verify_within_budget(then, devices, data, rx);
+            self.take_data(devices, (received, data), verified)
+        } else {
+            self.take_join(devices, received, &frame).map(Some)
         };
         if let Err(error) = &taken {
             tracing::trace!(gateway = %rx.gateway, reason = error.reason(), "frame refused");
-            self.log_refusal(then, error);
+            // While a frame waited here, other nodes may have accepted it, and newer ones.
+            let may_be_copy = matches!(
+                (received.arrival, error),
+                (Arrival::Waited(_), UplinkError::FCntTooLow { .. })
+            );
+            if !may_be_copy {
+                self.log_refusal(then, error);
+            }
         }
         taken
     }

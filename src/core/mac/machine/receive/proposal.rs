@@ -63,7 +63,7 @@ impl Mac {
         accept.f_cnt_reset = place == Place::Restart;
         accept.receptions = vec![self.rx_info(received.then, received.rx, None).reception];
         // A live frame with the same bytes is then no copy, and needs an identifier of its own.
-        let is_told_by_time = may_reset && matches!(dated, Dated::ByGateway(_));
+        let is_told_by_time = may_reset && matches!(dated, Dated::Gateway(_));
         while is_told_by_time && self.flows.of_key(&key(accept.digest)).is_some() {
             accept.digest = accept.digest.next_occurrence();
         }
@@ -88,9 +88,9 @@ impl Mac {
     ) -> AcceptUplink {
         let Received { rx, then, .. } = *received;
         let heard = match dated {
-            Dated::ByArrival => None,
-            Dated::ByGateway(heard) => Some(heard.min(then.wall)),
-            Dated::ByClaim => self.clocks.claimed(
+            Dated::Arrival => None,
+            Dated::Gateway(heard) => Some(heard.min(then.wall)),
+            Dated::Claim => self.clocks.claimed(
                 then,
                 devices,
                 rx.gateway,

@@ -35,10 +35,10 @@ pub(super) enum Verdict {
 /// Which time a reading gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dated {
-    ByArrival,
-    ByGateway(WallTime),
+    Arrival,
+    Gateway(WallTime),
     /// Its counter shows that it is old, so any plausible time of its gateway is the better one.
-    ByClaim,
+    Claim,
 }
 
 /// Where a late uplink stands among those of its device.
@@ -76,7 +76,7 @@ impl<D: Devices> Case<'_, D> {
                 return Err(self.received.late_copy(uplink.dev_eui, heard));
             }
             let place = if uplink.resets { Place::Behind } else { Place::Newest };
-            return Ok(Verdict::Late(uplink, Dated::ByGateway(heard), place));
+            return Ok(Verdict::Late(uplink, Dated::Gateway(heard), place));
         }
         if uplink.resets && self.is_no_restart(&uplink) {
             return Ok(self.behind(uplink));
@@ -84,13 +84,13 @@ impl<D: Devices> Case<'_, D> {
         let dated = match self.received.heard {
             // If the cluster orders a device's uplinks by time, a wrong time costs the answer.
             Heard::InDoubt(doubt) if doubt.catches_up || !uplink.may_reset => {
-                Dated::ByGateway(doubt.heard)
+                Dated::Gateway(doubt.heard)
             }
             Heard::JustNow
             | Heard::Unknown
             | Heard::Slow(_)
             | Heard::InDoubt(_)
-            | Heard::LongAgo(_) => Dated::ByArrival,
+            | Heard::LongAgo(_) => Dated::Arrival,
         };
         Ok(match self.received.arrival {
             Arrival::Live | Arrival::Forwarded(_) => Verdict::Live(uplink, dated),
@@ -142,9 +142,9 @@ impl<D: Devices> Case<'_, D> {
     fn behind(&self, uplink: VerifiedUplink) -> Verdict {
         let gap = skipped_in(self.devices, &uplink);
         let dated = match self.received.heard {
-            Heard::LongAgo(heard) => Dated::ByGateway(heard),
-            _ if gap.is_some_and(|gap| self.has_opened_while_waiting(gap)) => Dated::ByArrival,
-            Heard::JustNow | Heard::Unknown | Heard::Slow(_) | Heard::InDoubt(_) => Dated::ByClaim,
+            Heard::LongAgo(heard) => Dated::Gateway(heard),
+            _ if gap.is_some_and(|gap| self.has_opened_while_waiting(gap)) => Dated::Arrival,
+            Heard::JustNow | Heard::Unknown | Heard::Slow(_) | Heard::InDoubt(_) => Dated::Claim,
         };
         Verdict::Late(uplink, dated, Place::Behind)
     }

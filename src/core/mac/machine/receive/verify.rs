@@ -84,11 +84,12 @@ pub(crate) fn authenticate(
     authenticate_among(devices, &sessions, (frame, rx), counters)
 }
 
-/// Returns false if the MIC of a reception rules out all of these sessions. At a crowded address,
-/// that costs much less than [`authenticate`].
-pub(crate) fn may_be_of(devices: &impl Devices, sessions: &[SessionView<'_>], rx: &Uplink) -> bool {
+/// Returns false if the MIC of a reception rules out a session that is in use. At a crowded
+/// address, that costs much less than to verify it.
+pub fn may_be_of(devices: &impl Devices, session: (DevEui, SessionEpoch), rx: &Uplink) -> bool {
     let Ok(Frame::Data(frame)) = Frame::parse(&rx.phy_payload) else { return false };
-    let verified = authenticate_among(devices, sessions, (&frame, rx), FCntPolicy::Any);
+    let Some(view) = devices.session(session.0, session.1) else { return true };
+    let verified = authenticate_among(devices, &[view], (&frame, rx), FCntPolicy::Any);
     !matches!(verified, Err(UplinkError::Mic { .. }))
 }
 

@@ -4,8 +4,8 @@ use lorawan::{DevEui, GatewayEui, Key};
 
 use super::super::UplinkError;
 use super::world::{GATEWAY, World, plain_up};
-use crate::fixtures::{DEV_ADDR, DEV_EUI, lora, sealed};
-use crate::{DevAddrPrefix, JoinLane, SessionKeys};
+use crate::SessionKeys;
+use crate::fixtures::{DEV_EUI, lora, sealed};
 
 fn foreign(number: u64) -> GatewayEui {
     GatewayEui::from_be_bytes((0xF0 << 56 | number).to_be_bytes())
@@ -49,28 +49,4 @@ fn what_is_known_of_silent_foreign_gateways_is_forgotten() {
     }
     assert!(world.mac.gps.heard_count() <= 4_096);
     assert!(!world.mac.gps.may_send_beacons(GATEWAY), "it is still known to have no GPS");
-}
-
-#[test]
-fn an_uplink_waits_for_its_own_local_join_in_a_block_that_has_no_room_for_the_lane() {
-    let mut world = World::new("EU868");
-    world.mac.handle_quorum(world.now(), true);
-    world.state.prefixes = vec![DevAddrPrefix::new(DEV_ADDR, 29)];
-    // The prefix has replaced the highest bit of the lane.
-    world.state.lane_of_peer = Some(JoinLane((DEV_ADDR.to_u32() % JoinLane::COUNT) ^ 8));
-    world.state.misses_member = true;
-    let neighbour = add_neighbour(&mut world, 1);
-    let session = world.device().session.take().unwrap();
-    world.hear(20_000, GATEWAY, 0, (868_100_000, lora(12, 125)), &plain_up(100)).unwrap_err();
-
-    world.run_to(60_000);
-    world.mac.handle_joined(world.now(), &world.state, (neighbour, session.epoch));
-    world.run_to(61_000);
-    assert_eq!((world.seen.accepted.len(), world.seen.waiting.len()), (0, 1));
-
-    let joined = (DEV_EUI, session.epoch);
-    world.device().session = Some(session);
-    world.mac.handle_joined(world.now(), &world.state, joined);
-    world.run_to(80_000);
-    assert_eq!((world.seen.accepted.len(), world.seen.waiting.len()), (1, 0));
 }

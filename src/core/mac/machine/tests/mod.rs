@@ -18,7 +18,6 @@ mod joins;
 mod mesh;
 mod mic_1_1;
 mod missing_metadata;
-mod new_sessions;
 mod no_quorum;
 mod outside_joins;
 mod restarts;

@@ -6,16 +6,14 @@
 use std::collections::BTreeMap;
 
 use clock::Duration;
-use lorawan::{
-    DevAddr, DownlinkMacCommand, DownlinkTiming, FCtrl, MacCommand as _, UplinkMacCommand,
-};
+use lorawan::{DownlinkMacCommand, DownlinkTiming, FCtrl, MacCommand as _, UplinkMacCommand};
 
 use super::super::buffer::uplink_buffer::UplinkBuffer;
 use super::super::{Effect, FrameId, FrameOutcome, NotSent, PersistedFCnt};
-use super::world::{GATEWAY, World, confirmed_up, data_up, plain_up};
+use super::world::{World, confirmed_up, data_up, plain_up};
 use crate::fixtures::{DEV_EUI, OWNER};
 use crate::transition::{accept_uplink, note_gap};
-use crate::{AcceptUplink, NodeId, PendingRequest, SessionEpoch};
+use crate::{AcceptUplink, NodeId, PendingRequest};
 
 const OTHER: NodeId = NodeId(2);
 
@@ -375,41 +373,6 @@ fn a_repeat_of_an_accepted_frame_is_answered_although_a_copy_still_waits() {
     world.hear_868(6_000, &confirmed_up(10));
     world.run_to(8_000);
     assert_eq!(world.answered(), [6_200]);
-}
-
-#[test]
-fn a_frame_of_a_session_from_the_other_side_is_read_when_the_session_is_known() {
-    let mut world = World::cut_off();
-    let session = world.device().session.take().unwrap();
-    let received = world.hear(
-        6_000,
-        GATEWAY,
-        0,
-        (868_100_000, crate::fixtures::lora(12, 125)),
-        &confirmed_up(11),
-    );
-    assert!(received.is_err());
-    assert!(!world.mac.is_settled());
-    world.run_to(20_000);
-    world.device().session = Some(session);
-    world.heal(30_000);
-    world.run_to(33_000);
-    assert_eq!(world.accepted(), [(10, false), (11, true)]);
-    assert_eq!(world.answered(), [0; 0]);
-    // An uplink that matches no session, even after the partition has healed, is discarded.
-    world.mac.handle_quorum(world.now(), false);
-    world.device().session.as_mut().unwrap().dev_addr = DevAddr::from_u32(5);
-    let _ = world.hear(
-        34_000,
-        GATEWAY,
-        0,
-        (868_100_000, crate::fixtures::lora(12, 125)),
-        &plain_up(12),
-    );
-    world.heal(40_000);
-    world.run_to(60_000);
-    assert!(world.mac.is_settled() && world.mac.poll_timeout().is_none());
-    assert_eq!(world.session().epoch, SessionEpoch(1));
 }
 
 #[test]

@@ -87,10 +87,7 @@ pub(super) struct State {
     pub(super) local_join: Option<LocalJoinView>,
     pub(super) local_f_cnts: Vec<(u32, bool)>,
     pub(super) misses_member: bool,
-    pub(super) peers_have_lanes: bool,
     pub(super) is_on_this_side: bool,
-    /// The only lane that a peer holds, unless `peers_have_lanes` is set.
-    pub(super) lane_of_peer: Option<crate::JoinLane>,
     pub(super) prefixes: Vec<crate::DevAddrPrefix>,
     /// Whether the gateways that are not in `gateways` are heard. They have no path.
     pub(super) hears_foreign: bool,
@@ -99,10 +96,6 @@ pub(super) struct State {
 }
 
 impl Devices for State {
-    fn is_lane_of_peer(&self, lane: crate::JoinLane) -> bool {
-        self.peers_have_lanes || self.lane_of_peer == Some(lane)
-    }
-
     fn dev_addr_prefixes(&self, _: DevEui) -> &[crate::DevAddrPrefix] {
         &self.prefixes
     }
@@ -270,8 +263,6 @@ pub(super) struct Seen {
     pub(super) forwarded: Vec<(NodeId, Uplink)>,
     pub(super) steps: Vec<(Milestone, Duration)>,
     pub(super) buffered: Vec<FrameId>,
-    /// The unverified uplinks on disk.
-    pub(super) waiting: Vec<crate::WaitingUplink>,
     pub(super) forgotten: Vec<(FrameId, Option<bool>)>,
     pub(super) announced: Vec<FrameId>,
 }
@@ -333,9 +324,7 @@ impl World {
                 local_join: None,
                 local_f_cnts: Vec::new(),
                 misses_member: false,
-                peers_have_lanes: false,
                 is_on_this_side: false,
-                lane_of_peer: None,
                 prefixes: Vec::new(),
                 hears_foreign: false,
                 clock_s: 0,
@@ -497,13 +486,6 @@ impl World {
                 if !self.disk_stalled {
                     self.mac.handle_buffered(now, write.token);
                 }
-            }
-            Effect::PersistWaiting(uplink) => self.seen.waiting.push(*uplink),
-            Effect::DeleteWaiting(uplink) => {
-                let at = self.seen.waiting.iter().position(|one| {
-                    (one.awaited, &one.rx.phy_payload) == (uplink.awaited, &uplink.rx.phy_payload)
-                });
-                self.seen.waiting.remove(at.unwrap());
             }
             Effect::Transmitted { .. } => {}
             Effect::BufferJoin(_) => unreachable!("this node has no lane"),

@@ -127,8 +127,6 @@ impl HandOver {
                 continue;
             }
             cx.local_sessions.queues.remove(queue);
-            let (mac, devices) = cx.mac_with_view(now);
-            mac.retry_unknown_acks(now, &devices, queue.dev_eui);
             if cx.mac.local_queues().get(queue.key()).is_none_or(|own| own.id != queue.id) {
                 continue;
             }
