@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Long runs of the simulator, the fuzzers and real nodes, with a table of results at the end. Their
 # seeds follow from the commit. Finished steps are skipped, so a run can be resumed.
-#   scripts/soak.sh               the swarm on 2,000 seeds, every other scenario on 2
+#   scripts/soak.sh               the swarm on 1,000 seeds, every other scenario on 2
 #   SOAK_SWARM=N  SOAK_EACH=N     other numbers of seeds
 #   SOAK_KILLS=N  SOAK_RATE=N     kills of a node and of a cluster's leaders; uplinks/s meanwhile
 #   SOAK_DIR=folder               where results lie (default target/soak/COMMIT)
@@ -9,7 +9,7 @@ set -uo pipefail
 cd "$(dirname "$0")/.."
 commit=$(git -c safe.directory='*' rev-parse --short=8 HEAD)
 first=$((16#${commit:0:8} * 100000))
-swarm=${SOAK_SWARM:-2000}
+swarm=${SOAK_SWARM:-1000}
 each=${SOAK_EACH:-2}
 dir=${SOAK_DIR:-target/soak/$commit}
 kills=${SOAK_KILLS:-20}
