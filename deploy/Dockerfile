@@ -1,9 +1,9 @@
 # The image of a Tern node; see docs/operate/containers.md. In the root of the repository:
 #   docker build -f deploy/Dockerfile -t localhost/tern:0.5.0 .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
+COPY --from=node:26-bookworm-slim /usr/local /usr/local
 WORKDIR /source
 COPY . .
-RUN scripts/nodejs.sh
 ENV REQUIRE_WEB_PAGE=1
 RUN cargo build --locked --release -p tern
 RUN deploy/image.sh target/release/tern /image

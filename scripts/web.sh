@@ -26,7 +26,8 @@ types() {
 case ${1:-} in
   types) types ;;
   format) biome check --write . ;;
-  lint) types && tsc && biome ci --error-on-warnings . ;;
+  # The package `typescript` has the older version whose API openapi-typescript needs.
+  lint) types && node_modules/typescript-7/bin/tsc && biome ci --error-on-warnings . ;;
   test) run "${@:2}" ;;
   screenshots) WEB_TEST_PICTURES=../docs/images run tutorial demo support/screenshots.ts ;;
   bench) run bench/main.ts "${@:2}" ;;

@@ -21,6 +21,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version-file: web/package.json
       - name: Check the tag and the changelog
         run: deploy/dist/notes.sh "$GITHUB_REF_NAME"
       - name: Install the tools

@@ -185,7 +185,7 @@ impl Secrets {
     }
 
     fn find<'a>(&'a self, bytes: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
-        let windows = (0..).step_by(WINDOW).zip(bytes.chunks_exact(WINDOW));
+        let windows = (0..).step_by(WINDOW).zip(bytes.as_chunks::<WINDOW>().0);
         let candidates = windows.filter_map(|(at, window)| {
             let window = word(window);
             let bit = self.bit(window);

@@ -417,8 +417,8 @@ impl<'a, M: Model> Search<'a, M> {
     fn ready(&self, placed: &Placed) -> (Vec<usize>, Duration) {
         let mut ready = Vec::new();
         let mut end = Duration::MAX;
-        for at in placed.completed.first_missing()..self.completed.len() {
-            let Completed { operation, ret, .. } = &self.completed[at];
+        let unplaced = self.completed.iter().enumerate().skip(placed.completed.first_missing());
+        for (at, Completed { operation, ret, .. }) in unplaced {
             if operation.call > end {
                 break;
             }

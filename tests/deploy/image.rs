@@ -131,7 +131,7 @@ fn the_build_gets_the_workspace_and_a_compiler_that_is_new_enough() {
     let taken: Vec<_> = ignore.lines().filter_map(|line| line.strip_prefix('!')).collect();
     let members = workspace.split_once("members = [").unwrap().1.split_once(']').unwrap().0;
     let tops = members.split('"').skip(1).step_by(2).map(|path| path.split('/').next().unwrap());
-    let scripts = ["scripts/nodejs.sh", "deploy/image.sh", "deploy/dist/common.sh"];
+    let scripts = ["deploy/image.sh", "deploy/dist/common.sh"];
     for needed in tops.chain(["Cargo.toml", "Cargo.lock", "docs", "web"]).chain(scripts) {
         assert!(taken.contains(&needed), ".dockerignore leaves out {needed}");
     }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::Disk;
 use super::files::Inode;
@@ -52,35 +52,35 @@ impl DiskFile {
 }
 
 impl StorageBackend for DiskFile {
-    fn len(&self) -> io::Result<u64> {
-        self.with(|state| Ok(state.volumes[self.disk.volume].storage.len(self.file)))
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.with(|state| Ok(state.volumes[self.disk.volume].storage.len(self.file)))?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.with(|state| {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.with(|state| {
             let bytes =
                 state.volumes[self.disk.volume].storage.read(self.file, offset, Some(out.len()));
             out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
             Ok(())
-        })
+        })?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.with(|state| {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.with(|state| {
             if len > state.volumes[self.disk.volume].storage.len(self.file) {
                 state.check_space((self.disk.volume, self.file), len)?;
             }
             state.volumes[self.disk.volume].storage.set_len(self.file, len);
             state.written();
             Ok(())
-        })
+        })?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.sync()
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.sync()?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.put(offset, data)
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.put(offset, data)?)
     }
 }

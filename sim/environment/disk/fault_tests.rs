@@ -197,9 +197,9 @@ fn a_disk_can_be_found_full_at_each_write_and_growth() {
         disk.fill_at_write(n, writes);
         let answers = [
             file.put(0, &[1; 10]),
-            redb::StorageBackend::set_len(&file, 100),
+            redb::StorageBackend::set_len(&file, 100).map_err(io::Error::from),
             file.put(0, &[2; 10]),
-            redb::StorageBackend::set_len(&file, 5),
+            redb::StorageBackend::set_len(&file, 5).map_err(io::Error::from),
             file.put(0, &[3; 10]),
         ];
         let refused: Vec<bool> = answers

@@ -52,7 +52,7 @@ fn power_cut_under_load(seed: u64, wait_for_fsync: bool) -> (u64, Vec<u64>) {
         let node = madsim::runtime::Handle::current().create_node().build();
         let (writer, count) = (disk.clone(), Arc::clone(&acknowledged));
         node.spawn(async move {
-            for number in 1.. {
+            for number in 1..=u64::MAX {
                 commit(&first, number).unwrap();
                 let flush = writer.enqueue();
                 if wait_for_fsync {

@@ -39,7 +39,7 @@ pub(crate) async fn answer(
     address: fn(&IpAddr) -> PeerAddress,
 ) {
     let empty = rng.below(EMPTY_MAX);
-    for count in 0.. {
+    for count in 0..=u64::MAX {
         let all = places.all().into_iter().chain([STALE]);
         let listed = all.filter(|_| count >= empty && rng.chance(LISTS));
         let finding = Lookup { addresses: listed.map(|ip| address(&ip)).collect(), blocker: None };

@@ -14,7 +14,7 @@ pub(super) fn shown_number(number: f64, code: &str) -> String {
 /// Knows zeros, one decimal point, and texts before and behind them, like `"SN-"0000` and `0.0%`.
 fn formatted(mut number: f64, code: &str) -> Option<String> {
     let [mut before, mut digits, mut after] = [const { String::new() }; 3];
-    let mut letters = Some(code).filter(|_| code.len() <= CODE_BYTES_MAX && number >= 0.0)?.chars();
+    let mut letters = (code.len() <= CODE_BYTES_MAX && number >= 0.0).then(|| code.chars())?;
     while let Some(letter) = letters.next().filter(|letter| *letter != ';') {
         let text = match letter {
             '0' | '.' if after.is_empty() => {

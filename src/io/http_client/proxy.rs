@@ -29,11 +29,12 @@ impl Proxies {
         if url.is_empty() {
             return Ok(Self(None));
         }
-        let found = Matcher::builder().all(url).build().intercept(&Uri::from_static("http://any"));
+        let found =
+            Matcher::builder().all(url).build_lossy().intercept(&Uri::from_static("http://any"));
         if found.is_none_or(|proxy| proxy.uri().scheme_str() != Some("http")) {
             return Err("a URL like http://HOST:3128 is needed".to_owned());
         }
-        Ok(Self(Some(Arc::new(Matcher::builder().all(url).no(exceptions).build()))))
+        Ok(Self(Some(Arc::new(Matcher::builder().all(url).no(exceptions).build_lossy()))))
     }
 
     /// Returns the proxy for a host with or without a port.

@@ -17,7 +17,7 @@ use super::response::{json_response, plain_error, with_type};
 
 /// The addresses that people type. A binary without the page explains itself there.
 const ENTRANCES: [&str; 4] = ["/", "/admin/nodes", "/admin/nodes/", "/db/cluster.html"];
-const NO_PAGE: &str = "This binary was built without the web page. To get it, install Node.js 18 \
+const NO_PAGE: &str = "This binary was built without the web page. To get it, install Node.js 26 \
     or newer with npm, and build again with REQUIRE_WEB_PAGE=1 in the environment. The API and the \
     command line work without the page: see /manual/, /openapi.json and `tern --help`.";
 /// The name of an asset contains a hash of its content, so a browser may keep it for a year.

@@ -140,9 +140,5 @@ pub(crate) fn admin(password: Option<&Zeroizing<String>>) -> User {
 
 fn halves() -> [[u8; 16]; 2] {
     let seed = random_bytes();
-    let mut halves = [[0; 16]; 2];
-    for (half, bytes) in halves.iter_mut().zip(seed.chunks_exact(16)) {
-        half.copy_from_slice(bytes);
-    }
-    halves
+    core::array::from_fn(|half| seed.as_chunks().0[half])
 }

@@ -246,7 +246,7 @@ impl Supervisor {
         let goes_on = noted.map_err(|error| ServeError::Start(error.into()))?;
         let aside = folder.set_aside("removed")?;
         tracing::info!(to = %aside.display(), "the data of the former cluster is set aside");
-        Ok(Some(aside).filter(|_| !goes_on))
+        Ok((!goes_on).then_some(aside))
     }
 
     /// Prepares the node for a graceful shutdown (see [`service::Handle::drain`]). Does nothing if

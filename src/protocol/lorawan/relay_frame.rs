@@ -40,7 +40,7 @@ impl<'a> ForwardUplinkReq<'a> {
             frequency_hz: freq_from_bytes([f0, f1, f2]),
             phy_payload,
         };
-        Some(request).filter(|_| !phy_payload.is_empty())
+        (!phy_payload.is_empty()).then_some(request)
     }
 
     /// Writes the payload. The signal is clamped to its range.

@@ -26,7 +26,7 @@ pub(crate) fn build(web: &Path, out: &Path, site: &Path) -> io::Result<()> {
     for line in error.to_string().lines().take(LINES_MAX) {
         println!("cargo::{level}={line}");
     }
-    println!("cargo::{level}=the web page is not built; it needs Node.js 18 or newer, and npm");
+    println!("cargo::{level}=the web page is not built; it needs Node.js 26 or newer, and npm");
     remove(site)
 }
 

@@ -49,7 +49,7 @@ impl RequestContext {
 
     fn profile_in(&self, tenant: Id, text: &str) -> ApiResult<Id> {
         let profile = self.profile(text, Some(tenant))?;
-        let own = Some(profile.id).filter(|_| profile.tenant_id == Some(tenant));
+        let own = (profile.tenant_id == Some(tenant)).then_some(profile.id);
         own.ok_or_else(|| missing("device profile of this tenant", text))
     }
 

@@ -68,7 +68,7 @@ export async function* batches(
   from: Progress,
   send: (batch: string[]) => Promise<Report>,
 ): AsyncGenerator<Progress> {
-  for (let sum = from; sum.done < devEuis.length; ) {
+  for (let sum = from; sum.done < devEuis.length;) {
     const batch = devEuis.slice(sum.done, sum.done + BATCH_MAX);
     const report = await send(batch);
     sum = {

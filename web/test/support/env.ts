@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** The folder web/. */
-export const WEB = process.env.WEB_TEST_FOLDER ?? '';
+export const WEB = join(import.meta.dirname, '../..');
 export const TARGET = join(WEB, '../target');
 export const BINARY = process.env.WEB_TEST_BINARY ?? '';
 /** The page as its sources give it, by path; `undefined` if the binary's page is tested. */

@@ -1,14 +1,13 @@
 // `node test/support/run.mjs [OPTION..] [FILE..]` runs the tests in one process, so that they share
-// a cluster and a browser. Node.js 18 cannot run TypeScript, so they are bundled.
+// a cluster and a browser.
 //   FILE       like `login` for test/login.test.ts, or a path below test/; by default all tests
 //   --sources  take the page from its sources, and not from the binary
 //   --name     only the tests whose name contains TEXT
 //   --tier     only the tests of the `first` or of the `second` tier
-import { readdir, rm } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { build } from 'esbuild';
 
 const web = fileURLToPath(new URL('../..', import.meta.url));
 const options = {
@@ -22,7 +21,6 @@ const files = (await readdir(join(web, 'test'))).filter((file) => file.endsWith(
 const all = files.sort().reverse();
 const chosen = positionals.map((file) => (file.endsWith('.ts') ? file : `${file}.test.ts`));
 
-process.env.WEB_TEST_FOLDER = web;
 process.env.WEB_TEST_BINARY ??= join(web, '../target/debug/tern');
 process.env.WEB_TEST_NAME = values.name ?? '';
 process.env.WEB_TEST_TIER = values.tier ?? '';
@@ -34,18 +32,9 @@ if (values.sources) {
   globalThis.pageSources = await bundle({ minify: true });
 }
 
-// Packages are found from there.
-const outfile = join(web, `node_modules/.cache/tests-${process.pid}.mjs`);
-const imports = (chosen.length > 0 ? chosen : all).map((file) => `import './test/${file}';`);
-await build({
-  stdin: { contents: imports.join('\n'), resolveDir: web },
-  outfile,
-  bundle: true,
-  packages: 'external',
-  platform: 'node',
-  format: 'esm',
-  target: 'node18',
-  sourcemap: 'inline',
-});
-process.setSourceMapsEnabled(true);
-await import(pathToFileURL(outfile).href).finally(() => rm(outfile));
+// One module imports all files, so that no test begins before all are declared.
+const urls = (chosen.length > 0 ? chosen : all).map((file) =>
+  pathToFileURL(join(web, 'test', file)),
+);
+const imports = urls.map((url) => `import ${JSON.stringify(url)};`).join('');
+await import(`data:text/javascript,${encodeURIComponent(imports)}`);

@@ -142,7 +142,7 @@ impl Outbox {
     fn batch_for_operator(&self, view: &View, is_sender: bool) -> Option<Batch> {
         let (alerts, sent) = (view.state.alerts(), self.delivery(view).sent);
         let last = alerts.last_change();
-        let cluster = Some(last).filter(|_| last > sent && is_sender);
+        let cluster = (last > sent && is_sender).then_some(last);
         let own = view.own.last_change();
         let mut id = view.state.cluster().map(|one| one.id.to_string()).unwrap_or_default();
         let (mut changes, mut waiting) = (Vec::new(), 0);

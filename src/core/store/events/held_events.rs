@@ -133,7 +133,7 @@ impl State {
 
     fn take_ready(&mut self, of_device: HeldKey) -> Option<HeldEvent> {
         let (first, event) = self.held_events.range(keys_of_device(of_device)).next()?;
-        let first = Some(*first).filter(|_| !event.awaits_codec)?;
+        let first = (!event.awaits_codec).then_some(*first)?;
         self.index.event_released(first.0);
         self.held_events.remove(&first).map(Arc::unwrap_or_clone)
     }

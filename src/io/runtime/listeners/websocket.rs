@@ -48,7 +48,6 @@ fn certificate_counts(origins: &Origins, headers: &HeaderMap) -> bool {
 ///
 /// * `certified`: the name in the client's certificate. It is removed if the request comes from a
 ///   web page that `origins` does not allow. Such a page can still log in with a password.
-#[expect(clippy::result_large_err, reason = "the library prescribes the callback's type")]
 pub(super) async fn accept(
     stream: Box<dyn Io>,
     origins: &Origins,

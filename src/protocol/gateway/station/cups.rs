@@ -82,9 +82,7 @@ fn update(
     let shown = request.token().filter(|_| registry.admit(gateway, &by_token).is_ok());
     let shown = shown.map(|token| identity(None, token.as_bytes()));
     let own = match admission {
-        Admission::Open => {
-            Some([0; 8].to_vec()).filter(|_| request.proof() == crate::Proof::default())
-        }
+        Admission::Open => (request.proof() == crate::Proof::default()).then(|| vec![0; 8]),
         Admission::Current | Admission::Next => registry.next_identity(gateway).or(shown),
     };
     let credentials = registry.trust().zip(own).filter(|_| request.has_tls);

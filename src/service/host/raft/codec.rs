@@ -258,7 +258,7 @@ mod tests {
         WireLogId { term, index }.build()
     }
 
-    fn entry(payload: EntryPayload<Payload, u64, ()>) -> RaftEntry {
+    fn entry(payload: EntryPayload<Payload, Membership<u64, ()>>) -> RaftEntry {
         RaftEntry { log_id: id(7, 42), payload }
     }
 

@@ -11,12 +11,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use clock::Duration;
-use openraft::error::{
+use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
 use openraft::network::{RPCOption, RPCTypes};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
@@ -199,7 +199,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         mut request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let is_truncated = self.append_size.truncate(&mut request.entries);
         let last = request.entries.last().map(|entry| entry.log_id);
         let timeout = match last {
@@ -211,20 +211,15 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         if last.is_some() && !matches!(response, Err(RequestError::Unreachable(_))) {
             self.append_size.note(begun.elapsed(), is_truncated);
         }
-        match response {
-            Ok(Response::Append(WireAppendResponse::Success)) if last.is_some() => {
-                let term = request.vote.leader_id.term;
-                let state = LogState { term, last: last.as_ref().map(log_position) };
-                self.members.confirmed(self.target, state);
-                Ok(match is_truncated {
-                    true => AppendEntriesResponse::PartialSuccess(last),
-                    false => AppendEntriesResponse::Success,
-                })
-            }
-            Ok(Response::Append(response)) => Ok(response.build()),
-            Ok(other) => Err(unexpected(&other)),
-            Err(error) => Err(self.failure(&error, RPCTypes::AppendEntries, timeout)),
+        let response =
+            response.map_err(|error| self.failure(&error, RPCTypes::AppendEntries, timeout))?;
+        let Response::Append(outcome) = &response else { return Err(unexpected(&response)) };
+        if *outcome == WireAppendResponse::Success && last.is_some() {
+            let term = request.vote.leader_id.term;
+            let state = LogState { term, last: last.as_ref().map(log_position) };
+            self.members.confirmed(self.target, state);
         }
+        outcome.build(&request).ok_or_else(|| unexpected(&response))
     }
 
     async fn vote(

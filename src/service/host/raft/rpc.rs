@@ -260,7 +260,7 @@ impl Consensus {
         let half_way_to = joint.last().filter(|_| joint.len() > 1 && !uncommitted).cloned();
         MembershipView {
             voters: members.voter_ids().collect(),
-            learners: members.learner_ids().collect(),
+            learners: members.non_write_voter_ids().collect(),
             changing: uncommitted || joint.len() > 1,
             half_way_to,
             lag: lag.collect(),

@@ -373,7 +373,7 @@ fn plain(entry: RaftEntry) -> Entry {
         EntryPayload::Normal(Payload(command)) => Content::Command(command),
         EntryPayload::Membership(members) => Content::Members {
             voters: members.voter_ids().collect(),
-            learners: members.learner_ids().collect(),
+            learners: members.non_write_voter_ids().collect(),
         },
     };
     Entry { index: entry.log_id.index(), term: entry.log_id.committed_leader_id().term, content }

@@ -10,7 +10,7 @@ use core::fmt;
 use bytes::Bytes;
 use openraft::impls::{BoxedErrorSource, InlineBatch, Vote, leader_id_std};
 use openraft::vote::RaftLeaderId;
-use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
+use openraft::{ChangeMembers, EntryPayload, OptionalSend, RaftTypeConfig};
 use openraft_rt::OneshotSender;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -62,7 +62,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, u64>;
     type Vote = Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Payload, u64, ()>;
+    type Membership = Membership;
+    type MembershipEdit = ChangeMembers<u64, ()>;
+    type Payload = EntryPayload<Payload, Membership>;
     type Entry = RaftEntry;
     type AsyncRuntime = Runtime;
     type Responder<T>
@@ -83,13 +85,15 @@ pub(crate) type CommittedLeaderId = <leader_id_std::LeaderId<u64, u64> as RaftLe
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId>;
 /// A vote that a node has cast in an election.
 pub(crate) type RaftVote = Vote<leader_id_std::LeaderId<u64, u64>>;
+/// The voters and learners of the Raft group.
+pub(crate) type Membership = openraft::Membership<u64, ()>;
 /// The membership of the Raft group as of a particular log entry.
-pub(crate) type Members = openraft::StoredMembership<CommittedLeaderId, u64, ()>;
+pub(crate) type Members = openraft::StoredMembership<CommittedLeaderId, Membership>;
 /// A snapshot's metadata: the last log entry included in the snapshot, and the membership as of
 /// that entry.
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, ()>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 /// A log entry, in openraft's form.
-pub(crate) type RaftEntry = openraft::Entry<CommittedLeaderId, EntryPayload<Payload, u64, ()>>;
+pub(crate) type RaftEntry = openraft::Entry<CommittedLeaderId, EntryPayload<Payload, Membership>>;
 
 /// Passes the result of a proposal from openraft to the task that submitted the proposal. If the
 /// submitting task is no longer waiting, the result is silently dropped.

@@ -8,7 +8,8 @@
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 
 pub(crate) use crate::raft::codec::WireVote;
@@ -67,8 +68,6 @@ impl WireAppend {
 pub(crate) enum WireAppendResponse {
     #[n(0)]
     Success,
-    #[n(1)]
-    Partial(#[n(0)] Option<WireLogId>),
     #[n(2)]
     Conflict,
     #[n(3)]
@@ -76,26 +75,27 @@ pub(crate) enum WireAppendResponse {
 }
 
 impl WireAppendResponse {
-    pub(crate) fn of(response: &AppendEntriesResponse<TypeConfig>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(upto) => {
-                Self::Partial(upto.as_ref().map(WireLogId::of))
-            }
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(WireVote::of(vote)),
+    /// A follower takes all entries of a request, or none.
+    pub(crate) fn of(result: &AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(WireVote::of(vote)),
         }
     }
 
-    pub(crate) fn build(self) -> AppendEntriesResponse<TypeConfig> {
-        match self {
-            Self::Success => AppendEntriesResponse::Success,
-            Self::Partial(upto) => {
-                AppendEntriesResponse::PartialSuccess(upto.map(WireLogId::build))
+    /// Returns `None` if this is no possible response to the request.
+    pub(crate) fn build(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Option<AppendResult<TypeConfig>> {
+        Some(match self {
+            Self::Success => Ok(request.last_log_id()),
+            Self::Conflict => {
+                Err(AppendError::Conflict { log_id: request.prev_log_id?, hint: None })
             }
-            Self::Conflict => AppendEntriesResponse::Conflict,
-            Self::HigherVote(ballot) => AppendEntriesResponse::HigherVote(ballot.build()),
-        }
+            Self::HigherVote(ballot) => Err(AppendError::HigherVote(ballot.build())),
+        })
     }
 }
 
@@ -106,8 +106,12 @@ pub(crate) struct WireVoteRequest {
     ballot: WireVote,
     #[n(1)]
     last: Option<WireLogId>,
+    /// All that 0.4 reads of `transfer_from`.
     #[n(2)]
     transfer: bool,
+    /// The leader that has asked the candidate to take over, and whose lease thus does not count.
+    #[n(3)]
+    transfer_from: Option<WireVote>,
 }
 
 impl WireVoteRequest {
@@ -116,7 +120,12 @@ impl WireVoteRequest {
     ///
     /// * `term`, `node`: the term and the raft id of the requesting node.
     pub(crate) fn about_log(term: u64, node: u64) -> Self {
-        Self { ballot: WireVote::in_term(term, node), last: None, transfer: false }
+        Self {
+            ballot: WireVote::in_term(term, node),
+            last: None,
+            transfer: false,
+            transfer_from: None,
+        }
     }
 
     /// Returns whether this is a request of [`Self::about_log`]. No voter with a log grants it.
@@ -128,7 +137,8 @@ impl WireVoteRequest {
         Self {
             ballot: WireVote::of(&request.vote),
             last: request.last_log_id.as_ref().map(WireLogId::of),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
+            transfer_from: request.leadership_transfer_from.as_ref().map(WireVote::of),
         }
     }
 
@@ -136,7 +146,7 @@ impl WireVoteRequest {
         VoteRequest {
             vote: self.ballot.build(),
             last_log_id: self.last.map(WireLogId::build),
-            leadership_transfer: self.transfer,
+            leadership_transfer_from: self.transfer_from.map(WireVote::build),
         }
     }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::Medium;
 
@@ -335,24 +335,25 @@ impl Backend {
 }
 
 impl StorageBackend for Backend {
-    fn len(&self) -> io::Result<u64> {
-        self.with(false, false, |inode| Ok(inode.seen.len() as u64))
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.with(false, false, |inode| Ok(inode.seen.len() as u64))?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.with(false, false, |inode| {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.with(false, false, |inode| {
             let start = usize::try_from(offset).unwrap();
             let found = inode.seen.get(start..start + out.len());
             out.copy_from_slice(found.ok_or(io::ErrorKind::UnexpectedEof)?);
             Ok(())
-        })
+        })?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.with(true, false, |inode| inode.write(Write::Length(usize::try_from(len).unwrap())))
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self
+            .with(true, false, |inode| inode.write(Write::Length(usize::try_from(len).unwrap())))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.with(false, true, |inode| {
             for write in inode.unsynced.drain(..) {
                 write.apply(&mut inode.durable);
@@ -363,9 +364,9 @@ impl StorageBackend for Backend {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let offset = usize::try_from(offset).unwrap();
-        self.with(true, false, |inode| inode.write(Write::Bytes(offset, data.to_vec())))
+        Ok(self.with(true, false, |inode| inode.write(Write::Bytes(offset, data.to_vec())))?)
     }
 }
 

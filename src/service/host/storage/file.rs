@@ -138,7 +138,7 @@ impl Medium for Folder {
     }
 
     fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
-        backend(OpenOptions::new().read(true).write(true).open(self.path.join(FILE))?)
+        Ok(backend(OpenOptions::new().read(true).write(true).open(self.path.join(FILE))?))
     }
 
     fn wal_bytes(&self) -> usize {
@@ -154,7 +154,7 @@ impl Medium for Folder {
     fn open_wal(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
         match OpenOptions::new().read(true).write(true).open(self.path.join(WAL_FILE)) {
             Err(missing) if missing.kind() == io::ErrorKind::NotFound => Ok(None),
-            opened => backend(opened?).map(Some),
+            opened => Ok(Some(backend(opened?))),
         }
     }
 
@@ -237,7 +237,7 @@ impl Medium for HistoryFolder {
     }
 
     fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
-        backend(OpenOptions::new().read(true).write(true).open(self.0.join(HISTORY_FILE))?)
+        Ok(backend(OpenOptions::new().read(true).write(true).open(self.0.join(HISTORY_FILE))?))
     }
 }
 
@@ -270,7 +270,7 @@ fn create_file(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
         use std::os::unix::fs::OpenOptionsExt;
         options.mode(0o600);
     }
-    backend(options.open(path)?)
+    Ok(backend(options.open(path)?))
 }
 
 fn remove_file(path: &Path) -> io::Result<()> {
@@ -293,9 +293,6 @@ fn rename_durably(folder: &Path, from: &str, to: &str) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-fn backend(file: File) -> io::Result<Box<dyn StorageBackend>> {
-    match FileBackend::new(file) {
-        Ok(backend) => Ok(Box::new(backend)),
-        Err(error) => Err(io::Error::other(error.to_string())),
-    }
+fn backend(file: File) -> Box<dyn StorageBackend> {
+    Box::new(FileBackend::new(file))
 }

@@ -127,7 +127,7 @@ mod tests {
         LogId::new(CommittedLeaderId::new(1), index)
     }
 
-    fn record(index: u64, payload: EntryPayload<Payload, u64, ()>) -> Bytes {
+    fn record(index: u64, payload: EntryPayload<Payload, openraft::Membership<u64, ()>>) -> Bytes {
         encode_entry(&RaftEntry { log_id: log_id(index), payload })
     }
 

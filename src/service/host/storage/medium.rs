@@ -187,18 +187,22 @@ impl Watched {
     pub(crate) fn checked<T>(
         &self,
         doing: &'static str,
-        result: io::Result<T>,
+        result: Result<T, BackendError>,
     ) -> Result<T, StorageError> {
         result.map_err(|error| {
             let mut first = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
             let noted =
                 first.take_if(|first| *first == StorageError::Full).or_else(|| first.clone());
-            noted.unwrap_or_else(|| StorageError::io(doing, error))
+            noted.unwrap_or_else(|| StorageError::io(doing, io::Error::from(error)))
         })
     }
 
-    fn note<T>(&self, doing: &'static str, result: io::Result<T>) -> io::Result<T> {
-        result.inspect_err(|error| {
+    fn note<T>(
+        &self,
+        doing: &'static str,
+        result: Result<T, BackendError>,
+    ) -> Result<T, BackendError> {
+        let result = result.map_err(io::Error::from).inspect_err(|error| {
             let failure = match (doing, error.kind()) {
                 (SYNC, _) => StorageError::Sync { text: error.to_string() },
                 (_, io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
@@ -208,7 +212,8 @@ impl Watched {
             };
             let mut first = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
             first.get_or_insert(failure);
-        })
+        });
+        Ok(result?)
     }
 
     /// Returns an error if any earlier call to the backend has failed. After a failure, the
@@ -230,22 +235,22 @@ impl fmt::Debug for Watched {
 }
 
 impl StorageBackend for Watched {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.alive()?;
         self.note("measuring the storage file", self.inner.len())
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.alive()?;
         self.note("reading the storage file", self.inner.read(offset, out))
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.alive()?;
         self.note("resizing the storage file", self.inner.set_len(len))
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.alive()?;
         let synced = self.inner.sync_data();
         if planted_bugs::planted(Bug::FsyncErrorIgnored) {
@@ -254,12 +259,12 @@ impl StorageBackend for Watched {
         self.note(SYNC, synced)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.alive()?;
         self.note("writing the storage file", self.inner.write(offset, data))
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.inner.close()
     }
 
