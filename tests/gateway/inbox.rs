@@ -74,6 +74,17 @@ fn a_thousand_frames_wait_across_a_partition_and_a_crash_for_their_session() {
 }
 
 #[test]
+fn a_frame_goes_on_waiting_when_another_device_gets_its_address() {
+    let mut loopback = Loopback::new();
+    loopback.datagram(&Abp::new(1).push(7, false, 1_000_000));
+    loopback.add_neighbour(2, &Abp::new(1));
+    assert_eq!(uplinks(&loopback), []);
+    loopback.add_device(1);
+    loopback.pass(5 * SECOND);
+    assert_eq!(uplinks(&loopback), [(7, true)]);
+}
+
+#[test]
 fn in_a_whole_cluster_a_frame_from_before_a_manual_activation_is_not_taken() {
     for (earlier, expected) in [(Duration::ZERO, vec![(500, true)]), (SECOND, vec![])] {
         let mut loopback = Loopback::new();

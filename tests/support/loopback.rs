@@ -148,11 +148,19 @@ impl Loopback {
 
     /// Registers and activates an ABP device whose keys are derived from the argument `number`.
     pub fn add_device(&mut self, number: u32) -> Abp {
-        let abp = Abp::new(number);
+        self.add(Abp::new(number))
+    }
+
+    /// Like [`Self::add_device`], with the DevAddr of another device.
+    pub fn add_neighbour(&mut self, number: u32, of: &Abp) -> Abp {
+        self.add(Abp { dev_addr: of.dev_addr, ..Abp::new(number) })
+    }
+
+    fn add(&mut self, abp: Abp) -> Abp {
         self.done(
             ops::CreateDevice(Device {
                 dev_eui: abp.dev_eui(),
-                name: format!("device {number}"),
+                name: format!("device {}", abp.number),
                 application_id: self.application.clone(),
                 device_profile_id: self.profile.clone(),
                 ..Device::default()
