@@ -113,9 +113,10 @@ sim-bench: ## simulated seconds per CPU second; how fast Chromium draws pictures
 bench: busy ## criterion: parse, MIC, decrypt, apply, ingest, MQTT; ten million routes
 	cargo bench -p benches
 
-fuzz: ## every fuzz target for FUZZ_SECONDS (needs a nightly toolchain and cargo-fuzz)
+# The variable lets the stable compiler use its sanitizer.
+fuzz: ## every fuzz target for FUZZ_SECONDS (needs cargo-fuzz)
 	@for target in $(FUZZ_TARGETS); do \
-	  cargo +nightly fuzz run --fuzz-dir fuzz $$target -- -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=4096 || exit 1; \
+	  RUSTC_BOOTSTRAP=1 cargo fuzz run --fuzz-dir fuzz $$target -- -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=4096 || exit 1; \
 	done
 
 cases: ## FILE=cases.json: run a file of server cases against a fresh node
