@@ -316,8 +316,6 @@ bugs! {
     DeliveryStartsOver: "delivery-starts-over";
 
     // Planted bugs that only appear in a cluster of several nodes.
-    /// A restarted leader keeps leading in its old term, even if it lost log entries.
-    LeaderRestore: "leader-restore";
     /// A node that takes over a device reuses the old node's downlink counters.
     RangeReusedByNewOwner: "range-reused-by-new-owner";
     /// A downlink is routed via the node with the oldest PULL_DATA, not the newest.

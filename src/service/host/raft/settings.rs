@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
-use planted_bugs::Bug;
 
 /// The configurable Raft settings. In production, only the node-specific settings vary. Tests also
 /// override the tuning values. [`Settings::default`] contains the settings for production.
@@ -92,7 +91,7 @@ impl Settings {
             // timeout from the last heartbeat on, so more heartbeats would not hasten a failover.
             // This is also the time that a follower has to answer one.
             heartbeat_interval: 250,
-            // A follower that has just answered gets none. openraft allows less than 100 ms here.
+            // A follower that has just answered gets none. openraft allows less than 150 ms here.
             heartbeat_min_interval: Some(95),
             election_timeout_min: 400,
             // openraft also uses the maximum election timeout as the duration of the leader lease.
@@ -107,11 +106,9 @@ impl Settings {
             // A node that might have lost log entries boots with elections disabled. The node
             // enables elections when its log has caught up to the position in `Settings::floor`.
             enable_elect: self.floor.is_none(),
-            // A leader that restarts must win a new election before it leads again. A crash might
-            // have destroyed log entries that the leader had created but not yet fsynced. If a
-            // leader lost log entries and resumed leading in the same term, it would reuse the lost
-            // entries' ids for new entries.
-            enable_leader_restore: Some(planted_bugs::planted(Bug::LeaderRestore)),
+            // A leader that restarts waits for an ordinary election. To stand at once could unseat
+            // its successor, and would ignore `enable_elect`.
+            enable_leader_restore: Some(false),
             // If a member has fewer log entries than it acknowledged earlier, the member's disk has
             // lost data. The leader must report this data loss as an error, rather than silently
             // resend the missing entries.

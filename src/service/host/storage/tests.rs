@@ -268,6 +268,9 @@ fn a_disk_that_fills_up_at_any_write_of_log_or_checkpoint_loses_nothing() {
 fn many_batches_share_one_fsync_and_lazy_ones_need_none() {
     let disk = TornDisk::default();
     let database = Database::open(disk.clone()).unwrap();
+    // A new file is small, and to grow it takes an fsync of its own.
+    let (key, value) = (Bytes::from("large"), vec![0; 200_000].into());
+    database.commit_one(Batch::new().with(Op::PutLocalRecord { key, value })).unwrap();
     let before = disk.syncs();
     let group: Vec<Batch> = (0..100).map(batch).collect();
     assert!(database.commit(&group).iter().all(Result::is_ok));

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
@@ -119,6 +120,10 @@ impl openraft_rt::Mpsc for Queue {
     type Receiver<T: OptionalSend> = Rx<T>;
     type WeakSender<T: OptionalSend> = WeakTx<T>;
 
+    fn buffer_size_range() -> RangeInclusive<usize> {
+        1..=usize::MAX
+    }
+
     fn channel<T: OptionalSend>(buffer: usize) -> (Tx<T>, Rx<T>) {
         assert!(buffer > 0, "a queue without room cannot be sent to");
         let state = Arc::new(Mutex::new(State {
@@ -202,7 +207,7 @@ impl<T: OptionalSend> openraft_rt::MpscSender<Queue, T> for Tx<T> {
 impl<T: OptionalSend> openraft_rt::MpscWeakSender<Queue, T> for WeakTx<T> {
     fn upgrade(&self) -> Option<Tx<T>> {
         let mut state = locked(&self.0);
-        if state.senders == 0 || state.closed {
+        if state.senders == 0 {
             return None;
         }
         state.senders += 1;
