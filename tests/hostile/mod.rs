@@ -34,7 +34,11 @@ fn server() -> Tern {
 }
 
 fn server_as(binary: &Path) -> Tern {
-    Tern::start(binary, "EU868", &[])
+    let mut tern = Tern::prepare(binary, "EU868", &[]);
+    // These tests measure memory, of which the allocator would keep some 20 MiB that are free.
+    tern.export("MIMALLOC_PURGE_DELAY", "0");
+    tern.start_again();
+    tern
 }
 
 /// Sends a GET request over the server's Unix socket, which a flood of TCP connections cannot

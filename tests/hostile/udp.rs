@@ -146,9 +146,11 @@ fn datagrams_that_no_forwarder_sends() {
     let before = StateSnapshot::of(&tern);
     each_is_counted_and_shown(&tern, &socket);
     every_mhdr(&tern, &socket);
+    // The first flood fills the buffers and caches that stay.
+    flood(&tern, &socket);
     let first = flood(&tern, &socket);
     let second = flood(&tern, &socket);
-    println!("resident after one flood {first} KiB, after two {second} KiB");
+    println!("resident after two floods {first} KiB, after three {second} KiB");
     assert!(second <= first + 4 * 1_024, "a flood leaves memory behind: {first}, {second} KiB");
     unknown_gateways(&tern, &socket);
     is_served(&socket);
