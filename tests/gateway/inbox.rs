@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use store::Event;
-use tests::loopback::{Abp, Loopback};
+use tests::loopback::{Abp, Loopback, push_data};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -97,4 +97,23 @@ fn in_a_whole_cluster_a_frame_from_before_a_manual_activation_is_not_taken() {
         loopback.pass(5 * SECOND);
         assert_eq!(uplinks(&loopback), expected);
     }
+}
+
+#[test]
+#[ignore = "known fault: in an overload, datagrams without a valid frame can fill the inbox"]
+fn known_fault_junk_leaves_room_in_the_inbox_for_a_reading() {
+    let mut loopback = Loopback::new();
+    let device = loopback.add_device(1);
+    loopback.with_node(|node, _| node.set_datagrams_wait(true));
+    // The large datagrams exceed the limit, and the small ones take the room that they leave.
+    for (bytes, count) in [(45_000, 5_000), (1, 1_000)] {
+        let junk = push_data(&vec![0xff; bytes], 0);
+        for _ in 0..count {
+            loopback.deferred_datagram(&junk, SECOND);
+        }
+    }
+    loopback.deferred_datagram(&device.push(1, false, 1_000_000), SECOND);
+    loopback.with_node(|node, _| node.set_datagrams_wait(false));
+    loopback.pass(60 * SECOND);
+    assert_eq!(uplinks(&loopback), [(1, true)]);
 }
