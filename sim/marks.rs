@@ -184,7 +184,7 @@ marks! {
     WindowAwaited "window-awaited": "a frame waited for a gateway to become free";
     CounterWrittenTooLate "counter-written-too-late": "a disk cost an answer its windows";
     ItemPutBack "class-c-item-put-back": "a class B or C item was assigned, and then not sent";
-    BufferMadeRoom "buffer-made-room": "a full buffer dropped an uplink without acknowledgement";
+    BufferMadeRoom "buffer-made-room": "a full buffer moved an uplink to the inbox";
     AnsweredAgain "request-answered-again": "the log held a request twice, and did it once";
     InboxHandedIn "inbox-handed-in": "frames waited in the inbox until their node served";
     InboxOutlastedBoot "inbox-outlasted-boot": "frames waited in the inbox across a boot";

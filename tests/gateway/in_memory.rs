@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use node::Load;
 use store::Event;
 use tests::loopback::{Loopback, push_data};
 
@@ -102,12 +103,12 @@ fn a_single_node_that_stops_takes_its_deferred_frames_first() {
     let mut loopback = Loopback::new();
     let device = loopback.add_device(1);
     loopback.with_node(|node, now| {
-        node.set_datagrams_wait(true);
+        node.set_load(now.instant, Load::Backlog);
         node.handle(now, node::Input::Stop);
     });
     loopback.pass(Duration::from_secs(3));
     loopback.deferred_datagram(&device.push(1, false, 1_000_000), Duration::from_secs(3));
-    loopback.with_node(|node, _| node.set_datagrams_wait(false));
+    loopback.with_node(|node, now| node.set_load(now.instant, Load::Normal));
     loopback.pass(Duration::from_secs(1));
     assert_eq!(loopback.events.len(), 1);
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use node::Load;
 use store::Event;
 use tests::loopback::{Abp, Loopback, push_data};
 
@@ -22,7 +23,7 @@ fn answers(loopback: &Loopback) -> usize {
 fn frames_of_an_overload_and_of_a_start_outlast_crashes_and_weeks_and_come_once() {
     let mut loopback = Loopback::new();
     let device = loopback.add_device(1);
-    loopback.with_node(|node, _| node.set_datagrams_wait(true));
+    loopback.with_node(|node, now| node.set_load(now.instant, Load::Backlog));
     let arrived = loopback.with_node(|_, now| now.wall).saturating_sub(SECOND);
     loopback.deferred_datagram(&device.push(1, true, 1_000_000), SECOND);
     loopback.pass(SECOND);
@@ -65,10 +66,10 @@ fn a_thousand_frames_wait_across_a_partition_and_a_crash_for_their_session() {
     }
     loopback.crash();
     // A real node has caught up, and thus knows the session, before it serves.
-    loopback.with_node(|node, _| node.set_datagrams_wait(true));
+    loopback.with_node(|node, now| node.set_load(now.instant, Load::Backlog));
     loopback.set_quorum(true);
     loopback.add_device(1);
-    loopback.with_node(|node, _| node.set_datagrams_wait(false));
+    loopback.with_node(|node, now| node.set_load(now.instant, Load::Normal));
     loopback.pass(10 * SECOND);
     assert_eq!(uplinks(&loopback), (0..1_100).map(|f_cnt| (f_cnt, true)).collect::<Vec<_>>());
 }
@@ -100,11 +101,10 @@ fn in_a_whole_cluster_a_frame_from_before_a_manual_activation_is_not_taken() {
 }
 
 #[test]
-#[ignore = "known fault: in an overload, datagrams without a valid frame can fill the inbox"]
-fn known_fault_junk_leaves_room_in_the_inbox_for_a_reading() {
+fn junk_leaves_room_in_the_inbox_for_a_reading() {
     let mut loopback = Loopback::new();
     let device = loopback.add_device(1);
-    loopback.with_node(|node, _| node.set_datagrams_wait(true));
+    loopback.with_node(|node, now| node.set_load(now.instant, Load::Backlog));
     // The large datagrams exceed the limit, and the small ones take the room that they leave.
     for (bytes, count) in [(45_000, 5_000), (1, 1_000)] {
         let junk = push_data(&vec![0xff; bytes], 0);
@@ -113,7 +113,7 @@ fn known_fault_junk_leaves_room_in_the_inbox_for_a_reading() {
         }
     }
     loopback.deferred_datagram(&device.push(1, false, 1_000_000), SECOND);
-    loopback.with_node(|node, _| node.set_datagrams_wait(false));
+    loopback.with_node(|node, now| node.set_load(now.instant, Load::Normal));
     loopback.pass(60 * SECOND);
     assert_eq!(uplinks(&loopback), [(1, true)]);
 }

@@ -97,7 +97,7 @@ fn the_flood_of_one_gateway_is_dropped_and_told_while_the_others_are_served() {
         is_over.store(true, Ordering::Relaxed);
         assert!(report["delivered"].as_u64() > Some(20), "{report}");
     });
-    assert!(tern.call("GET", "/api/v1/node", "").1.to_string().contains("uplink_overload"));
+    assert!(tern.call("GET", "/api/v1/node", "").1.to_string().contains("uplink_buffer_full"));
 }
 
 #[test]

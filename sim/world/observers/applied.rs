@@ -257,7 +257,7 @@ pub(crate) fn written_frame(node: &str, record: &Record, op: &Op) {
         record.note_kept_messages(node, key, false);
     }
     let (text, step) = if let Op::PutLocalRecord { key, value } = op
-        && let Some((primary, uplink)) = ::node::buffered_uplink(key, value)
+        && let Some((Some(primary), uplink)) = ::node::buffered_uplinks(key, value).next()
     {
         let takes_mask = uplink.mac_commands.starts_with(&LINK_ADR_ACCEPTED);
         sometimes!(record, Mark::LocalMaskTaken, takes_mask && uplink.session_epoch.is_local());

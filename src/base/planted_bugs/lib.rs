@@ -110,8 +110,8 @@ bugs! {
     BufferNotRestored: "buffer-not-restored";
     /// A partitioned node wrongly reuses downlink frame counters after a restart.
     FCntNotRestored: "fcnt-not-restored";
-    /// When a node's uplink buffer is full, even acknowledged uplinks are dropped.
-    FullBufferDropsAll: "full-buffer-drops-all";
+    /// The uplinks that make room in a full buffer are deleted, and not moved to the inbox.
+    OverflowDropped: "overflow-dropped";
     /// A node falsely reports that all its buffered uplinks have been committed.
     SettledTooEarly: "settled-too-early";
 

@@ -63,10 +63,10 @@ pub use local_queue::{LocalAttempt, LocalItem, LocalQueue, LocalState, QueueKey}
 pub use machine::{
     AirtimeReport, AirtimeUse, AnswerTrace, Arrival, AttemptTrace, BUFFER_BYTES_DEFAULT,
     BufferPosition, BufferStats, BufferWrite, CounterKind, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT,
-    Devices, Durability, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
+    Devices, Effect, FCntWrite, FrameId, FrameOutcome, FrameReport, FrameTrace,
     GATEWAY_DELAY_DEFAULT, GatewayAccess, GatewayView, JoinServerFailure, JoinView, LinkView,
     LocalJoinView, LocalQueues, LogCode, LogEvent, LogLevel, Mac, MacConfig, Milestone,
-    MulticastRequest, MulticastTurn, NotSent, Owner, PartnerDownlink, PersistedFCnt,
+    MulticastRequest, MulticastTurn, NotSent, Overflow, Owner, PartnerDownlink, PersistedFCnt,
     ReceptionTrace, SessionView, TurnGateway, UplinkContent, UplinkError, WrongPlan, may_be_of,
 };
 pub use mesh::MeshState;

@@ -34,6 +34,17 @@ pub enum Token {
     HeldEvent(store::held_events::HeldKey),
 }
 
+/// How the I/O layer keeps up with the gateways.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Load {
+    /// It passes their frames on as they come.
+    Normal,
+    /// New frames wait, so those in the inbox must wait, too. A stop waits for all of them.
+    Backlog,
+    /// The frames that it passes on now have waited too long, and belong into the inbox.
+    Deferring,
+}
+
 /// An external event, for example a datagram from a gateway.
 #[derive(Debug)]
 pub enum Input {
@@ -150,6 +161,11 @@ pub enum Input {
         disk_full: bool,
         /// Raft id of the leader, if one is known.
         leader: Option<u64>,
+    },
+    /// Reports the room on the node's disk.
+    FreeSpace {
+        /// Without the reserve.
+        bytes: u64,
     },
     /// Suspends or resumes this node's service to gateways. A node in a restored or recovered
     /// cluster stops serving gateways if it discovers a second cluster that manages the same

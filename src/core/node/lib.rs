@@ -35,12 +35,12 @@ pub use effect::{AppliedEvents, Effect};
 pub use feeds::{AwaitedEvent, EventLogRange, EventSelection, LineSelection};
 pub use frames::inbox::{INBOX, PageId};
 pub use frames::local_records::{
-    BUFFERED, buffered_join, buffered_name, buffered_queue, buffered_uplink,
+    BUFFERED, buffered_join, buffered_name, buffered_queue, buffered_uplinks,
 };
 pub use gateway_path::GatewayPath;
-pub use input::{Input, Token};
+pub use input::{Input, Load, Token};
 pub use machine::Node;
 pub use membership::rules::{HealMode, MemberSettings};
 pub use network_settings::{NetworkSettings, radio_plan, station_trust, uses_class_b};
-pub use records::{Answers, QUESTIONS_MAX, decrypt_f_opts};
+pub use records::{Answers, QUESTIONS_MAX, decrypt_f_opts, describe_frame};
 pub use roaming::RoamingResponse;

@@ -101,9 +101,6 @@ pub(crate) fn assess(outcome: &FrameOutcome) -> (&'static str, WatchLevel, Optio
             ("uplink", WatchLevel::Note, None)
         }
         FrameOutcome::WrongPlan(report) => ("gateway", WatchLevel::Bad, Some(report.remedy())),
-        FrameOutcome::Dropped { .. } => {
-            ("uplink", WatchLevel::Bad, Some("raise the setting storage.hold".to_owned()))
-        }
         FrameOutcome::Joined { .. } => ("join", WatchLevel::Good, None),
         FrameOutcome::Refused(error) => {
             let kind = kind_of(error);

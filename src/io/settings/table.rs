@@ -106,7 +106,7 @@ settings! {
         => map_attribution: String = |text| Ok(text.into());
     "storage.reserve" = "64MiB", "disk space held back for the case that the disk runs full"
         => reserve_bytes: u64 = parse::bytes;
-    "storage.hold" = "256MiB", "memory and disk space for frames that wait for a quorum"
+    "storage.hold" = "256MiB", "memory for frames that wait, and disk space for unverified ones"
         => buffer_bytes: usize = parse::bytes_in_memory;
     "backup.folder" = "", "where scheduled backups go; if empty, backups in the data folder"
         => backups: PathBuf = |text| Ok(backup_folder(&data, text));

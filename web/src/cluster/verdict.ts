@@ -109,7 +109,7 @@ export function memberProblems(cluster: Cluster, member: Member): Problem[] {
     const title = `${member.name} has dropped ${count(dropped, 'frame')}`;
     found.push([
       'dropped',
-      { tone: 'bad', title, text: 'Its buffer was full: raise storage.hold.' },
+      { tone: 'bad', title, text: 'Its inbox was full: free some disk space.' },
     ]);
   }
   if (member.report?.state === 'draining') {

@@ -4,7 +4,7 @@
 use clock::{Duration, Instant, Now};
 
 use super::Mac;
-use super::flow::{Body, Flow, Stage};
+use super::flow::{AnyFlow, Stage};
 use crate::{AcceptUplink, RECEPTIONS_MAX};
 
 /// How long a node that is shutting down waits for a peer's downlink, so that it can pass the
@@ -17,15 +17,11 @@ impl Mac {
     /// Buffers on disk every uplink that is not committed yet. The node proposes these uplinks
     /// after its next start.
     pub fn buffer_uncommitted(&mut self, now: Now) {
-        let uncommitted = |flow: &Flow| {
-            let Body::Data(body) = &flow.body else { return None };
-            let is_open = matches!(
-                flow.stage,
-                Stage::Forwarded { .. } | Stage::Collecting | Stage::Committing { .. }
-            );
+        let uncommitted = |flow: &AnyFlow| {
+            let body = flow.body.data().filter(|body| flow.stage.is_undecided() && !body.repeat)?;
             let receptions = flow.copies.iter().map(|copy| copy.reception.clone());
             let receptions = receptions.take(RECEPTIONS_MAX).collect();
-            (is_open && !body.repeat).then(|| AcceptUplink { receptions, ..body.accept.clone() })
+            Some(AcceptUplink { receptions, ..body.accept.clone() })
         };
         for accept in self.flows.iter().filter_map(uncommitted).collect::<Vec<_>>() {
             self.keep_late(now, &accept);
@@ -37,18 +33,10 @@ impl Mac {
     #[must_use]
     pub fn is_busy(&self, now: Instant) -> bool {
         let responds_after = self.config.dedup + self.config.downlink_wait + PEER_DOWNLINK_WAIT;
-        let is_open = |flow: &Flow| match flow.stage {
-            Stage::Forwarded { .. }
-            | Stage::Collecting
-            | Stage::Asking { .. }
-            | Stage::Wrapping { .. }
-            | Stage::Committing { .. }
-            | Stage::Buffered { .. }
-            | Stage::Waiting
-            | Stage::Planning { .. }
-            | Stage::Sending => true,
-            Stage::Standby { .. } => now < flow.opened_at + responds_after,
-            Stage::Done => false,
+        let is_open = |flow: &AnyFlow| {
+            let has_answered = matches!(flow.stage, Stage::Standby { .. })
+                && now >= flow.opened_at + responds_after;
+            !has_answered && !matches!(flow.stage, Stage::Done { .. })
         };
         let proposes = self.buffer.quorum_since.is_some() && !self.buffer.is_empty();
         proposes || !self.records.is_empty() || self.flows.iter().any(is_open)

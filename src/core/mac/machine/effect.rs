@@ -77,8 +77,7 @@ pub enum Effect {
         /// If a frame waits for the write, pass this to `handle_f_cnt_persisted` after the fsync.
         token: Option<u64>,
     },
-    /// Delete this buffered frame from disk, either because the cluster has accepted or rejected it
-    /// or because the buffer is full.
+    /// Delete this buffered frame from disk, because the cluster has accepted or rejected it.
     Unbuffer {
         /// Identifies the frame.
         id: FrameId,
@@ -291,12 +290,6 @@ pub enum FrameOutcome {
         /// The application payload, as the uplink event contains it.
         data: Bytes,
     },
-    /// This node dropped an uplink because its buffer for uncommitted uplinks was full.
-    #[error("uplink {f_cnt} lost: no room for more frames that wait")]
-    Dropped {
-        /// Frame counter of the uplink.
-        f_cnt: u32,
-    },
     /// The cluster accepted an uplink that this node had been buffering.
     #[error("uplink {f_cnt}{}, committed late", payload_text(*f_port, data))]
     Late {
@@ -437,7 +430,6 @@ impl FrameOutcome {
         match self {
             Self::Accepted { .. } => "accepted",
             Self::Buffered { .. } => "kept",
-            Self::Dropped { .. } => "hold_full",
             Self::Late { .. } => "accepted_late",
             Self::Joined { .. } => "joined",
             Self::Refused(error) => error.reason(),

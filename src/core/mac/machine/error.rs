@@ -280,12 +280,9 @@ pub enum UplinkError {
         /// Device address in the rejected frame.
         dev_addr: DevAddr,
     },
-    /// This node is already handling the maximum number of frames.
-    #[error("too many frames: this node already handles {frames}")]
-    Overloaded {
-        /// Number of frames that this node is handling.
-        frames: usize,
-    },
+    /// This node handles as many frames as it can, or its buffer is full.
+    #[error("too many frames: this node has no room for another")]
+    Overloaded,
 }
 
 impl UplinkError {
@@ -336,7 +333,7 @@ impl UplinkError {
             Self::JoinOutOfBand { .. } => "join_out_of_band",
             Self::LateCopy { .. } => "late_copy",
             Self::MicBudget { .. } => "mic_budget",
-            Self::Overloaded { .. } => "overloaded",
+            Self::Overloaded => "overloaded",
         }
     }
 
@@ -416,7 +413,7 @@ impl UplinkError {
             Self::MicBudget { .. } => {
                 "give each ABP device an address of its own, and the others a wider prefix".into()
             }
-            Self::Overloaded { .. } => "this node is too slow for its gateways".into(),
+            Self::Overloaded => "this node is too slow for its gateways".into(),
         })
     }
 
@@ -458,7 +455,7 @@ impl UplinkError {
             | Self::UnknownDevAddr { .. }
             | Self::DataRate { .. }
             | Self::MicBudget { .. }
-            | Self::Overloaded { .. } => None,
+            | Self::Overloaded => None,
         }
     }
 
@@ -500,7 +497,7 @@ impl UplinkError {
             | Self::JoinNonceExhausted { .. }
             | Self::JoinOutOfBand { .. }
             | Self::LateCopy { .. }
-            | Self::Overloaded { .. } => None,
+            | Self::Overloaded => None,
         }
     }
 
@@ -555,7 +552,7 @@ impl UplinkError {
             | Self::DevEuiReversed { .. }
             | Self::LateCopy { .. }
             | Self::MicBudget { .. }
-            | Self::Overloaded { .. } => None,
+            | Self::Overloaded => None,
         }
     }
 }

@@ -21,6 +21,7 @@ mod drain;
 mod effect;
 mod error;
 mod flow;
+mod flows;
 mod foreign_gateways;
 mod late;
 mod local;
@@ -44,8 +45,9 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 pub use activation::outside_join::JoinServerFailure;
 pub use answer::f_cnt_allocator::PersistedFCnt;
-pub use buffer::durability::Durability;
-pub use buffer::uplink_buffer::{BUFFER_BYTES_DEFAULT, BufferPosition, BufferStats, FrameId};
+pub use buffer::uplink_buffer::{
+    BUFFER_BYTES_DEFAULT, BufferPosition, BufferStats, FrameId, Overflow,
+};
 pub use effect::{
     BufferWrite, CounterKind, Effect, FCntWrite, FrameOutcome, FrameReport, LogEvent, LogLevel,
     Milestone, NotSent,
@@ -66,12 +68,11 @@ pub use views::{
 use crate::{NodeId, RequestId};
 use answer::f_cnt_allocator::FCntAllocator;
 use answer::requeue::OverduePlans;
-use buffer::buffering::LATE_AFTER;
 use buffer::channel_mask::ChannelMasks;
-use buffer::durability::DroppedFrames;
 use buffer::uplink_buffer::UplinkBuffer;
 use caches::{DownlinkCache, LogLimit, LogTime, PendingTxAcks, RefusalCache};
-use flow::{Body, Flow, Flows, Pending, Stage};
+use flow::{AnyFlow, Pending, Stage};
+use flows::{FLOWS_MAX, Flows};
 use late::event_times::EventTimes;
 use late::gateway_clocks::GatewayClocks;
 use late::late_copies::RecentFrames;
@@ -89,9 +90,6 @@ use send::multicast::MulticastAcks;
 use send::ping_slots::GpsReferences;
 use send::transmit::Transmissions;
 
-/// Maximum time that a node waits for the cluster to accept or reject a proposed frame. If a
-/// confirmed uplink is not acknowledged, the device retransmits it.
-const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before the node retries a failed Raft proposal.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The size of the tables that have an entry for each device. One node can come to serve all
@@ -125,8 +123,7 @@ pub struct MacConfig {
     /// The NetID that join-accepts contain. Devices get addresses from its range, unless
     /// [`Devices::dev_addr_prefixes`] names others.
     pub net_id: NetId,
-    /// Limit on the total size, in bytes, of all uplinks that are buffered until the cluster can
-    /// commit them. The limit applies both in memory and on disk.
+    /// Memory for the uplinks that wait for their commit, in bytes. See [`Mac::take_overflow`].
     pub buffer_bytes: usize,
     /// Whether a second node must have an uncommitted uplink on disk before this node sends the
     /// device an ACK. This setting is ignored while no other node is reachable.
@@ -162,7 +159,6 @@ pub struct Mac {
     rng: ChaCha12Rng,
     flows: Flows,
     buffer: UplinkBuffer,
-    dropped: DroppedFrames,
     masks: ChannelMasks,
     transmissions: Transmissions,
     /// Those transmissions that roaming partners have asked for.
@@ -208,7 +204,6 @@ impl Mac {
         let next_downlink_id = rng.next_u32();
         Self {
             buffer: UplinkBuffer::new(config.buffer_bytes),
-            dropped: DroppedFrames::default(),
             masks: ChannelMasks::default(),
             config,
             flows: Flows::new(salt),
@@ -265,66 +260,12 @@ impl Mac {
 
     /// Does all work that is due by `now`.
     pub fn handle_timeout(&mut self, now: Now, devices: &impl Devices) {
-        while let Some((id, mut flow)) = self.flows.take_due(now.instant) {
-            if self.handle_local_join_due(now, devices, &mut flow) {
-                self.flows.put(id, flow);
-                continue;
+        while let Some(id) = self.flows.due(now.instant) {
+            if self.flows.get(id).is_some_and(|flow| matches!(flow.stage, Stage::Done { .. })) {
+                self.flows.close(id);
+            } else {
+                self.change_flow(Some(id), |mac, flow| mac.handle_flow_due(now, devices, flow));
             }
-            let stage = core::mem::replace(&mut flow.stage, Stage::Done);
-            match stage {
-                Stage::Forwarded { .. } if flow.left_to_owner_until().is_some() => {
-                    self.done(now, &mut flow);
-                }
-                Stage::Asking { .. } => self.stop_asking(now, &mut flow),
-                Stage::Wrapping { .. } => self.resume_answer(now, devices, &mut flow),
-                Stage::Forwarded { .. } => {
-                    if !self.take_back(now, &mut flow) {
-                        self.close_window(now, devices, &mut flow);
-                    }
-                }
-                Stage::Standby { .. } => self.done(now, &mut flow),
-                Stage::Collecting
-                    if awaits_path(now.instant, devices, &flow, self.config.dedup) =>
-                {
-                    flow.stage = Stage::Collecting;
-                    flow.deadline = now.instant + PATH_POLL;
-                }
-                Stage::Collecting => self.close_window(now, devices, &mut flow),
-                Stage::Waiting if matches!(flow.body, Body::Join(_)) => {
-                    self.try_late_paths(now, devices, &mut flow);
-                }
-                Stage::Waiting => self.respond(now, devices, &mut flow),
-                Stage::Committing { request, again, until, may_buffer: true } => {
-                    if !self.buffer_uplink(now, devices, &mut flow, request, !again) {
-                        flow.stage = Stage::Committing { request, again, until, may_buffer: false };
-                        flow.deadline = if again { now.instant } else { until };
-                    }
-                }
-                Stage::Committing { request, again: true, until, .. } => {
-                    if !self.await_local_joins(now, devices, &mut flow, (request, until)) {
-                        self.retry_proposal(now.instant, &mut flow, request, until);
-                    }
-                }
-                Stage::Buffered { request, is_last_call } => {
-                    self.respond_to_buffered(now, devices, &mut flow, request, is_last_call);
-                }
-                Stage::Planning { request, plan, again: true, until } => {
-                    self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
-                    flow.stage = Stage::Planning { request, plan, again: false, until };
-                    flow.deadline = until;
-                }
-                Stage::Planning { request, again: false, .. } => {
-                    self.overdue_plans.insert(now.instant, request, &flow);
-                    self.send_bare_ack(now, devices, &mut flow);
-                }
-                Stage::Committing { again: false, .. } => self.give_up(now, &mut flow),
-                Stage::Sending => self.done(now, &mut flow),
-                Stage::Done => {
-                    self.flows.close(id, &flow);
-                    continue;
-                }
-            }
-            self.flows.put(id, flow);
         }
         self.handle_transmissions_due(now);
         self.propose_buffered(now, devices);
@@ -335,10 +276,59 @@ impl Mac {
         }
     }
 
+    /// Ends the stage of a flow whose deadline has passed.
+    fn handle_flow_due(&mut self, now: Now, devices: &impl Devices, flow: &mut AnyFlow) {
+        if let AnyFlow::Join(flow) = flow
+            && self.handle_local_join_due(now, devices, flow)
+        {
+            return;
+        }
+        let stage = core::mem::replace(&mut flow.stage, Stage::Done { is_unanswered: false });
+        match (stage, flow) {
+            (Stage::Forwarded { .. }, flow) if flow.left_to_owner_until().is_none() => {
+                if !self.take_back(now, flow) {
+                    self.close_window(now, devices, flow);
+                }
+            }
+            (Stage::Collecting, flow)
+                if awaits_path(now.instant, devices, flow, self.config.dedup) =>
+            {
+                flow.stage = Stage::Collecting;
+                flow.deadline = now.instant + PATH_POLL;
+            }
+            (Stage::Collecting, flow) => self.close_window(now, devices, flow),
+            (Stage::Asking { .. }, flow) => self.stop_asking(now, flow),
+            (Stage::Wrapping { .. }, flow) => self.resume_answer(now, devices, flow),
+            (Stage::Waiting, AnyFlow::Data(flow)) => self.respond(now, devices, flow),
+            (Stage::Waiting, AnyFlow::Join(flow)) => self.try_late_paths(now, devices, flow),
+            (Stage::Committing { request, has_failed, .. }, AnyFlow::Data(flow)) => {
+                self.buffer_uplink(now, devices, flow, request, !has_failed);
+            }
+            (Stage::Committing { request, has_failed: true, until }, AnyFlow::Join(flow)) => {
+                self.send_join_proposal(now, devices, flow, (request, until));
+            }
+            (Stage::Committing { .. }, AnyFlow::Join(flow)) => self.give_up(now, flow),
+            (Stage::Buffered { request, is_last_call }, AnyFlow::Data(flow)) => {
+                self.respond_to_buffered(now, devices, flow, request, is_last_call);
+            }
+            (Stage::Planning { request, plan, has_failed: true, until }, flow) => {
+                self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
+                flow.stage = Stage::Planning { request, plan, has_failed: false, until };
+                flow.deadline = until;
+            }
+            (Stage::Planning { request, .. }, AnyFlow::Data(flow)) => {
+                self.overdue_plans.insert(now.instant, request, flow);
+                self.send_bare_ack(now, devices, flow);
+            }
+            (_, flow) => self.done(now, flow),
+        }
+    }
+
     /// Call this when a proposal has failed, or when its outcome is unknown.
     ///
     /// * `retry`: whether the proposal can still succeed if it is submitted again. If `retry` is
     ///   true, the node resubmits the proposal until the proposal's deadline expires.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other stage repeats a proposal")]
     pub fn handle_proposal_failed(&mut self, now: Now, request: RequestId, retry: bool) {
         self.class_b_c.proposal_failed(now.instant, request);
         let at = now.instant + RETRY_DELAY;
@@ -347,23 +337,30 @@ impl Mac {
         } else {
             self.records.remove(request);
         }
-        let taken = self.flows.take(Pending::Request(request));
-        let is_late = taken.as_ref().is_none_or(|(_, flow)| !flow.awaits(request));
+        let id = self.flows.of_pending(Pending::Request(request));
+        let flow = id.and_then(|id| self.flows.get(id));
+        let is_late = flow.is_none_or(|flow| !flow.stage.awaits(request));
         self.buffered_failed(now.instant, request, is_late);
-        let Some((id, mut flow)) = taken else { return };
-        let at = if retry { at } else { now.instant };
-        if let Stage::Committing { request: pending, again, until, .. }
-        | Stage::Planning { request: pending, again, until, .. } = &mut flow.stage
-            && *pending == request
-        {
-            *again = retry && at < *until;
-            flow.deadline = if *again { at } else { now.instant };
-            if let Stage::Committing { may_buffer, .. } = &mut flow.stage {
-                *may_buffer &= retry;
-                flow.deadline = if *may_buffer { now.instant } else { flow.deadline };
-            }
-        }
-        self.flows.put(id, flow);
+        self.change_flow(id, |_, flow| {
+            let is_uplink = flow.body.data().is_some();
+            flow.deadline = match &mut flow.stage {
+                // The buffer takes over the retries.
+                Stage::Committing { request: own, has_failed, .. }
+                    if *own == request && is_uplink =>
+                {
+                    *has_failed = true;
+                    now.instant
+                }
+                Stage::Committing { request: own, has_failed, until }
+                | Stage::Planning { request: own, has_failed, until, .. }
+                    if *own == request =>
+                {
+                    *has_failed = retry && at < *until;
+                    if *has_failed { at } else { now.instant }
+                }
+                _ => return,
+            };
+        });
     }
 
     /// Call this when the proposal from an [`Effect::Record`] has been committed.
@@ -384,8 +381,8 @@ impl Mac {
 
     /// Returns the device of a frame that [`Self::handle_uplink`] has just taken.
     #[must_use]
-    pub fn sender_of(&mut self, frame: &bytes::Bytes) -> Option<DevEui> {
-        self.flows.of_frame(frame).map(|flow| flow.key.dev_eui())
+    pub fn sender_of(&self, frame: &bytes::Bytes) -> Option<DevEui> {
+        self.flows.with_frame(frame).map(|flow| flow.key.dev_eui())
     }
 
     /// The number of frames that this node is handling.
@@ -397,30 +394,7 @@ impl Mac {
     /// Returns whether frames that have waited can be taken without harm to new ones.
     #[must_use]
     pub fn has_room(&self) -> bool {
-        self.flows.len() < flow::FLOWS_MAX && self.buffer.has_room()
-    }
-
-    /// Retries the Raft proposal for a frame, reusing the original request ID.
-    fn retry_proposal(
-        &mut self,
-        now: Instant,
-        flow: &mut Flow,
-        request: RequestId,
-        until: Instant,
-    ) {
-        match &mut flow.body {
-            Body::Data(body) => {
-                body.accept.late |= now.since(flow.opened_at) > LATE_AFTER;
-                let accept = Box::new(body.accept.clone());
-                self.effects.push_back(Effect::Accept { request, accept });
-            }
-            Body::Join(body) => {
-                let join = body.join.clone().map(Box::new);
-                self.effects.extend(join.map(|join| Effect::Join { request, join }));
-            }
-        }
-        flow.stage = Stage::Committing { request, again: false, until, may_buffer: false };
-        flow.deadline = flow.commit_deadline(until);
+        self.flows.len() < FLOWS_MAX && self.buffer.has_room()
     }
 
     fn draw_request(&mut self) -> RequestId {

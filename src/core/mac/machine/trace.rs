@@ -13,7 +13,7 @@ use super::Mac;
 use super::answer::downlink::gateway_count;
 use super::effect::{Effect, FrameOutcome, NotSent};
 use super::error::UplinkError;
-use super::flow::{Body, Flow};
+use super::flow::Flow;
 use super::receive::dedup::strength;
 use crate::{AcceptUplink, NodeId, RECEPTIONS_MAX, Reception};
 
@@ -178,21 +178,23 @@ pub(crate) struct FlowTrace {
 }
 
 impl FlowTrace {
-    /// Notes the verdict. The first one counts.
-    pub(super) fn decide(&mut self, now: Now, outcome: &FrameOutcome) {
-        self.verdict.get_or_insert_with(|| (now.instant, outcome.clone()));
+    pub(super) fn has_failed_answer(&self) -> bool {
+        self.answer.as_ref().is_some_and(|answer| answer.failure.is_some())
     }
 }
 
 impl Mac {
+    /// Reports the verdict on a frame. Its trace keeps the first one.
+    pub(super) fn decide(&mut self, now: Now, flow: &mut Flow, outcome: FrameOutcome) {
+        flow.trace.verdict.get_or_insert_with(|| (now.instant, outcome.clone()));
+        self.report_frame(now, flow.key.dev_eui(), flow.best_gateway(), outcome);
+    }
+
     /// Hands out the trace of a frame that is done. A frame that another node has decided and
     /// answered has none here.
     pub(super) fn emit_trace(&mut self, flow: &mut Flow) {
         let FlowTrace { verdict, answer } = core::mem::take(&mut flow.trace);
-        let accept = match &flow.body {
-            Body::Data(body) => Some(&body.accept),
-            Body::Join(_) => None,
-        };
+        let accept = flow.body.data().map(|body| &body.accept);
         let (decided_at, outcome) = match (verdict, accept) {
             (Some((at, outcome)), _) => (Some(at), outcome),
             // This node has answered in place of an owner that it does not reach. That owner may
@@ -269,13 +271,9 @@ impl Mac {
         self.end_answered(now, flow);
     }
 
-    /// Ends a frame that the cluster has not committed in time.
+    /// Ends a join-request that the cluster has not committed in time.
     pub(super) fn give_up(&mut self, now: Now, flow: &mut Flow) {
-        if let Body::Data(body) = &mut flow.body {
-            body.is_given_up = true;
-        }
-        flow.trace.decide(now, &FrameOutcome::GivenUp);
-        self.report_frame(now, flow.key.dev_eui(), None, FrameOutcome::GivenUp);
+        self.decide(now, flow, FrameOutcome::GivenUp);
         self.done(now, flow);
     }
 }

@@ -6,14 +6,14 @@ use clock::{Now, WallTime};
 use lorawan::{DevEui, JoinNonce};
 use mac::{
     AcceptUplink, AirtimeReport, BufferWrite, CounterKind, FCntWrite, FrameId, LocalQueue, NodeId,
-    PersistedFCnt, QueueKey, SessionEpoch,
+    Overflow, PersistedFCnt, QueueKey, SessionEpoch,
 };
 use planted_bugs::Bug;
 use store::Id;
 use store::model::LocalJoin;
 
 use super::airtime::{self, AIRTIME};
-use super::inbox::INBOX;
+use super::inbox::{self, Content, INBOX};
 use super::local_joins;
 use super::local_sessions::{JoinId, id_of};
 use crate::context::Context;
@@ -34,6 +34,8 @@ pub const BUFFERED: &[u8] = b"held:";
 const JOIN: &[u8] = b"join";
 /// Like [`JOIN`], for a local queue.
 const QUEUE: &[u8] = b"down";
+/// Like [`JOIN`], for a page of the inbox with verified frames.
+const PAGE: &[u8] = b"page";
 /// Key prefix of the highest JoinNonce that the node has used for a device in its own lane.
 const JOIN_NONCE: &[u8] = b"join-nonce:";
 /// Format version of the storage records that a node writes for itself.
@@ -59,6 +61,7 @@ impl LocalRecords {
         records: impl IntoIterator<Item = (Bytes, Bytes)>,
     ) -> usize {
         self.cluster = cluster;
+        cx.inbox.set_cluster(cluster);
         let (mut used, mut used_a) = (Vec::new(), Vec::new());
         let mut airtime = Vec::new();
         let mut unknown = 0;
@@ -104,13 +107,12 @@ impl LocalRecords {
     ) -> bool {
         let mut are_stored = true;
         for (key, value) in records {
-            let record = read(&key, &value);
-            if let LocalRecord::Join(local) = record {
+            if let LocalRecord::Join(local) = read(&key, &value) {
                 local_joins::handle_shared(cx, self, now, *local);
-            } else if let LocalRecord::Frame(keeper, frame) = record
-                && accepted_name(cx, &frame).is_none()
-            {
-                are_stored &= cx.mac.handle_replica(now, keeper, frame).is_some();
+            }
+            for (keeper, frame) in frames_in(&key, &value) {
+                are_stored &= accepted_name(cx, &frame).is_some()
+                    || cx.mac.handle_replica(now, keeper.unwrap_or(cx.node), frame).is_some();
             }
         }
         are_stored
@@ -186,10 +188,29 @@ impl LocalRecords {
         }
     }
 
+    /// Moves what the buffer has no room for into the inbox.
+    pub(crate) fn move_overflow(&self, cx: &mut Context, now: Now) {
+        if cx.disk_full || !cx.inbox.takes_overflow() {
+            return;
+        }
+        for Overflow { id, primary, frame } in cx.mac.take_overflow() {
+            planted_bugs::sometimes("buffer-made-room");
+            if primary == cx.node && !planted_bugs::planted(Bug::OverflowDropped) {
+                cx.inbox.put_overflow(now, frame, self.key_of(&id));
+            } else {
+                self.forget(cx, &id);
+            }
+        }
+    }
+
     pub(crate) fn forget(&self, cx: &mut Context, name: &FrameId) {
         let key = self.key_of(name);
         cx.effects.push_back(Effect::DeleteRecord { key });
     }
+}
+
+pub(super) fn overflow_prefix(cluster: Id) -> Vec<u8> {
+    [BUFFERED, &cluster.0, PAGE].concat()
 }
 
 pub(crate) fn prefixes(cluster: Id) -> [Vec<u8>; 5] {
@@ -304,7 +325,10 @@ fn read(key: &[u8], value: &Bytes) -> LocalRecord {
             _ => LocalRecord::Nothing,
         };
     }
-    if key.starts_with(INBOX) {
+    let is_beside_uplinks = |kind| {
+        after_cluster(key).is_some_and(|rest| rest.starts_with(kind) && rest.len() < FrameId::LEN)
+    };
+    if key.starts_with(INBOX) || is_beside_uplinks(PAGE) {
         return LocalRecord::Page;
     }
     if key.starts_with(AIRTIME) {
@@ -316,10 +340,10 @@ fn read(key: &[u8], value: &Bytes) -> LocalRecord {
         let record = |last| LocalRecord::JoinNonce(DevEui::from_be_bytes(*dev_eui), last);
         return minicbor::decode(&value[1..]).map_or(LocalRecord::Nothing, record);
     }
-    if after_cluster(key).is_some_and(|rest| rest.starts_with(JOIN) && rest.len() < FrameId::LEN) {
+    if is_beside_uplinks(JOIN) {
         return minicbor::decode(&value[1..]).map_or(LocalRecord::Nothing, LocalRecord::Join);
     }
-    if after_cluster(key).is_some_and(|rest| rest.starts_with(QUEUE) && rest.len() < FrameId::LEN) {
+    if is_beside_uplinks(QUEUE) {
         return minicbor::decode(&value[1..]).map_or(LocalRecord::Nothing, LocalRecord::Queue);
     }
     match value.get(1..9) {
@@ -331,16 +355,28 @@ fn read(key: &[u8], value: &Bytes) -> LocalRecord {
     }
 }
 
-/// Decodes an uncommitted uplink that was buffered on disk.
-///
-/// * `key` and `value`: a key-value record from the node's local storage.
-/// * Returns the uplink, and the ID of the node that should propose it to the cluster. Any other
-///   node holds only a backup copy of the uplink, and proposes the uplink only if the responsible
-///   node fails to do so. Returns `None` if the record is not a buffered uplink.
-#[must_use]
-pub fn buffered_uplink(key: &[u8], value: &Bytes) -> Option<(NodeId, AcceptUplink)> {
-    let LocalRecord::Frame(keeper, frame) = read(key, value) else { return None };
-    Some((keeper, minicbor::decode(&frame).ok()?))
+/// Returns the encoded uplinks in a record. Those of the buffer come with the node that proposes
+/// them; the others have overflowed into the inbox.
+fn frames_in(key: &[u8], value: &Bytes) -> Vec<(Option<NodeId>, Bytes)> {
+    let verified = |entry: inbox::Entry| {
+        if let Content::Verified(frame) = entry.content { Some((None, frame)) } else { None }
+    };
+    let record = read(key, value);
+    if let LocalRecord::Frame(keeper, frame) = record {
+        return vec![(Some(keeper), frame)];
+    }
+    let page = (record == LocalRecord::Page).then(|| inbox::entries(value));
+    page.into_iter().flatten().filter_map(verified).collect()
+}
+
+/// Decodes the verified uplinks in a record of the node's storage. Those of the buffer come with
+/// the node that proposes them.
+pub fn buffered_uplinks(
+    key: &[u8],
+    value: &Bytes,
+) -> impl Iterator<Item = (Option<NodeId>, AcceptUplink)> + use<> {
+    let frames = frames_in(key, value).into_iter();
+    frames.filter_map(|(keeper, frame)| Some((keeper, minicbor::decode(&frame).ok()?)))
 }
 
 /// Decodes a record of the node's storage, if it is a join that was answered without a quorum.

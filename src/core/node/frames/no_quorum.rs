@@ -6,6 +6,7 @@ use reports::{BufferedUplinks, ClusterInfo};
 
 use crate::context::{Context, Phase};
 use crate::membership::housekeeper::{Housekeeper, Housekeeping};
+use crate::metrics::drops::DropReason;
 
 /// How long a booting node waits for a Raft leader before it starts serving without one.
 const ALONE_AFTER: Duration = Duration::from_secs(4);
@@ -81,20 +82,12 @@ impl QuorumLoss {
     }
 
     pub(crate) fn complete_cluster_info(&self, cx: &Context, mut info: ClusterInfo) -> ClusterInfo {
-        let stats = cx.mac.buffer_stats();
-        let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-        info.kept = BufferedUplinks {
-            frames: number(stats.frames + cx.inbox.unread_frames()),
-            acknowledged: number(stats.acked),
-            since: stats.since,
-            dropped: stats.dropped,
-            joins: number(cx.local_sessions.len()),
-        };
-        if stats.dropped > 0 {
+        info.kept = kept(cx);
+        if info.kept.dropped > 0 {
             info.advice.push(format!(
-                "{} frames were lost since the start of this node, because storage.hold \
-                         was full: raise it",
-                stats.dropped
+                "{} frames were lost since the start of this node, because its inbox was full: free \
+                 some disk space, or raise storage.hold",
+                info.kept.dropped
             ));
         }
         if info.kept.joins > 0 {
@@ -159,5 +152,17 @@ impl QuorumLoss {
         } else {
             self.settle_at = Some(now.instant + SETTLE_EVERY / 10);
         }
+    }
+}
+
+/// Returns what waits on this node's disk for the cluster.
+pub(crate) fn kept(cx: &Context) -> BufferedUplinks {
+    let stats = cx.mac.buffer_stats();
+    BufferedUplinks {
+        frames: (stats.frames + cx.inbox.backlog()) as u64,
+        acknowledged: stats.acked as u64,
+        since: stats.since,
+        dropped: cx.metrics.drops.count(DropReason::UplinkBufferFull),
+        joins: cx.local_sessions.len() as u64,
     }
 }

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, VecDeque};
 use broker::{BrokerView, Receipt, StreamId};
 use clock::{Duration, Instant, Now};
 use lorawan::Uplink;
-use mac::Durability;
 
 use super::inbox::{Content, Entry, PageId, Wait};
 use crate::context::Context;
@@ -38,14 +37,15 @@ struct Held {
 }
 
 impl Held {
-    fn durability(&self, cx: &mut Context, now: Instant) -> Durability {
-        match self.place {
-            _ if self.copy.is_some_and(|page| cx.inbox.is_written(page)) => Durability::Settled,
-            Place::Mac => cx.mac.durability(now, &self.rx.phy_payload),
-            Place::Inbox(page) if cx.inbox.is_written(page) => Durability::Settled,
-            Place::Inbox(_) => Durability::InMemory,
-            Place::NoRoom => Durability::Dropped,
-        }
+    /// Returns whether the frame is kept; `None` while it is only in memory.
+    fn outcome(&self, cx: &Context) -> Option<bool> {
+        let is_on_disk = match self.place {
+            _ if self.copy.is_some_and(|page| cx.inbox.is_written(page)) => true,
+            Place::Mac => cx.mac.is_durable(&self.rx.phy_payload),
+            Place::Inbox(page) => cx.inbox.is_written(page),
+            Place::NoRoom => return Some(false),
+        };
+        is_on_disk.then_some(true)
     }
 }
 
@@ -76,9 +76,7 @@ impl Receipts {
         }
         // The earlier ones have got their copies when the queue was this long before.
         for held in queue.iter_mut().rev().take(WAITING_FOR_COMMIT_MAX) {
-            if (held.place, held.copy) == (Place::Mac, None)
-                && held.durability(cx, now.instant) == Durability::InMemory
-            {
+            if (held.place, held.copy) == (Place::Mac, None) && held.outcome(cx).is_none() {
                 let arrived = now.wall.saturating_sub(now.instant.since(held.rx.received_at));
                 let entry = Entry { arrived, content: Content::Counted(held.rx.clone()) };
                 held.copy = cx.inbox.put(now, Wait::Commit, &entry);
@@ -103,12 +101,9 @@ impl Receipts {
     /// Sends the PUBACKs that are due.
     pub(crate) fn release(&mut self, cx: &mut Context, now: Now) {
         self.held.retain(|_, queue| {
-            while let Some(held) = queue.front() {
-                let is_kept = match held.durability(cx, now.instant) {
-                    Durability::InMemory => break,
-                    Durability::Settled => true,
-                    Durability::Dropped => false,
-                };
+            while let Some(held) = queue.front()
+                && let Some(is_kept) = held.outcome(cx)
+            {
                 let view = BrokerView { now, state: &cx.state };
                 cx.broker.send_receipt(view, held.receipt, is_kept);
                 queue.pop_front();

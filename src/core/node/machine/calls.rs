@@ -317,29 +317,8 @@ impl Node {
         self.cx.mac.frames_in_progress()
     }
 
-    /// Notes that gateways send more frames than the I/O layer can pass on.
-    pub fn note_gateways_wait(&mut self, now: clock::Instant) {
-        self.cx.metrics.drops.note_gateways_wait(now);
-    }
-
-    /// Notes whether the I/O layer has a backlog of datagrams. A stop waits for them.
-    pub const fn set_datagrams_wait(&mut self, wait: bool) {
-        self.datagrams_wait = wait;
-    }
-
     /// Counts datagrams that the kernel has dropped before the I/O layer could read them.
     pub fn count_kernel_drops(&mut self, now: Now, datagrams: u64) {
         self.cx.metrics.drops.add(now, DropReason::DatagramNotReceived, datagrams, "");
-    }
-
-    /// Counts datagrams that the I/O layer has dropped unread, and the frames in them.
-    pub fn count_overload(&mut self, now: Now, datagrams: u64, frames: u64) {
-        if datagrams > 0 {
-            self.cx.metrics.gateway_refused.add("overloaded", datagrams);
-        }
-        if frames > 0 {
-            self.cx.metrics.uplinks_refused.add("overloaded", frames);
-            self.cx.metrics.drops.add(now, DropReason::UplinkOverload, frames, "");
-        }
     }
 }

@@ -33,6 +33,7 @@ use planted_bugs::Bug;
 use super::Node;
 use crate::context::Phase;
 use crate::effect::Effect;
+use crate::input::Load;
 
 /// Time limit for the gateways to switch to another node. A load balancer needs a few seconds to
 /// notice that a node is out of service. A packet forwarder sends a PULL_DATA every 5 to 10 s.
@@ -254,7 +255,7 @@ impl Node {
                 DrainStep::Finishing => {
                     self.roaming.report_usage(&mut self.cx, now);
                     self.cx.gateways.set_acknowledging(Acknowledging::Nothing);
-                    if is_blocked && !self.datagrams_wait {
+                    if is_blocked && self.load == Load::Normal {
                         tracing::info!("not all gateways have turned to another node in time");
                     }
                 }
@@ -322,7 +323,7 @@ impl Node {
                         .registered()
                         .filter(|(_, known)| known.link.is_none())
                         .any(stays);
-                let has_frames = self.datagrams_wait || !self.cx.inbox.is_settled();
+                let has_frames = self.load != Load::Normal || !self.cx.inbox.is_settled();
                 drain.ends && (has_frames && !self.cx.halted || self.cx.peers.has_server() && waits)
             }
             DrainStep::Finishing if planted_bugs::planted(Bug::FramesDroppedAtStop) => false,

@@ -17,7 +17,7 @@ use crate::effect::Effect;
 use crate::frames::inbox::{Content, Entry};
 use crate::frames::receipts::Place;
 use crate::frames::{airtime, codecs, connections, local_records, notices, provisional};
-use crate::input::Token;
+use crate::input::{Load, Token};
 use crate::live_view;
 use crate::metrics::drops;
 use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
@@ -26,24 +26,28 @@ use crate::peers::{DownlinkRequest, ForwardedUplink, PeerMessage};
 pub(super) struct Received {
     /// Why the MAC layer has refused it. That is counted and shown already.
     pub(super) result: Result<(), UplinkError>,
-    place: Place,
+    pub(super) place: Place,
 }
 
 impl Node {
     /// Takes a reception of a gateway, a partner or a relay that has just arrived.
     pub(super) fn handle_uplink(&mut self, now: Now, uplink: &Uplink) -> Received {
-        if self.cx.takes_frames() {
+        if self.cx.takes_frames() && self.load != Load::Deferring {
             return self.receive(now, uplink, Arrival::Live);
         }
         // A node that leaves may not return, and no other gets what a connection brings.
-        let is_leaving = matches!(self.cx.phase, Phase::Draining(_)) && !self.cx.halted;
+        let is_leaving = matches!(self.cx.phase, Phase::Draining(_))
+            && !self.cx.halted
+            && !self.cx.takes_frames();
         let is_owed =
             gateway::is_from_connection(uplink) || self.cx.state.is_partner_gateway(uplink.gateway);
-        if is_leaving && is_owed {
-            return self.receive(now, uplink, Arrival::Waited(now.wall));
-        }
         let entry = Entry { arrived: now.wall, content: Content::Unread(uplink.clone()) };
-        Received { result: Ok(()), place: self.keep_for_turn(now, &entry) }
+        if !(is_leaving && is_owed)
+            && let Some(page) = self.keep_for_turn(now, &entry)
+        {
+            return Received { result: Ok(()), place: Place::Inbox(page) };
+        }
+        self.receive(now, uplink, Arrival::Waited(now.wall))
     }
 
     /// Hands a reception to the MAC layer. If that cannot take it yet, it goes to the inbox.
@@ -56,9 +60,8 @@ impl Node {
             return Received { result, place: Place::Mac };
         };
         // A node that has forwarded the frame takes it back.
-        if via.is_none() && matches!(error, UplinkError::Overloaded { .. }) {
-            let entry = Entry { arrived: then.wall, content: Content::Unread(uplink.clone()) };
-            return Received { result, place: self.keep_for_turn(now, &entry) };
+        if via.is_none() && *error == UplinkError::Overloaded {
+            return Received { result, place: self.keep_for_room(now, then.wall, uplink) };
         }
         let place = match error.awaits_session() {
             true => self.keep_for_session(now, then.wall, uplink),
@@ -315,9 +318,7 @@ impl Node {
             | mac::FrameOutcome::Joined { .. }
             | mac::FrameOutcome::WrongPlan(_)
             | mac::FrameOutcome::Repeated { .. } => &mut self.cx.metrics.uplinks,
-            mac::FrameOutcome::Refused(_) | mac::FrameOutcome::Dropped { .. } => {
-                &mut self.cx.metrics.uplinks_refused
-            }
+            mac::FrameOutcome::Refused(_) => &mut self.cx.metrics.uplinks_refused,
             mac::FrameOutcome::Sent { .. }
             | mac::FrameOutcome::GatewayRefused { .. }
             | mac::FrameOutcome::NotSent(_)

@@ -7,25 +7,40 @@ use clock::{Duration, Instant, Now, WallTime};
 use gateway::semtech::Preview;
 use gateway::{GatewayKind, Output};
 use lorawan::{DevAddr, Frame, Uplink};
-use mac::{Arrival, Devices as _};
+use mac::{Arrival, Devices as _, UplinkError};
 
 use super::Node;
 use crate::context::Phase;
 use crate::frames::connections;
 use crate::frames::inbox::sessions::{Meaning, News, meaning};
-use crate::frames::inbox::{Content, DuePage, Entry, Wait};
+use crate::frames::inbox::{Content, DuePage, Entry, PageId, Wait};
 use crate::frames::receipts::Place;
+use crate::input::Load;
 use crate::metrics::drops::DropReason;
 
 /// A frame that has waited less can still be answered. Proposed as late, it could overtake the copy
 /// that another node is about to answer.
-const ANSWERABLE_FOR: Duration = Duration::from_millis(500);
+const ANSWERABLE_FOR: Duration = Duration::from_secs(1);
 /// The same for a join-request, whose RX1 opens after five seconds.
 const JOIN_ANSWERABLE_FOR: Duration = Duration::from_secs(4);
 /// How often a busy node looks whether it has time for the inbox.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
 
 impl Node {
+    /// Notes how the I/O layer keeps up with the gateways.
+    pub fn set_load(&mut self, now: Instant, load: Load) {
+        self.load = load;
+        if load == Load::Deferring {
+            self.cx.metrics.drops.note_gateways_wait(now);
+        }
+    }
+
+    /// Counts datagrams of unregistered gateways, or without frames, that were left unread.
+    pub fn count_unread(&mut self, datagrams: u64, frames: u64) {
+        self.cx.metrics.gateway_refused.add("overloaded", datagrams);
+        self.cx.metrics.uplinks_refused.add("overloaded", frames);
+    }
+
     /// Keeps a datagram for later, if it has frames that may be of use. Returns whether it has.
     pub(super) fn keep_datagram(
         &mut self,
@@ -44,28 +59,28 @@ impl Node {
         if is_of_use {
             self.cx.gateways.count_waiting(listener);
             let content = Content::Datagram { listener, from, bytes: bytes.clone(), frames };
-            self.keep_for_turn(now, &Entry { arrived, content });
+            if self.keep_for_turn(now, &Entry { arrived, content }).is_none() {
+                self.hand_in_datagram(now, (arrived, Duration::MAX), (listener, from), bytes);
+            }
         }
         is_of_use
     }
 
-    /// Keeps frames until the node serves and has time.
-    pub(super) fn keep_for_turn(&mut self, now: Now, entry: &Entry) -> Place {
-        let (label, refusal, reason) = match self.cx.phase {
-            Phase::Starting => ("queued_at_start", "not_serving", DropReason::UplinkStartupFull),
-            _ if self.cx.takes_frames() => ("deferred", "overloaded", DropReason::UplinkOverload),
-            Phase::Serving | Phase::Draining(_) => {
-                ("deferred", "not_serving", DropReason::UplinkNotServing)
-            }
-        };
-        let frames = entry.content.frames() as u64;
-        if let Some(page) = self.cx.inbox.put(now, Wait::Turn, entry) {
-            self.cx.metrics.uplinks.add(label, frames);
-            return Place::Inbox(page);
-        }
-        self.cx.metrics.uplinks_refused.add(refusal, frames);
-        self.cx.metrics.drops.add(now, reason, frames, "");
-        Place::NoRoom
+    /// Keeps frames until the node serves and has time. If they find no room, the caller has them
+    /// verified at once, so that junk costs no reading its place.
+    pub(super) fn keep_for_turn(&mut self, now: Now, entry: &Entry) -> Option<PageId> {
+        let page = self.cx.inbox.put(now, Wait::Turn, entry)?;
+        let label = if self.cx.phase == Phase::Starting { "queued_at_start" } else { "deferred" };
+        self.cx.metrics.uplinks.add(label, entry.content.frames() as u64);
+        Some(page)
+    }
+
+    /// Keeps a frame until the MAC layer has room.
+    pub(super) fn keep_for_room(&mut self, now: Now, arrived: WallTime, rx: &Uplink) -> Place {
+        let page =
+            self.keep_for_turn(now, &Entry { arrived, content: Content::Unread(rx.clone()) });
+        self.cx.metrics.uplinks_refused.add("hold_full", page.is_none().into());
+        self.place_in(now, page)
     }
 
     /// Keeps a refused frame until a session verifies it.
@@ -73,8 +88,11 @@ impl Node {
         let Some(dev_addr) = dev_addr_of(rx) else { return Place::Mac };
         let entry = Entry { arrived, content: Content::Counted(rx.clone()) };
         let page = self.cx.inbox.put(now, Wait::Session(dev_addr), &entry);
-        let lost = u64::from(page.is_none());
-        self.cx.metrics.drops.add(now, DropReason::UplinkUnverifiedFull, lost, "");
+        self.place_in(now, page)
+    }
+
+    fn place_in(&mut self, now: Now, page: Option<PageId>) -> Place {
+        self.cx.metrics.drops.add(now, DropReason::UplinkBufferFull, page.is_none().into(), "");
         page.map_or(Place::NoRoom, Place::Inbox)
     }
 
@@ -101,6 +119,7 @@ impl Node {
                 }
                 Content::Unread(rx) => self.hand_in_reception(now, waited, rx),
                 Content::Counted(rx) => self.verify_again(now, arrived, &rx, news.as_deref()),
+                Content::Verified(frame) => self.cx.mac.return_overflow(now, &frame),
             }
         }
     }
@@ -108,6 +127,7 @@ impl Node {
     /// Lets the inbox write and delete, behind the writes of the frames that it has handed in.
     pub(super) fn maintain_inbox(&mut self, now: Now) {
         self.inbox_at = None;
+        self.local_records.move_overflow(&mut self.cx, now);
         if self.cx.inbox.is_idle() {
             return;
         }
@@ -119,7 +139,7 @@ impl Node {
         self.cx.inbox.maintain(now.instant, is_whole, has_room);
         self.pass_inbox_effects();
         let evicted = self.cx.inbox.take_evicted();
-        self.cx.metrics.drops.add(now, DropReason::UplinkUnverifiedFull, evicted, "");
+        self.cx.metrics.drops.add(now, DropReason::UplinkBufferFull, evicted, "");
         let earliest = if self.is_busy() { now.instant + LOOK_AGAIN_AFTER } else { now.instant };
         let due = self.cx.inbox.next_due().filter(|_| self.cx.takes_frames());
         let due = due.map(|at: Instant| at.max(earliest));
@@ -132,7 +152,7 @@ impl Node {
 
     /// New frames go first.
     fn is_busy(&self) -> bool {
-        self.datagrams_wait || !self.cx.mac.has_room()
+        self.load != Load::Normal || !self.cx.mac.has_room()
     }
 
     fn hand_in_datagram(
@@ -173,9 +193,13 @@ impl Node {
         let awaits_session = match meaning(&devices, news, (arrived, dev_addr, rx)) {
             Meaning::Nothing => true,
             Meaning::Outdated => false,
-            Meaning::MayVerify => {
-                mac.retry_uplink(now, &devices, rx, arrived).is_err_and(|it| it.awaits_session())
-            }
+            Meaning::MayVerify => match mac.retry_uplink(now, &devices, rx, arrived) {
+                Err(UplinkError::Overloaded) => {
+                    self.keep_for_room(now, arrived, rx);
+                    return;
+                }
+                result => result.is_err_and(|error| error.awaits_session()),
+            },
         };
         if awaits_session && !self.cx.inbox.is_in_vain(now.instant, now.wall.since(arrived)) {
             self.keep_for_session(now, arrived, rx);

@@ -61,7 +61,7 @@ use crate::frames::no_quorum::QuorumLoss;
 use crate::frames::receipts::Receipts;
 use crate::fuota::Fuota;
 use crate::history::History;
-use crate::input::{Input, Token};
+use crate::input::{Input, Load, Token};
 use crate::membership::autoclean::LeaderChecks;
 use crate::membership::housekeeper::Housekeeper;
 use crate::membership::liveness::Liveness;
@@ -81,8 +81,7 @@ pub struct Node {
     receipts: Receipts,
     /// When the inbox has something to do.
     inbox_at: Option<Instant>,
-    /// Whether the I/O layer has a backlog of datagrams.
-    datagrams_wait: bool,
+    load: Load,
     unregistered_frames: u64,
     held: HeldDecoder,
     join_servers: JoinServerCalls,
@@ -181,7 +180,7 @@ impl Node {
             stations,
             receipts: Receipts::default(),
             inbox_at: None,
-            datagrams_wait: false,
+            load: Load::Normal,
             unregistered_frames: 0,
             held: HeldDecoder::default(),
             join_servers: JoinServerCalls::default(),
@@ -351,6 +350,7 @@ impl Node {
             Input::MessagePosted { request, response } => {
                 self.join_servers.handle_answer(&mut self.cx, now, request, response);
             }
+            Input::FreeSpace { bytes } => self.cx.inbox.set_free_bytes(bytes),
             Input::Halt { halted } => self.cx.halt(now, halted),
             Input::PeerLink { node, up, transit } => {
                 self.handle_peer_link(now, NodeId(node), up, transit);

@@ -9,8 +9,7 @@ use gateway::GatewayKind;
 use lorawan::GatewayEui;
 use reports::metrics::{catalog, number};
 use reports::{
-    BufferedUplinks, ClusterInfo, Health, MemberReport, Metric, NodeInfo, NodeState, PartitionInfo,
-    UnknownGateway,
+    ClusterInfo, Health, MemberReport, Metric, NodeInfo, NodeState, PartitionInfo, UnknownGateway,
 };
 
 use super::Node;
@@ -167,7 +166,6 @@ impl Node {
         let members = self.cx.state.live_members();
         let heard =
             members.filter(|(id, _)| *id == self.cx.node || self.cx.peers.is_connected(*id));
-        let buffer = self.cx.mac.buffer_stats();
         let unknown = self.cx.gateways.unregistered().filter(|(id, known)| {
             now.instant.since(known.last_seen) < UNKNOWN_RECENT
                 && self.cx.state.gateway(*id).is_none()
@@ -184,13 +182,7 @@ impl Node {
             unknown_gateways: unknown.take(UNKNOWN_REPORTED_MAX).collect(),
             failing_downlinks: self.records.failing_downlinks(now),
             hears: heard.map(|(_, member)| member.identity.name.clone()).collect(),
-            kept: BufferedUplinks {
-                frames: buffer.frames as u64,
-                acknowledged: buffer.acked as u64,
-                since: buffer.since,
-                dropped: buffer.dropped,
-                joins: self.cx.local_sessions.len() as u64,
-            },
+            kept: crate::frames::no_quorum::kept(&self.cx),
             gateways,
             exclusive_gateways,
             mqtt_clients: self.cx.broker.client_count() as u64,

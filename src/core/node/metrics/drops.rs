@@ -19,7 +19,7 @@ use crate::live_view;
 /// Drops of one reason are logged again only after they have paused for this long.
 const LOG_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
 
-/// A node counts as overloaded for this long after it has dropped frames or let them wait.
+/// A node counts as overloaded for this long after it has let frames wait.
 const OVERLOADED_FOR: Duration = Duration::from_secs(10);
 
 /// For so long a member reports a frame that it has dropped, so that it becomes an alert.
@@ -29,17 +29,13 @@ const LOSS_REPORTED_FOR: Duration = Duration::from_secs(600);
 const LIVE_WITHIN: Duration = Duration::from_secs(20);
 
 /// The reasons that raise the alert `frames_dropped`, the worst first.
-const LOST_FRAMES: [DropReason; 10] = [
+const LOST_FRAMES: [DropReason; 6] = [
     DropReason::UplinkBufferFull,
     DropReason::JoinBufferFull,
-    DropReason::UplinkOverload,
     DropReason::DatagramNotReceived,
     DropReason::UplinkTooOld,
     DropReason::UplinkFCnt,
-    DropReason::UplinkNotServing,
-    DropReason::UplinkStartupFull,
     DropReason::UplinkUnchecked,
-    DropReason::UplinkUnverifiedFull,
 ];
 
 /// The same for `data_dropped`. It leaves out what a user has caused and was told of.
@@ -59,14 +55,10 @@ const LOST_DATA: [DropReason; 9] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DropReason {
     UplinkBufferFull,
-    UplinkOverload,
     UplinkDeviceGone,
     UplinkTooOld,
     UplinkFCnt,
-    UplinkNotServing,
-    UplinkStartupFull,
     UplinkUnchecked,
-    UplinkUnverifiedFull,
     JoinBufferFull,
     DownlinkDiscarded,
     MulticastMissed,
@@ -94,13 +86,8 @@ impl DropReason {
         match self {
             Self::UplinkBufferFull => (
                 "uplink_buffer_full",
-                "uplinks for which the buffer had no room",
-                "bring the majority back, or raise the setting storage.hold",
-            ),
-            Self::UplinkOverload => (
-                "uplink_overload",
-                "frames that arrived faster than the node could handle them",
-                "spread the gateways over more nodes",
+                "frames for which the inbox had no room",
+                "free some disk space, or raise storage.hold; `tern watch` shows who sends them",
             ),
             Self::UplinkDeviceGone => (
                 "uplink_device_gone",
@@ -117,25 +104,10 @@ impl DropReason {
                 "uplinks of known devices whose frame counter did not fit their session",
                 "`tern watch` names the device and the remedy",
             ),
-            Self::UplinkNotServing => (
-                "uplink_not_serving",
-                "frames for which the node had no room while it served no gateways",
-                "`tern cluster status` says why it does not serve",
-            ),
-            Self::UplinkStartupFull => (
-                "uplink_startup_full",
-                "frames for which the node had no room while it started",
-                "let a balancer with health checks send the gateways to nodes that serve",
-            ),
             Self::UplinkUnchecked => (
                 "uplink_unchecked",
                 "uplinks of a shared DevAddr that were not checked after too many with a wrong MIC",
                 "`tern watch` names the gateway; give the devices more addresses",
-            ),
-            Self::UplinkUnverifiedFull => (
-                "uplink_unverified_full",
-                "uplinks of unknown sessions that had no room to wait for their session",
-                "mend the partition; if there was none, `tern watch` shows who sends them",
             ),
             Self::JoinBufferFull => (
                 "join_buffer_full",
@@ -247,7 +219,7 @@ struct DropCount {
 #[derive(Debug, Default)]
 pub(crate) struct Drops {
     by_reason: BTreeMap<DropReason, DropCount>,
-    /// When frames last had to wait in TCP for too long.
+    /// When frames last had to wait because the node had no time.
     gateways_waited_at: Option<Instant>,
 }
 
@@ -269,10 +241,12 @@ impl Drops {
         self.by_reason.insert(reason, DropCount { count, last, subject });
     }
 
+    pub(crate) fn count(&self, reason: DropReason) -> u64 {
+        self.by_reason.get(&reason).map_or(0, |tally| tally.count)
+    }
+
     pub(crate) fn is_overloaded(&self, now: Instant) -> bool {
-        let drops = self.by_reason.get(&DropReason::UplinkOverload);
-        let last = drops.map(|drops| drops.last.0).max(self.gateways_waited_at);
-        last.is_some_and(|at| now.since(at) < OVERLOADED_FOR)
+        self.gateways_waited_at.is_some_and(|at| now.since(at) < OVERLOADED_FOR)
     }
 
     pub(crate) fn note_gateways_wait(&mut self, now: Instant) {
@@ -389,21 +363,20 @@ pub(crate) fn count_refused_uplink(cx: &mut Context, now: Now, rx: &Uplink, erro
 
 /// Counts a verified uplink that does not become an event, if the verdict reports one.
 pub(crate) fn count_dropped_uplink(cx: &mut Context, now: Now, verdict: &FrameReport) {
-    let reason = if matches!(verdict.outcome, FrameOutcome::Dropped { .. }) {
-        DropReason::UplinkBufferFull
-    } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::JoinBufferFull { .. })) {
-        DropReason::JoinBufferFull
-    } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
-        // A restart of the device ends its session, too, and no operator knows of that.
-        let may_restart = cx.state.device(verdict.dev_eui).is_some_and(|device| {
-            device.skip_f_cnt_check && device.session.is_some() && !device.is_disabled
-        });
-        if may_restart { DropReason::UplinkFCnt } else { DropReason::UplinkDeviceGone }
-    } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::FCntGap { .. })) {
-        DropReason::UplinkFCnt
-    } else {
-        return;
-    };
+    let reason =
+        if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::JoinBufferFull { .. })) {
+            DropReason::JoinBufferFull
+        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
+            // A restart of the device ends its session, too, and no operator knows of that.
+            let may_restart = cx.state.device(verdict.dev_eui).is_some_and(|device| {
+                device.skip_f_cnt_check && device.session.is_some() && !device.is_disabled
+            });
+            if may_restart { DropReason::UplinkFCnt } else { DropReason::UplinkDeviceGone }
+        } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::FCntGap { .. })) {
+            DropReason::UplinkFCnt
+        } else {
+            return;
+        };
     cx.metrics.drops.add(now, reason, 1, &verdict.dev_eui.to_string());
 }
 

@@ -122,7 +122,6 @@ const fn result_of(outcome: &FrameOutcome) -> FrameResult {
             | UplinkError::UnknownDevEui { .. },
         ) => FrameResult::Unknown,
         FrameOutcome::Refused(_)
-        | FrameOutcome::Dropped { .. }
         | FrameOutcome::GivenUp
         | FrameOutcome::WrongPlan(_)
         | FrameOutcome::Sent { .. }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use futures_channel::oneshot::Sender;
 use lorawan::NetId;
-use mac::{Durability, RequestId};
+use mac::RequestId;
 
 use super::Roaming;
 use super::expiring::Expiring;
@@ -143,12 +143,10 @@ impl Roaming {
             return;
         }
         for (request, (frame, answer)) in core::mem::take(&mut self.requests.held) {
-            match cx.mac.durability(now.instant, &frame) {
-                Durability::InMemory => drop(self.requests.held.insert(request, (frame, answer))),
-                Durability::Settled => drop(self.answer(cx, now, request, answer)),
-                Durability::Dropped => {
-                    self.requests.open.remove(&request).into_iter().for_each(OpenRequest::decline);
-                }
+            if cx.mac.is_durable(&frame) {
+                self.answer(cx, now, request, answer);
+            } else {
+                self.requests.held.insert(request, (frame, answer));
             }
         }
         self.requests.poll_at = self.requests.holds_answers().then_some(now.instant + HELD_POLL);

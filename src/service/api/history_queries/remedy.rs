@@ -38,7 +38,7 @@ pub(super) fn of_frame(
         UplinkError::JoinBufferFull { dev_eui },
         UplinkError::JoinNonceExhausted { dev_eui, next: JoinNonce(0) },
         UplinkError::MicBudget { dev_addr },
-        UplinkError::Overloaded { frames: 0 },
+        UplinkError::Overloaded,
     ];
     refusals.iter().find(|refusal| refusal.reason() == frame.reason)?.remedy()
 }

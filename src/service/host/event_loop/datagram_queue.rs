@@ -3,11 +3,10 @@
 //! | state | begins when | order | goes to the inbox |
 //! |---|---|---|---|
 //! | normal | the queue is empty | arrival | nothing |
-//! | backlog | many have waited 50 ms | gateways in turn; urgent ones first | nothing |
-//! | overload | one has waited 1 s, and the queue grows | newest first | what has waited too long |
+//! | backlog | many have waited 50 ms | gateways in turn; urgent ones first | what has waited 200 ms |
+//! | overload | one has gone to the inbox | newest first | also unconfirmed uplinks after 50 ms |
 //!
 //! Each gateway is in overload by itself: one that sends little never has to wait that long.
-//! So a short burst is served in order, and under overload the rest is served in time.
 //! Source: Shreedhar and Varghese, "Efficient fair queuing using deficit round robin".
 
 use std::collections::{BTreeMap, VecDeque};
@@ -23,12 +22,15 @@ use lorawan::GatewayEui;
 const OVERLOAD_ENDS_AFTER: Duration = Duration::from_millis(500);
 /// A longer wait is a backlog. Under overload it is the longest wait of an unconfirmed frame.
 const WAIT_TARGET: Duration = Duration::from_millis(50);
-/// A longer wait is overload, if the queue grows. Then it is the longest wait of any datagram.
-const WAIT_MAX: Duration = Duration::from_secs(1);
-/// Fewer datagrams than this are no backlog, however long they have waited.
-const BACKLOG_MIN: usize = 256;
-/// The period over which the queue's growth is measured.
-const PERIOD: Duration = Duration::from_millis(500);
+/// The longest wait in a backlog. With the deduplication window and a write, a frame is thus on a
+/// disk within half a second.
+const WAIT_MAX: Duration = Duration::from_millis(200);
+/// A smaller queue is no backlog, however long it has waited. It has about 200 datagrams.
+const BACKLOG_BYTES_MIN: usize = 64 << 10;
+/// How often the backlog is searched for datagrams that have waited too long.
+const SWEEP_EVERY: Duration = Duration::from_millis(10);
+/// So many gateways have their turns within [`WAIT_MAX`].
+const SHORT_ROUND: usize = 256;
 /// Size limit of the queue, in bytes. A gateway with less than [`QUANTUM`] in it is exempt.
 const BYTES_MAX: usize = 32 << 20;
 /// Bytes of one gateway that are served in each round.
@@ -51,6 +53,11 @@ pub(crate) struct Datagram {
 }
 
 impl Datagram {
+    /// Returns the time since it has reached the machine.
+    pub(crate) fn age(&self, now: Instant) -> Duration {
+        now.since(self.at) + self.in_socket
+    }
+
     const fn cost(&self) -> usize {
         self.bytes.len() + OVERHEAD
     }
@@ -81,9 +88,7 @@ pub(crate) struct DatagramQueue {
     gateways: BTreeMap<Sender, GatewayQueue>,
     round: VecDeque<Sender>,
     bytes: usize,
-    /// When the present period began, and the size of the queue then.
-    period: (Instant, usize),
-    is_growing: bool,
+    swept_at: Instant,
     /// The gateways that are in overload, with the time at which a datagram was last deferred.
     overloaded_at: BTreeMap<Sender, Instant>,
     /// Those that the node has no time for, until [`Self::take_deferred`].
@@ -102,8 +107,9 @@ impl DatagramQueue {
         self.arrived.len() + backlog.map(VecDeque::len).sum::<usize>()
     }
 
-    pub(crate) fn has_backlog(&self) -> bool {
-        !self.round.is_empty()
+    /// The inbox can empty the queue again and again, so a backlog lasts as long as an overload.
+    pub(crate) fn has_backlog(&self, now: Instant) -> bool {
+        !self.round.is_empty() || self.overloaded_at.keys().any(|key| self.is_overloaded(now, *key))
     }
 
     /// Returns the datagrams that belong into the node's inbox.
@@ -121,20 +127,15 @@ impl DatagramQueue {
         self.arrived.push_back(datagram);
     }
 
-    /// Sorts what has arrived into the backlog, if there is one. Call it after each run of pushes.
+    /// Sorts what has arrived into the backlog, if there is one, and defers what has waited too
+    /// long. Call it after each run of pushes.
     pub(crate) fn sort(
         &mut self,
         now: Instant,
         kind_of: impl Fn(&Datagram, GatewayEui) -> GatewayKind,
     ) {
-        if now.since(self.period.0) >= PERIOD {
-            let is_recent = now.since(self.period.0) < 2 * PERIOD;
-            self.is_growing = is_recent && self.bytes > self.period.1;
-            self.period = (now, self.bytes);
-            self.overloaded_at.retain(|_, at| now.since(*at) < OVERLOAD_ENDS_AFTER);
-        }
-        let is_late =
-            self.arrived.len() >= BACKLOG_MIN && now.since(self.arrived[0].at) > WAIT_TARGET;
+        let is_late = self.bytes >= BACKLOG_BYTES_MIN
+            && self.arrived.front().is_some_and(|oldest| oldest.age(now) > WAIT_TARGET);
         if !is_late && self.round.is_empty() && self.bytes <= BYTES_MAX {
             return;
         }
@@ -157,6 +158,13 @@ impl DatagramQueue {
                 queue.classes[usize::from(!is_urgent)].push_back((datagram, frames));
             }
         }
+        if now.since(self.swept_at) >= SWEEP_EVERY {
+            self.swept_at = now;
+            self.overloaded_at.retain(|_, at| now.since(*at) < OVERLOAD_ENDS_AFTER);
+            for turn in 0..self.round.len() {
+                self.defer_late(now, self.round[turn]);
+            }
+        }
     }
 
     /// Returns the next datagram that is not deferred.
@@ -168,7 +176,6 @@ impl DatagramQueue {
 
     fn pop_backlog(&mut self, now: Instant) -> Option<Datagram> {
         while let Some(&key) = self.round.front() {
-            self.defer_late(now, key);
             let is_overloaded = self.is_overloaded(now, key);
             let queue = self.gateways.get_mut(&key)?;
             let Some(class) = queue.classes.iter().position(|class| !class.is_empty()) else {
@@ -198,15 +205,15 @@ impl DatagramQueue {
     }
 
     fn defer_late(&mut self, now: Instant, key: Sender) {
-        let limits = match (self.is_overloaded(now, key), self.is_growing) {
-            (true, _) => [WAIT_MAX, WAIT_TARGET],
-            (false, true) => [WAIT_MAX; 2],
-            (false, false) => return,
-        };
+        // Its next turn takes all that it has, which is quicker than the inbox.
+        if self.round.len() <= SHORT_ROUND && self.gateways[&key].bytes <= QUANTUM {
+            return;
+        }
+        let limits = [WAIT_MAX, if self.is_overloaded(now, key) { WAIT_TARGET } else { WAIT_MAX }];
         for (class, limit) in limits.into_iter().enumerate() {
             while let Some(queue) = self.gateways.get_mut(&key)
                 && let Some((late, frames)) =
-                    queue.classes[class].pop_front_if(|(it, _)| now.since(it.at) > limit)
+                    queue.classes[class].pop_front_if(|(it, _)| it.age(now) > limit)
             {
                 queue.bytes -= late.cost();
                 self.defer(now, key, late, frames);
@@ -264,10 +271,17 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_of_three_seconds_of_work_loses_nothing() {
-        let count = |millis| if millis == 700 { 30_000 } else { usize::from(millis < 5_000) };
-        let (waits, dropped) = run(6_000, |millis| vec![(1, UNCONFIRMED); count(millis)]);
-        assert_eq!((waits[&(1, false)].len(), dropped), (34_999, 0));
+    fn no_datagram_of_a_burst_or_a_slight_overload_stays_in_memory_for_long() {
+        let burst = |millis: u64| if millis == 700 { 30_000 } else { usize::from(millis < 5_000) };
+        let slight = |millis: u64| if millis < 5_000 { 11 } else { 0 };
+        for (count, sum) in [(burst as fn(u64) -> usize, 34_999_u64), (slight, 55_000)] {
+            for kind in [UNCONFIRMED, CONFIRMED] {
+                let (waits, deferred) = run(6_000, |millis| vec![(1, kind); count(millis)]);
+                let waits = &waits[&(1, kind == CONFIRMED)];
+                assert_eq!(waits.len() as u64 + deferred, sum);
+                assert!(waits.iter().all(|wait| *wait <= (WAIT_MAX + SWEEP_EVERY).as_millis()));
+            }
+        }
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! The reads of Basics Stations and MQTT forwarders that wait for the node's loop.
 //!
-//! They share the [pacer](super::pacer) with datagrams. What the node cannot carry thus stays in
-//! TCP, and subscribers do not wait behind it. A connection is a gateway's from its first frame on.
+//! They share the [pacer](super::pacer) with datagrams. A connection that it holds back for long is
+//! read into the inbox, because a crash would lose what waits in TCP, and the frames would get a
+//! later time. A connection is a gateway's from its first frame on.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use broker::StreamId;
 use clock::{Duration, Instant};
@@ -16,52 +17,88 @@ const BACKLOG_AFTER: Duration = Duration::from_millis(50);
 /// A backlog is over when the pacer has held nothing back for so long. An empty queue does not end
 /// it, because a station's next message is read only after the one before.
 const BACKLOG_ENDS_AFTER: Duration = Duration::from_millis(300);
-/// The node is overloaded when the pacer has held reads back for so long.
-const OVERLOAD_AFTER: Duration = Duration::from_secs(2);
+/// A connection is behind when it has had no break for so long. The pacer can add as much again.
+const BEHIND_AFTER: Duration = Duration::from_millis(100);
+/// The next read of a connection comes sooner than this if its bytes have waited in TCP.
+const BREAK_MIN: Duration = Duration::from_millis(10);
+
+#[derive(Clone, Copy)]
+struct Connection {
+    busy_since: Instant,
+    handled_at: Instant,
+}
+
+impl Connection {
+    fn is_behind(self, now: Instant) -> bool {
+        now.since(self.busy_since) >= BEHIND_AFTER
+    }
+}
 
 pub(crate) struct GatewayStreams<T> {
     pub(crate) reads: StreamInputs<T>,
-    streams: BTreeSet<StreamId>,
+    /// The reads whose frames go to the inbox.
+    pub(crate) deferred: StreamInputs<T>,
+    connections: BTreeMap<StreamId, Connection>,
     waiting_since: Option<Instant>,
-    /// The first and the last time at which the pacer has held back the latest backlog.
-    paced: Option<(Instant, Instant)>,
+    /// When the pacer has last held back the present backlog.
+    paced_at: Option<Instant>,
 }
 
 impl<T> GatewayStreams<T> {
     pub(crate) const fn new() -> Self {
         Self {
             reads: StreamInputs::new(),
-            streams: BTreeSet::new(),
+            deferred: StreamInputs::new(),
+            connections: BTreeMap::new(),
             waiting_since: None,
-            paced: None,
+            paced_at: None,
         }
     }
 
-    pub(crate) fn note_frame(&mut self, stream: StreamId) {
-        self.streams.insert(stream);
+    /// Notes that the node has handled some bytes of a connection.
+    pub(crate) fn note_handled(&mut self, now: Instant, stream: StreamId, has_frame: bool) {
+        if let Some(connection) = self.connections.get_mut(&stream) {
+            connection.handled_at = now;
+        } else if has_frame {
+            self.connections.insert(stream, Connection { busy_since: now, handled_at: now });
+        }
     }
 
     pub(crate) fn note_closed(&mut self, stream: StreamId) {
-        self.streams.remove(&stream);
+        self.connections.remove(&stream);
     }
 
-    /// Returns whether an input belongs into [`Self::reads`].
+    /// Returns whether an input belongs into [`Self::push`].
     pub(crate) fn takes(&self, input: &Input) -> bool {
-        matches!(input, Input::StreamBytes { stream, .. } if self.streams.contains(stream))
+        matches!(input, Input::StreamBytes { stream, .. } if self.connections.contains_key(stream))
     }
 
-    /// Returns whether there is a backlog.
-    pub(crate) fn end_turn(&mut self, now: Instant) -> bool {
+    pub(crate) fn push(&mut self, now: Instant, input: Input, guard: Option<T>) {
+        if let Input::StreamBytes { stream, .. } = &input
+            && let Some(connection) = self.connections.get_mut(stream)
+            && now.since(connection.handled_at) >= BREAK_MIN
+        {
+            connection.busy_since = now;
+        }
+        self.reads.push(input, guard);
+    }
+
+    pub(crate) fn end_turn(&mut self, now: Instant) {
         self.waiting_since = (!self.reads.is_empty()).then(|| self.waiting_since.unwrap_or(now));
-        self.paced.take_if(|(_, last)| now.since(*last) >= BACKLOG_ENDS_AFTER);
-        self.paced.is_some() || self.waiting_since.is_some_and(|at| now.since(at) >= BACKLOG_AFTER)
     }
 
-    /// Notes that the pacer holds the next read back. Returns whether that is overload by now.
-    pub(crate) fn note_paced(&mut self, now: Instant) -> bool {
-        let (first, last) = self.paced.get_or_insert((now, now));
-        *last = now;
-        now.since(*first) >= OVERLOAD_AFTER
+    pub(crate) fn has_backlog(&self, now: Instant) -> bool {
+        self.paced_at.is_some_and(|at| now.since(at) < BACKLOG_ENDS_AFTER)
+            || self.waiting_since.is_some_and(|at| now.since(at) >= BACKLOG_AFTER)
+    }
+
+    /// Notes that the pacer holds the next read back, and defers those that are behind.
+    pub(crate) fn note_paced(&mut self, now: Instant) {
+        self.paced_at = Some(now);
+        let is_behind =
+            |stream| self.connections.get(&stream).is_some_and(|one| one.is_behind(now));
+        self.reads.move_to(&mut self.deferred, is_behind);
+        self.end_turn(now);
     }
 }
 
@@ -70,22 +107,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_reads_of_a_gateway_wait_and_a_lasting_backlog_is_overload() {
-        let (mut gateways, stream) = (GatewayStreams::<()>::new(), StreamId(1));
-        let read = Input::StreamBytes { stream, bytes: vec![0].into() };
-        assert!(!gateways.takes(&read));
-        gateways.note_frame(stream);
-        assert!(gateways.takes(&read));
-        assert!(!gateways.takes(&Input::StreamDrained { stream, bytes: 1 }));
-
-        gateways.reads.push(read, None);
-        let at = |tenths| Instant::ZERO + Duration::from_millis(100) * tenths;
-        assert!(!gateways.end_turn(at(0)));
-        for tenths in 1..=21 {
-            assert!(gateways.end_turn(at(tenths)));
-            assert_eq!(gateways.note_paced(at(tenths)), tenths == 21);
-            gateways.reads.pop();
+    fn only_a_gateway_without_a_break_is_read_into_the_inbox() {
+        let (mut gateways, busy, quiet) = (GatewayStreams::<()>::new(), StreamId(1), StreamId(2));
+        let read = |stream| Input::StreamBytes { stream, bytes: vec![0].into() };
+        gateways.note_handled(Instant::ZERO, busy, false);
+        assert!(!gateways.takes(&read(busy)));
+        for stream in [busy, quiet] {
+            gateways.note_handled(Instant::ZERO, stream, true);
         }
-        assert!(!gateways.end_turn(at(25)));
+        assert!(gateways.takes(&read(busy)));
+        assert!(!gateways.takes(&Input::StreamDrained { stream: busy, bytes: 1 }));
+
+        gateways.push(Instant::ZERO, read(busy), None);
+        gateways.push(Instant::from_millis(60), read(quiet), None);
+        gateways.note_paced(Instant::from_millis(99));
+        assert!(gateways.deferred.is_empty());
+        gateways.note_paced(Instant::from_millis(100));
+        for (queue, expected) in [(&mut gateways.deferred, busy), (&mut gateways.reads, quiet)] {
+            assert!(
+                matches!(queue.pop(), Some((Input::StreamBytes { stream, .. }, _)) if stream == expected)
+            );
+            assert!(queue.is_empty());
+        }
+        assert!(gateways.has_backlog(Instant::from_millis(399)));
+        gateways.end_turn(Instant::from_millis(399));
+        assert!(!gateways.has_backlog(Instant::from_millis(400)));
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use broker::StreamId;
 use clock::Duration;
 use node::Input;
 
@@ -38,6 +39,15 @@ impl<T> StreamInputs<T> {
         self.0.push_back(Waiting { input, part_bytes: PART_BYTES_MIN, guard });
     }
 
+    /// Moves the reads of the chosen connections to another queue.
+    pub(crate) fn move_to(&mut self, other: &mut Self, is_chosen: impl Fn(StreamId) -> bool) {
+        for waiting in core::mem::take(&mut self.0) {
+            let moves =
+                matches!(waiting.input, Input::StreamBytes { stream, .. } if is_chosen(stream));
+            if moves { other.0.push_back(waiting) } else { self.0.push_back(waiting) }
+        }
+    }
+
     /// Returns the next input for the node. If that is only a part, the rest comes with it and
     /// belongs into [`Self::put_back`].
     pub(crate) fn pop(&mut self) -> Option<(Input, Option<Waiting<T>>)> {
@@ -66,8 +76,6 @@ impl<T> StreamInputs<T> {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-
-    use broker::StreamId;
 
     use super::*;
 

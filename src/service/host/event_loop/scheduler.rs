@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use clock::{Duration, Instant};
-use node::Input;
+use node::{Input, Load};
 
 use crate::env::runtime::{AsyncRuntime as _, MpscReceiver, OnceTx, Runtime, Select2, Select4};
 use crate::event_loop::datagram_queue::Datagram;
@@ -64,6 +64,7 @@ impl EventLoop {
             if self.locals.is_waiting()
                 || self.api.inbox.is_waiting()
                 || !self.streams.is_empty()
+                || !self.gateway_streams.deferred.is_empty()
                 || self.frames_due().is_some_and(|at| at <= now)
             {
                 yield_now().await;
@@ -265,7 +266,30 @@ impl EventLoop {
             self.take_datagrams();
             self.take_gateway_streams();
         }
-        self.node.set_datagrams_wait(self.datagrams.has_backlog());
+        self.defer_frames();
+    }
+
+    /// Gives the node the frames that it has no time for, which it only writes to its inbox.
+    fn defer_frames(&mut self) {
+        let now = self.world.now();
+        if !self.gateway_streams.reads.is_empty() && self.pacer.next_at() > now.instant {
+            self.gateway_streams.note_paced(now.instant);
+        }
+        let datagrams = self.datagrams.take_deferred();
+        if !datagrams.is_empty() || !self.gateway_streams.deferred.is_empty() {
+            self.node.set_load(now.instant, Load::Deferring);
+            for datagram in datagrams {
+                self.node.handle(now, deferred(now.instant, datagram));
+            }
+            self.do_effects();
+            self.take_streams(|it| &mut it.gateway_streams.deferred);
+        }
+        if let (datagrams @ 1.., frames) = self.datagrams.take_dropped() {
+            self.node.count_unread(datagrams, frames);
+        }
+        let has_backlog = self.datagrams.has_backlog(now.instant)
+            || self.gateway_streams.has_backlog(now.instant);
+        self.node.set_load(now.instant, if has_backlog { Load::Backlog } else { Load::Normal });
     }
 
     fn take_gateway_streams(&mut self) {
@@ -279,10 +303,8 @@ impl EventLoop {
         self.streams_are_next = false;
         self.take_streams(|it| &mut it.gateway_streams.reads);
         let now = self.world.now().instant;
-        self.pacer.note_spent(now, now.since(begun), self.gateway_streams.end_turn(now));
-        if self.pacer.next_at() > now && self.gateway_streams.note_paced(now) {
-            self.node.note_gateways_wait(now);
-        }
+        self.gateway_streams.end_turn(now);
+        self.pacer.note_spent(now, now.since(begun), self.gateway_streams.has_backlog(now));
     }
 
     fn report_unread(&self) {
@@ -306,7 +328,6 @@ impl EventLoop {
         if begun >= self.pacer.next_at() {
             self.serve_datagrams(begun);
         }
-        self.defer_datagrams();
     }
 
     fn serve_datagrams(&mut self, begun: Instant) {
@@ -327,20 +348,11 @@ impl EventLoop {
                 break;
             }
         }
-        self.pacer.note_spent(now.instant, now.instant.since(begun), self.datagrams.has_backlog());
-    }
-
-    /// Gives the node the datagrams that it has no time for, which it only writes to its inbox.
-    fn defer_datagrams(&mut self) {
-        let now = self.world.now();
-        for datagram in self.datagrams.take_deferred() {
-            self.node.set_datagrams_wait(true);
-            self.node.note_gateways_wait(now.instant);
-            self.node.handle(now, deferred(now.instant, datagram));
-        }
-        let (datagrams, frames) = self.datagrams.take_dropped();
-        self.node.count_overload(now, datagrams, frames);
-        self.do_effects();
+        self.pacer.note_spent(
+            now.instant,
+            now.instant.since(begun),
+            self.datagrams.has_backlog(now.instant),
+        );
     }
 
     fn take_streams(&mut self, queue: impl Fn(&mut Self) -> &mut StreamInputs<OnceTx<()>>) {
@@ -352,11 +364,12 @@ impl EventLoop {
                 if let Input::StreamBytes { stream, .. } = input { Some(stream) } else { None };
             let frames = self.node.frames_in_progress();
             self.handle(input);
-            if let Some(stream) = read.filter(|_| self.node.frames_in_progress() > frames) {
-                self.gateway_streams.note_frame(stream);
-            }
             self.do_effects();
             let now = self.world.now().instant;
+            if let Some(stream) = read {
+                let has_frame = self.node.frames_in_progress() > frames;
+                self.gateway_streams.note_handled(now, stream, has_frame);
+            }
             if let Some(rest) = rest {
                 queue(self).put_back(rest, now.since(last));
             }
@@ -372,7 +385,7 @@ impl EventLoop {
             Event::Datagram(datagram) => self.datagrams.push(datagram),
             Event::KernelDrops(count) => self.node.count_kernel_drops(self.world.now(), count),
             Event::Stream(input, guard) if self.gateway_streams.takes(&input) => {
-                self.gateway_streams.reads.push(input, guard);
+                self.gateway_streams.push(self.world.now().instant, input, guard);
             }
             Event::Stream(input, guard) => self.streams.push(input, guard),
             Event::StreamOpened { stream, origin, control } => {
@@ -399,8 +412,10 @@ impl EventLoop {
     }
 }
 
-fn deferred(now: Instant, Datagram { listener, from, bytes, at, in_socket }: Datagram) -> Input {
-    Input::DeferredDatagram { listener, from, bytes, waited: now.since(at) + in_socket }
+fn deferred(now: Instant, datagram: Datagram) -> Input {
+    let waited = datagram.age(now);
+    let Datagram { listener, from, bytes, .. } = datagram;
+    Input::DeferredDatagram { listener, from, bytes, waited }
 }
 
 /// Yields to the other tasks on this thread.

@@ -59,6 +59,7 @@ async fn has_applied(consensus: &Consensus, index: u64) -> bool {
 pub(crate) async fn watch(consensus: Consensus, peers: Peers, local: Mailbox<Local>, fatal: Fatal) {
     let mut health = consensus.leadership();
     let (mut reported, mut disks) = (None, DiskStatus::default());
+    let mut reported_free = None;
     // The first read index since the quorum has returned. Unlike the latest, it is always reached.
     let mut returned_at = None;
     loop {
@@ -69,6 +70,12 @@ pub(crate) async fn watch(consensus: Consensus, peers: Peers, local: Mailbox<Loc
         }
         let before = core::mem::replace(&mut disks, DiskStatus::collect(&consensus, &peers));
         disks.note_change(&before, &peers);
+        // Most changes are too small to be worth waking the node.
+        if let Some(bytes) = consensus.free_bytes().map(|bytes| bytes >> 20 << 20)
+            && reported_free.replace(bytes) != Some(bytes)
+        {
+            local.push(Local::Input(Input::FreeSpace { bytes }));
+        }
         let disk_full = consensus.is_full() || disks.block_commits;
         let index = match now.leader {
             None => None,

@@ -13,6 +13,12 @@ use super::settings::LOW_SPACE_BYTES;
 use crate::peer::message::NodeStatus;
 
 impl Consensus {
+    /// Returns the room on this node's disk, which is none without a disk. `None` if it is unknown.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        let disk = &self.inner.disk;
+        if disk.database().is_in_memory() { Some(0) } else { disk.free_bytes() }
+    }
+
     /// Returns whether this node's disk has enough free space for new commands. Reserved disk space
     /// is not counted as free.
     pub fn has_space(&self) -> bool {

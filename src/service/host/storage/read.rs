@@ -3,7 +3,7 @@
 //!
 //! If a record is corrupt, the error identifies the record. A corrupt record is never skipped.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -143,23 +143,31 @@ impl Database {
 
     /// Returns all local (unreplicated) records whose key begins with `prefix`, sorted by key.
     pub fn local_records(&self, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
-        self.read(|view| {
-            let table = view.table(LOCAL_RECORDS)?;
-            let mut found = BTreeMap::new();
-            for entry in view.noting(table.range(prefix..))? {
-                let (key, value) = view.noting(entry)?;
-                let key = key.value();
-                if !key.starts_with(prefix) {
+        self.scan_local_records(prefix)?.collect()
+    }
+
+    /// Like [`Self::local_records`], but has only one value in memory at a time.
+    pub fn scan_local_records(
+        &self,
+        prefix: &[u8],
+    ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StorageError>> + use<'_>, StorageError>
+    {
+        let keys = self.read(|view| {
+            let mut keys = BTreeSet::new();
+            for entry in view.noting(view.table(LOCAL_RECORDS)?.range(prefix..))? {
+                let (key, _) = view.noting(entry)?;
+                if !key.value().starts_with(prefix) {
                     break;
                 }
-                let content = open("cursors", key, value.value(), Hex(key))?;
-                found.insert(Bytes::copy_from_slice(key), Some(content));
+                keys.insert(Bytes::copy_from_slice(key.value()));
             }
-            let recent = view.memtable.local_records.range(Bytes::copy_from_slice(prefix)..);
-            let recent = recent.take_while(|(key, _)| key.starts_with(prefix));
-            found.extend(recent.map(|(key, value)| (key.clone(), value.clone())));
-            Ok(found.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
-        })
+            let recent = view.memtable.local_records.keys().filter(|key| key.starts_with(prefix));
+            keys.extend(recent.cloned());
+            Ok(keys)
+        })?;
+        let with_value =
+            |key: Bytes| Some(self.local_record(&key).transpose()?.map(|value| (key, value)));
+        Ok(keys.into_iter().filter_map(with_value))
     }
 
     pub(super) fn read<T>(

@@ -5,11 +5,10 @@
 //! Source: LoRaWAN 1.0.4 §6.2, 1.1 §6.2.
 
 use bytes::Bytes;
-use clock::Now;
+use clock::{Instant, Now};
 use lorawan::{
-    DevAddr, DevEui, DevNonce, JOIN_ACCEPT_DELAY1, JoinAccept, JoinContext, JoinEui, JoinNonce,
-    JoinReqType, Key, RX2_AFTER_RX1, derive_js_enc_key, derive_js_int_key, derive_session_1_0,
-    derive_session_1_1,
+    DevAddr, DevEui, JOIN_ACCEPT_DELAY1, JoinAccept, JoinContext, JoinNonce, JoinReqType, Key,
+    RX2_AFTER_RX1, derive_js_enc_key, derive_js_int_key, derive_session_1_0, derive_session_1_1,
 };
 use planted_bugs::Bug;
 use rand_chacha::rand_core::Rng as _;
@@ -19,7 +18,7 @@ use crate::machine::Mac;
 use crate::machine::answer::downlink::{data_windows, join_windows};
 use crate::machine::effect::{Effect, FrameOutcome, NotSent};
 use crate::machine::error::UplinkError;
-use crate::machine::flow::{Body, Flow, FlowKey, Pending, Stage};
+use crate::machine::flow::{JoinFlow, JoinRequest, Pending, Stage};
 use crate::machine::receive::verify::region_of;
 use crate::machine::relay::wrap::windows_through_relay;
 use crate::machine::schedule::airtime::Priority;
@@ -51,26 +50,6 @@ pub(crate) struct Offer {
     pub(super) fields: JoinAccept,
 }
 
-/// The join-request or rejoin-request of a flow.
-struct Request {
-    dev_eui: DevEui,
-    join_eui: JoinEui,
-    dev_nonce: DevNonce,
-    rejoin: Option<Rejoin>,
-    dr: u8,
-}
-
-impl Request {
-    fn of(flow: &Flow) -> Result<Self, UplinkError> {
-        let (FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin }, Body::Join(body)) =
-            (flow.key, &flow.body)
-        else {
-            return Err(UplinkError::Unserved { mtype: lorawan::MType::RejoinRequest });
-        };
-        Ok(Self { dev_eui, join_eui, dev_nonce, rejoin, dr: body.dr })
-    }
-}
-
 impl Mac {
     /// Derives and encrypts the session keys, builds the join-accept, and proposes the device's
     /// activation to the Raft log.
@@ -81,7 +60,7 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut JoinFlow,
         nonce: Option<JoinNonce>,
     ) {
         match self.build_join(devices, flow, nonce, None) {
@@ -95,33 +74,46 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut JoinFlow,
         join: AcceptJoin,
         join_accept: Bytes,
     ) {
         let request = self.draw_request();
-        let local_at = local_join_time(devices, flow);
-        if let Body::Join(body) = &mut flow.body {
-            body.join = Some(join.clone());
-            body.join_accept = join_accept;
-            body.local_at = local_at.filter(|_| body.local_accept.is_none());
-        }
+        flow.body.local_at =
+            local_join_time(devices, flow).filter(|_| flow.body.local_accept.is_none());
+        flow.body.join = Some(join);
+        flow.body.join_accept = join_accept;
+        flow.pending.push(Pending::Request(request));
         let until = flow.opened_at + JOIN_ACCEPT_DELAY1 + RX2_AFTER_RX1;
-        flow.await_commit(until, request);
-        if !self.await_local_joins(now, devices, flow, (request, until)) {
-            self.effects.push_back(Effect::Join { request, join: Box::new(join) });
+        self.send_join_proposal(now, devices, flow, (request, until));
+    }
+
+    /// Makes or repeats the proposal of a join, whose result is of use `until` that time.
+    pub(crate) fn send_join_proposal(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut JoinFlow,
+        (request, until): (RequestId, Instant),
+    ) {
+        if self.await_local_joins(now, devices, flow, (request, until)) {
+            return;
         }
+        let join = flow.body.join.clone().map(Box::new);
+        self.effects.extend(join.map(|join| Effect::Join { request, join }));
+        flow.stage = Stage::Committing { request, has_failed: false, until };
+        flow.deadline = flow.body.commit_deadline(until);
     }
 
     /// * `lane`: the lane of the DevAddr, for a local join.
     pub(super) fn build_join(
         &mut self,
         devices: &impl Devices,
-        flow: &Flow,
+        flow: &JoinFlow,
         nonce: Option<JoinNonce>,
         lane: Option<JoinLane>,
     ) -> Result<(AcceptJoin, Bytes), UplinkError> {
-        let Request { dev_eui, join_eui, dev_nonce, rejoin, .. } = Request::of(flow)?;
+        let JoinRequest { dev_eui, join_eui, dev_nonce, rejoin } = flow.body.request;
         let gone = UplinkError::Gone { dev_eui };
         let JoinView { nwk_key, app_key, next_join_nonce, .. } =
             devices.join(dev_eui).ok_or(gone)?;
@@ -151,11 +143,11 @@ impl Mac {
     pub(super) fn offer(
         &mut self,
         devices: &impl Devices,
-        flow: &Flow,
+        flow: &JoinFlow,
         lane: Option<JoinLane>,
         has_app_key: bool,
     ) -> Result<Offer, UplinkError> {
-        let Request { dev_eui, rejoin, .. } = Request::of(flow)?;
+        let JoinRequest { dev_eui, rejoin, .. } = flow.body.request;
         let profile = devices.join(dev_eui).ok_or(UplinkError::Gone { dev_eui })?.profile;
         let region = region_of(dev_eui, profile)?;
         let mac_version = session_version(profile.mac_version, has_app_key);
@@ -181,12 +173,12 @@ impl Mac {
     pub(super) fn accept_of(
         &mut self,
         devices: &impl Devices,
-        flow: &Flow,
+        flow: &JoinFlow,
         offer: &Offer,
         join_nonce: JoinNonce,
         keys: &SessionKeys,
     ) -> Result<AcceptJoin, UplinkError> {
-        let Request { dev_eui, join_eui, dev_nonce, rejoin, dr } = Request::of(flow)?;
+        let JoinRequest { dev_eui, join_eui, dev_nonce, rejoin } = flow.body.request;
         let mut seal_nonce = [0; 24];
         self.rng.fill_bytes(&mut seal_nonce);
         let keys = devices.seal(dev_eui, keys, seal_nonce);
@@ -205,7 +197,7 @@ impl Mac {
             extra_channels_hz: offer.extra_channels_hz.clone(),
             rejoin,
             owner: self.config.owner,
-            dr,
+            dr: flow.body.dr,
             frequency_hz: flow.frequency_hz,
             modulation: flow.modulation,
             receptions: copies.map(|copy| copy.reception.clone()).collect(),
@@ -245,34 +237,25 @@ impl Mac {
         request: RequestId,
         reply: JoinReply,
     ) {
-        let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
-        let committing =
-            matches!(flow.stage, Stage::Committing { request: pending, .. } if pending == request);
-        if let (Body::Join(body), true) = (&mut flow.body, committing) {
-            let FlowKey::Join { dev_eui, dev_nonce, rejoin, .. } = flow.key else {
-                return self.flows.put(id, flow);
-            };
-            match reply {
-                JoinReply::Accepted { .. } => self.send_join_accept(now, devices, &mut flow, 1),
-                JoinReply::JoinNonceMoved { next } if body.rebuilt < REBUILDS_MAX => {
-                    body.rebuilt += 1;
-                    self.propose_join(now, devices, &mut flow, Some(next));
+        self.change_join_flow(self.flows.of_pending(Pending::Request(request)), |mac, flow| {
+            let JoinRequest { dev_eui, dev_nonce, rejoin, .. } = flow.body.request;
+            let error = match reply {
+                _ if !flow.stage.awaits(request) => return,
+                JoinReply::Accepted { .. } => return mac.send_join_accept(now, devices, flow, 1),
+                JoinReply::JoinNonceMoved { next } if flow.body.rebuilt < REBUILDS_MAX => {
+                    flow.body.rebuilt += 1;
+                    return mac.propose_join(now, devices, flow, Some(next));
                 }
-                JoinReply::JoinNonceMoved { .. } => self.give_up(now, &mut flow),
+                JoinReply::JoinNonceMoved { .. } => return mac.give_up(now, flow),
                 JoinReply::DevNonceUsed if rejoin.is_some() => {
-                    let replayed = UplinkError::RejoinReplayed { dev_eui, rj_count: dev_nonce.0 };
-                    self.refuse(now, &mut flow, replayed);
+                    UplinkError::RejoinReplayed { dev_eui, rj_count: dev_nonce.0 }
                 }
-                JoinReply::DevNonceUsed => {
-                    self.refuse(now, &mut flow, UplinkError::DevNonceUsed { dev_eui, dev_nonce });
-                }
-                JoinReply::SessionPending => {
-                    self.refuse(now, &mut flow, UplinkError::RejoinTooSoon { dev_eui });
-                }
-                JoinReply::Gone => self.refuse(now, &mut flow, UplinkError::Gone { dev_eui }),
-            }
-        }
-        self.flows.put(id, flow);
+                JoinReply::DevNonceUsed => UplinkError::DevNonceUsed { dev_eui, dev_nonce },
+                JoinReply::SessionPending => UplinkError::RejoinTooSoon { dev_eui },
+                JoinReply::Gone => UplinkError::Gone { dev_eui },
+            };
+            mac.refuse(now, flow, error);
+        });
     }
 
     /// * `first_window`: with 2, RX1 is tried only if no gateway takes the frame for RX2.
@@ -280,22 +263,16 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut JoinFlow,
         first_window: u8,
     ) {
-        let Body::Join(body) = &mut flow.body else { return };
-        body.prefers_rx2 = first_window == 2;
-        let Some(dev_addr) = body.join.as_ref().map(|join| join.dev_addr) else { return };
+        flow.body.prefers_rx2 = first_window == 2;
+        let Some(dev_addr) = flow.body.join.as_ref().map(|join| join.dev_addr) else { return };
         if self.await_relay_f_cnt(devices, flow) {
             return;
         }
         let Some(outgoing) = self.join_accept_frame(now, devices, flow, 0) else { return };
-        let best = flow.copies.first().map(|copy| copy.reception.gateway);
-        let joined = FrameOutcome::Joined { dev_addr };
-        self.recent.note_flow(flow);
-        flow.trace.decide(now, &joined);
-        self.report_frame(now, flow.key.dev_eui(), best, joined);
-        self.effects.push_back(flow.accepted_after(now.instant));
+        self.note_accepted(now, flow, FrameOutcome::Joined { dev_addr });
         self.warn_of_missing_prefix(now, devices, flow);
         self.send_response(now, devices, flow, outgoing);
     }
@@ -307,13 +284,12 @@ impl Mac {
         &self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut JoinFlow,
         tried: usize,
     ) -> Option<Result<Outgoing, NotSent>> {
         let dev_eui = flow.key.dev_eui();
-        let Body::Join(body) = &mut flow.body else { return None };
-        flow.copies.append(&mut body.late_copies);
-        let Body::Join(body) = &flow.body else { return None };
+        flow.copies.append(&mut flow.body.late_copies);
+        let body = &flow.body;
         let join = body.join.as_ref()?;
         let windows = match devices.current_session(dev_eui).filter(|_| join.rejoin.is_some()) {
             // The device is still in its session. Only the delays are those of a join.
@@ -375,7 +351,7 @@ fn extra_channels(
 /// the defaults whatever the join-accept says. So it says the defaults, and MAC commands follow.
 fn offered_windows(
     devices: &impl Devices,
-    flow: &Flow,
+    flow: &JoinFlow,
     rejoin: Option<Rejoin>,
     (profile, region): (&MacProfile, &lorawan::Region),
 ) -> RxWindows {

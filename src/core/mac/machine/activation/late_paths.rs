@@ -7,22 +7,21 @@ use clock::{Duration, Now};
 
 use crate::RECEPTIONS_MAX;
 use crate::machine::Mac;
-use crate::machine::flow::{Body, Flow, RxInfo, Stage};
+use crate::machine::flow::{Flow, JoinFlow, RxInfo, Stage};
 use crate::machine::views::{Devices, GatewayAccess};
 
 /// How long after the deduplication window a join-accept that no gateway takes waits for copies.
 const LATE_PATH_WAIT: Duration = Duration::from_secs(1);
 
-impl Flow {
+impl JoinFlow {
     /// Keeps the copy of a join-request from a further gateway, after the window has closed.
     pub(crate) fn keep_late_path(&mut self, devices: &impl Devices, copy: &RxInfo) {
-        let (
-            Body::Join(body),
-            Stage::Asking { .. } | Stage::Committing { .. } | Stage::Sending | Stage::Waiting,
-        ) = (&mut self.body, &self.stage)
+        let (Stage::Asking { .. } | Stage::Committing { .. } | Stage::Sending | Stage::Waiting) =
+            self.stage
         else {
             return;
         };
+        let body = &mut self.body;
         let gateway = copy.reception.gateway;
         let mut known = self.copies.iter().chain(&body.late_copies);
         let is_path = self
@@ -41,21 +40,21 @@ impl Flow {
 impl Mac {
     /// Ends a flow whose answer has been sent or has failed. A failed join-accept waits, once.
     pub(crate) fn end_answered(&mut self, now: Now, flow: &mut Flow) {
-        let has_failed = flow.trace.answer.as_ref().is_some_and(|one| one.failure.is_some());
-        match &mut flow.body {
-            Body::Join(body) if has_failed && !body.has_waited => {
+        match flow.body.join_mut().filter(|body| flow.trace.has_failed_answer() && !body.has_waited)
+        {
+            Some(body) => {
                 body.has_waited = true;
                 flow.stage = Stage::Waiting;
                 flow.deadline =
                     now.instant.max(flow.opened_at + self.config.dedup + LATE_PATH_WAIT);
             }
-            Body::Join(_) | Body::Data(_) => self.done(now, flow),
+            None => self.done(now, flow),
         }
     }
 
     /// Offers a failed join-accept to the gateways that have reported the request meanwhile.
-    pub(crate) fn try_late_paths(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        if !matches!(&flow.body, Body::Join(body) if !body.late_copies.is_empty()) {
+    pub(crate) fn try_late_paths(&mut self, now: Now, devices: &impl Devices, flow: &mut JoinFlow) {
+        if flow.body.late_copies.is_empty() {
             return self.done(now, flow);
         }
         let tried = flow.copies.len();

@@ -10,7 +10,7 @@ use rand_chacha::rand_core::Rng as _;
 use crate::machine::Mac;
 use crate::machine::effect::{Effect, LogLevel};
 use crate::machine::error::{LogCode, UplinkError};
-use crate::machine::flow::{Body, Flow, FlowKey, Stage};
+use crate::machine::flow::{FlowKey, JoinBody, JoinFlow, JoinRequest, Stage};
 use crate::machine::receive::forward::Owner;
 use crate::machine::views::Devices;
 use crate::{AcceptJoin, JoinLane, RequestId};
@@ -28,21 +28,18 @@ const NONCES_USED_UP: &str = "the device has joined 128 times while this node ha
 
 /// Returns when this node stops waiting for the commit of a join; `None` if it never does. A
 /// rejoin-request can wait, because its device still has a session.
-pub(super) fn local_join_time(devices: &impl Devices, flow: &Flow) -> Option<Instant> {
-    let FlowKey::Join { dev_eui, rejoin: None, .. } = flow.key else { return None };
+pub(super) fn local_join_time(devices: &impl Devices, flow: &JoinFlow) -> Option<Instant> {
+    let JoinRequest { dev_eui, rejoin: None, .. } = flow.body.request else { return None };
     // The windows of a relay are over before a node may answer by itself.
-    devices.local_join(dev_eui).filter(|_| !flow.is_outside_join() && flow.relay().is_none())?;
+    devices.local_join(dev_eui).filter(|_| !flow.body.is_outside && flow.relay().is_none())?;
     let is_owner = devices.owner(dev_eui) == Owner::Local;
     Some(flow.opened_at + if is_owner { OWNER_WAITS } else { OTHERS_WAIT })
 }
 
-impl Flow {
+impl JoinBody {
     /// Returns when to look at a frame whose proposal is of use `until` that time.
     pub(crate) fn commit_deadline(&self, until: Instant) -> Instant {
-        match &self.body {
-            Body::Join(body) => body.local_at.map_or(until, |at| at.min(until)),
-            Body::Data(_) => until,
-        }
+        self.local_at.map_or(until, |at| at.min(until))
     }
 }
 
@@ -53,19 +50,18 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut JoinFlow,
         (request, until): (RequestId, Instant),
     ) -> bool {
-        let Body::Join(body) = &flow.body else { return false };
-        let waits = body.join.as_ref().is_some_and(|join| {
+        let waits = flow.body.join.as_ref().is_some_and(|join| {
             join.mac_version.dev_nonce_rises()
                 && devices.local_join(join.dev_eui).is_some_and(|view| view.has_joined)
         });
         if waits && now.instant >= until {
             self.give_up(now, flow);
         } else if waits {
-            flow.stage = Stage::Committing { request, again: true, until, may_buffer: false };
-            flow.deadline = flow.commit_deadline(until.min(now.instant + LOOK_AGAIN));
+            flow.stage = Stage::Committing { request, has_failed: true, until };
+            flow.deadline = flow.body.commit_deadline(until.min(now.instant + LOOK_AGAIN));
         }
         waits
     }
@@ -76,25 +72,21 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut JoinFlow,
     ) -> bool {
-        let (Body::Join(body), &Stage::Committing { again, until, .. }) =
-            (&mut flow.body, &flow.stage)
-        else {
-            return false;
-        };
-        if body.local_at.take_if(|at| *at <= now.instant).is_none() {
+        let Stage::Committing { has_failed, until, .. } = flow.stage else { return false };
+        if flow.body.local_at.take_if(|at| *at <= now.instant).is_none() {
             return false;
         }
-        flow.deadline = if again { now.instant } else { until };
+        flow.deadline = if has_failed { now.instant } else { until };
         if self.buffer.quorum_since.is_none() && now.instant < until {
             self.buffer_join(now, devices, flow);
         }
         true
     }
 
-    fn buffer_join(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        let FlowKey::Join { dev_eui, join_eui, dev_nonce, .. } = flow.key else { return };
+    fn buffer_join(&mut self, now: Now, devices: &impl Devices, flow: &mut JoinFlow) {
+        let JoinRequest { dev_eui, join_eui, dev_nonce, .. } = flow.body.request;
         let Some(view) = devices.local_join(dev_eui) else { return };
         if devices.is_nonce_used(dev_eui, join_eui, dev_nonce) {
             // Another node of this side has answered.
@@ -118,10 +110,8 @@ impl Mac {
             true => self.rng.next_u32().is_multiple_of(2),
             false => !view.is_on_this_side,
         };
-        if let Body::Join(body) = &mut flow.body {
-            body.local_accept = Some((join_accept, if prefers_rx2 { 2 } else { 1 }));
-            self.effects.push_back(Effect::BufferJoin(Box::new(join)));
-        }
+        flow.body.local_accept = Some((join_accept, if prefers_rx2 { 2 } else { 1 }));
+        self.effects.push_back(Effect::BufferJoin(Box::new(join)));
     }
 
     /// Call this when the join of an [`Effect::BufferJoin`] is on disk.
@@ -133,22 +123,20 @@ impl Mac {
         devices: &impl Devices,
         join: &AcceptJoin,
     ) -> bool {
-        let AcceptJoin { dev_eui, join_eui, dev_nonce, rejoin, .. } = *join;
-        let key = FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin };
-        let Some((id, mut flow)) = self.flows.take_key(&key) else { return false };
-        let mut is_sent = false;
-        if let (Body::Join(body), Stage::Committing { .. }) = (&mut flow.body, &flow.stage)
-            && let Some((join_accept, first_window)) = body.local_accept.take()
-        {
-            (body.join, body.join_accept) = (Some(join.clone()), join_accept);
-            self.send_join_accept(now, devices, &mut flow, first_window);
-            is_sent = matches!(flow.stage, Stage::Sending);
+        let sent = self.change_join_flow(self.flows.of_key(FlowKey::from(join)), |mac, flow| {
+            let Stage::Committing { .. } = flow.stage else { return false };
+            let Some((join_accept, first_window)) = flow.body.local_accept.take() else {
+                return false;
+            };
+            flow.body.join = Some(join.clone());
+            flow.body.join_accept = join_accept;
+            mac.send_join_accept(now, devices, flow, first_window);
             // The join is forgotten, so no later copy may get its join-accept.
             if matches!(flow.stage, Stage::Waiting) {
-                self.done(now, &mut flow);
+                mac.done(now, flow);
             }
-        }
-        self.flows.put(id, flow);
-        is_sent
+            matches!(flow.stage, Stage::Sending)
+        });
+        sent == Some(true)
     }
 }

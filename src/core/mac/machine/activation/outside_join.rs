@@ -16,10 +16,11 @@ use lorawan::{JOIN_ACCEPT_DELAY1, JoinNonce, RX2_AFTER_RX1};
 use planted_bugs::Bug;
 use rand_chacha::rand_core::Rng as _;
 
+use super::join::Offer;
 use crate::machine::Mac;
 use crate::machine::effect::Effect;
 use crate::machine::error::UplinkError;
-use crate::machine::flow::{Body, Flow, FlowKey, Pending, Stage};
+use crate::machine::flow::{Flow, JoinFlow, JoinRequest, Pending, Stage};
 use crate::machine::views::Devices;
 use crate::{AcceptJoin, OutsideJoin, RequestId, SessionKeys};
 
@@ -88,7 +89,7 @@ impl JoinServerFailure {
 impl Flow {
     /// Returns whether it is a join-request that a join server must answer.
     pub(crate) fn is_outside_join(&self) -> bool {
-        matches!(&self.body, Body::Join(body) if body.is_outside)
+        self.body.join().is_some_and(|body| body.is_outside)
     }
 
     /// Returns until when a node that has forwarded this frame leaves it to the owner, if it is an
@@ -101,8 +102,13 @@ impl Flow {
 
 impl Mac {
     /// Asks the join server about a join-request whose deduplication window is over.
-    pub(crate) fn ask_join_server(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        let FlowKey::Join { dev_eui, join_eui, .. } = flow.key else { return };
+    pub(crate) fn ask_join_server(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut JoinFlow,
+    ) {
+        let JoinRequest { dev_eui, join_eui, .. } = flow.body.request;
         if self.buffer.quorum_since.is_none() {
             if now.instant >= flow.opened_at + QUORUM_WAIT {
                 return self.fail_outside_join(now, flow, JoinServerFailure::NoQuorum);
@@ -143,31 +149,31 @@ impl Mac {
         request: RequestId,
         answer: Result<JoinAns, JoinServerFailure>,
     ) -> bool {
-        let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return false };
-        let is_awaited = matches!(flow.stage, Stage::Asking { request: own, .. } if own == request);
-        match answer {
-            _ if !is_awaited => {}
-            Ok(answer) => match self.outside_join(devices, &flow, &answer) {
-                Ok(join) => {
-                    self.commit_join(now, devices, &mut flow, join, answer.phy_payload.into())
-                }
-                Err(error) => self.refuse(now, &mut flow, error),
-            },
-            Err(failure) => self.fail_outside_join(now, &mut flow, failure),
-        }
-        self.flows.put(id, flow);
-        is_awaited
+        let id = self.flows.of_pending(Pending::Request(request));
+        let taken = self.change_join_flow(id, |mac, flow| {
+            let Stage::Asking { request: asked, offer } = &flow.stage else { return false };
+            match answer {
+                _ if *asked != request => return false,
+                Ok(answer) => match mac.outside_join(devices, flow, offer, &answer) {
+                    Ok(join) => {
+                        mac.commit_join(now, devices, flow, join, answer.phy_payload.into())
+                    }
+                    Err(error) => mac.refuse(now, flow, error),
+                },
+                Err(failure) => mac.fail_outside_join(now, flow, failure),
+            }
+            true
+        });
+        taken == Some(true)
     }
 
     fn outside_join(
         &mut self,
         devices: &impl Devices,
-        flow: &Flow,
+        flow: &JoinFlow,
+        offer: &Offer,
         answer: &JoinAns,
     ) -> Result<AcceptJoin, UplinkError> {
-        let Stage::Asking { offer, .. } = &flow.stage else {
-            return Err(UplinkError::Gone { dev_eui: flow.key.dev_eui() });
-        };
         let [f_nwk_s_int, s_nwk_s_int, nwk_s_enc] = answer.network_keys.clone();
         let app_s = answer.app_s_key.clone().ok();
         let keys = SessionKeys { f_nwk_s_int, s_nwk_s_int, nwk_s_enc, app_s };

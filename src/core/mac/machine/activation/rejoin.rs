@@ -5,12 +5,12 @@
 use lorawan::{DevNonce, Region, RejoinRequest, Signed, Uplink, derive_js_int_key};
 
 use crate::machine::error::UplinkError;
-use crate::machine::flow::FlowKey;
+use crate::machine::flow::JoinRequest;
 use crate::machine::receive::verify::admit_join;
 use crate::machine::views::Devices;
 use crate::{JoinServerFailure, Rejoin};
 
-/// Returns the request's key, and what [`admit_join`] returns.
+/// Returns the request, and what [`admit_join`] returns.
 ///
 /// A session without an uplink cannot sign one. The answer would replace it, and a device that
 /// missed the answer would be left with keys that the server no longer has.
@@ -18,7 +18,7 @@ pub(crate) fn verify_rejoin(
     devices: &impl Devices,
     signed: &Signed<'_, RejoinRequest>,
     rx: &Uplink,
-) -> Result<(FlowKey, (&'static Region, u8, u32)), UplinkError> {
+) -> Result<(JoinRequest, (&'static Region, u8, u32)), UplinkError> {
     let (dev_eui, rj_count) = (signed.fields.dev_eui(), signed.fields.rj_count());
     let named = if let RejoinRequest::Type1 { join_eui, .. } = signed.fields {
         Some(join_eui)
@@ -51,5 +51,5 @@ pub(crate) fn verify_rejoin(
         (last >= Some(rj_count)).then_some(UplinkError::RejoinReplayed { dev_eui, rj_count });
     let radio = admit_join(devices, &view, (dev_eui, join_eui), replay, rx)?;
     let (dev_nonce, rejoin) = (DevNonce(rj_count), Some(rejoin));
-    Ok((FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin }, radio))
+    Ok((JoinRequest { dev_eui, join_eui, dev_nonce, rejoin }, radio))
 }

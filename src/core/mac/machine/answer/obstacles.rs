@@ -8,7 +8,7 @@ use clock::Now;
 use super::respond::{DownlinkContext, bare};
 use crate::machine::Mac;
 use crate::machine::effect::{FrameOutcome, NotSent};
-use crate::machine::flow::{Body, Flow};
+use crate::machine::flow::DataFlow;
 use crate::machine::send::candidates::{Candidate, candidates, no_path, reachable};
 use crate::machine::trace::AnswerTrace;
 use crate::machine::views::Devices;
@@ -45,8 +45,8 @@ impl DownlinkContext<'_> {
 
     /// Returns whether a refusal of an answer of `len` bytes loses nothing. The item in the answer
     /// to a retransmission has had its outcome.
-    fn risks_nothing(&self, flow: &Flow, len: usize) -> bool {
-        len <= self.bare_len() || matches!(&flow.body, Body::Data(body) if body.repeat)
+    fn risks_nothing(&self, flow: &DataFlow, len: usize) -> bool {
+        len <= self.bare_len() || flow.body.repeat
     }
 
     /// Length of the answer with a plan, in bytes; `None` if the plan adds nothing.
@@ -67,7 +67,7 @@ impl Mac {
         &self,
         now: Now,
         devices: &impl Devices,
-        flow: &Flow,
+        flow: &DataFlow,
         context: &DownlinkContext<'_>,
     ) -> Option<NotSent> {
         if reachable(devices, &flow.copies).is_empty() {
@@ -88,7 +88,7 @@ impl Mac {
         &self,
         now: Now,
         devices: &impl Devices,
-        flow: &Flow,
+        flow: &DataFlow,
         context: &DownlinkContext<'_>,
         len: usize,
     ) -> Result<VecDeque<Candidate>, NotSent> {
@@ -109,7 +109,7 @@ impl Mac {
         &self,
         now: Now,
         devices: &impl Devices,
-        flow: &Flow,
+        flow: &DataFlow,
         context: &DownlinkContext<'_>,
         (len, has_item): (usize, bool),
     ) -> Option<NotSent> {
@@ -135,11 +135,11 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut DataFlow,
         context: &DownlinkContext<'_>,
         withheld: Withheld,
     ) {
-        let Body::Data(body) = &mut flow.body else { return self.done(now, flow) };
+        let body = &mut flow.body;
         body.withheld = Some(withheld);
         let (proposal, content) = (self.plan_of(context, body, true), bare(devices, context, body));
         // A gateway that has refused the frame in every window would refuse a shorter one, too. And

@@ -10,7 +10,7 @@ use lorawan::TxStatus;
 
 use crate::machine::Mac;
 use crate::machine::effect::{Effect, FrameOutcome, NotSent};
-use crate::machine::flow::{Body, Flow};
+use crate::machine::flow::DataFlow;
 use crate::{PlanReply, RecordTxAck, RequestId};
 
 /// Maximum number of overdue `PlanDownlink` proposals whose reply the node still awaits.
@@ -24,7 +24,7 @@ const OVERDUE_OLD: Duration = Duration::from_secs(60);
 pub(crate) struct OverduePlans(BTreeMap<RequestId, (Instant, RecordTxAck)>);
 
 impl OverduePlans {
-    pub(crate) fn insert(&mut self, now: Instant, request: RequestId, flow: &Flow) {
+    pub(crate) fn insert(&mut self, now: Instant, request: RequestId, flow: &DataFlow) {
         let Some(report) = unsent_report(flow) else { return };
         if self.0.len() >= OVERDUE_MAX {
             self.0.retain(|_, (since, _)| now.since(*since) < OVERDUE_OLD);
@@ -38,8 +38,8 @@ impl OverduePlans {
 }
 
 /// Builds the report that the answer to an uplink reached no gateway. Its item is still missing.
-pub(super) fn unsent_report(flow: &Flow) -> Option<RecordTxAck> {
-    let Body::Data(body) = &flow.body else { return None };
+pub(super) fn unsent_report(flow: &DataFlow) -> Option<RecordTxAck> {
+    let body = &flow.body;
     Some(RecordTxAck {
         dev_eui: body.accept.dev_eui,
         session_epoch: body.accept.session_epoch,
@@ -47,7 +47,7 @@ pub(super) fn unsent_report(flow: &Flow) -> Option<RecordTxAck> {
         a_counter: false,
         item_id: None,
         status: Some(TxStatus::TooLate),
-        gateway: flow.copies.first()?.reception.gateway,
+        gateway: flow.best_gateway()?,
         downlink_id: 0,
         frequency_hz: body.accept.frequency_hz,
         eirp_dbm: 0,

@@ -27,7 +27,7 @@ use crate::machine::buffer::uplink_buffer::FrameId;
 use crate::machine::caches::{CachedDownlink, REPEATS_MAX, RepeatAction};
 use crate::machine::effect::{Effect, FrameOutcome, LogLevel, NotSent};
 use crate::machine::error::LogCode;
-use crate::machine::flow::{Body, DataBody, Flow, FlowKey, Pending, Stage};
+use crate::machine::flow::{AnyFlow, DataBody, DataFlow, Flow, Pending, Stage};
 use crate::machine::relay::wrap::windows_through_relay;
 use crate::machine::schedule::airtime::Priority;
 use crate::machine::send::candidates::latest;
@@ -87,14 +87,14 @@ impl Mac {
     /// Responds to an uplink that the cluster has accepted. If the downlink would change the
     /// replicated state, the node first proposes a `PlanDownlink` and waits until the cluster
     /// commits it.
-    pub(crate) fn respond(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+    pub(crate) fn respond(&mut self, now: Now, devices: &impl Devices, flow: &mut DataFlow) {
         let Some(context) = self.downlink_context(devices, flow) else {
             return self.done(now, flow);
         };
         if self.yield_to_end_device(now, flow, &context) {
             return;
         }
-        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        let body = &flow.body;
         self.class_b_c.note_uplink(flow.opened_at, body.accept.dev_eui, context.session());
         if let Some(withheld) = body.withheld {
             return self.respond_bare(now, devices, flow, &context, withheld);
@@ -110,7 +110,7 @@ impl Mac {
         if self.await_relay_f_cnt(devices, flow) {
             return;
         }
-        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        let body = &flow.body;
         if let Some(why) = self.cannot_send(now, devices, flow, &context)
             && (context.due || why != NotSent::DutyCycle)
         {
@@ -143,13 +143,18 @@ impl Mac {
     /// Responds to a retransmission of an uplink that the cluster has already accepted. The node
     /// resends its cached response byte for byte. If the response is no longer cached, or tells a
     /// time that has passed, the node builds a new downlink without a payload.
-    pub(crate) fn respond_to_repeat(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+    pub(crate) fn respond_to_repeat(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut DataFlow,
+    ) {
         let Some(context) = self.repeat_context(devices, flow) else { return self.done(now, flow) };
         if context.due && self.await_relay_f_cnt(devices, flow) {
             return;
         }
-        let Body::Data(body) = &mut flow.body else { return self.done(now, flow) };
-        body.accepted_at = Some(now.instant);
+        flow.body.accepted_at = Some(now.instant);
+        let body = &flow.body;
         let accept = &body.accept;
         let (dev_eui, f_cnt, name) = (accept.dev_eui, accept.f_cnt, FrameId::of(accept));
         let is_accepted = context.view.session.uplink.digest == Some(accept.digest);
@@ -177,14 +182,11 @@ impl Mac {
                 self.class_b_c.note_repeat(flow.opened_at, dev_eui, context.session());
             }
         }
-        let best = flow.copies.first().map(|copy| copy.reception.gateway);
         if context.view.profile.adr().is_some() && context.session().nb_trans > 1 {
             self.repeats.count(dev_eui, f_cnt);
         }
-        let outcome = FrameOutcome::Repeated { f_cnt, responded };
-        flow.trace.decide(now, &outcome);
-        self.report_frame(now, dev_eui, best, outcome);
-        self.log_repeat(now, flow);
+        self.decide(now, flow, FrameOutcome::Repeated { f_cnt, responded });
+        self.log_repeat(now, name);
         if !responded {
             return self.done(now, flow);
         }
@@ -223,7 +225,7 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut DataFlow,
         context: &DownlinkContext<'_>,
         (cached, content): (CachedDownlink, &DownlinkContent),
     ) {
@@ -259,55 +261,53 @@ impl Mac {
     ) {
         self.requeue_overdue(now, request, &reply);
         self.handle_class_b_c_reply(now, devices, request, &reply);
-        let Some((id, mut flow)) = self.flows.take(Pending::Request(request)) else { return };
-        if let Stage::Wrapping { request: asked, plan } = &flow.stage
-            && *asked == request
-        {
-            let plan = plan.clone();
-            self.adopt_relay_f_cnt(&mut flow, &plan, &reply);
-            self.resume_answer(now, devices, &mut flow);
-            return self.flows.put(id, flow);
-        }
-        let proposed = match &flow.stage {
-            Stage::Planning { request: proposed, plan, .. } if *proposed == request => {
-                Some(plan.next_f_cnt)
+        self.change_flow(self.flows.of_pending(Pending::Request(request)), |mac, flow| {
+            if let Stage::Wrapping { request: asked, plan } = &flow.stage
+                && *asked == request
+            {
+                let plan = plan.clone();
+                mac.adopt_relay_f_cnt(flow, &plan, &reply);
+                mac.resume_answer(now, devices, flow);
+            } else if let AnyFlow::Data(flow) = flow
+                && let Stage::Planning { request: asked, plan, .. } = &flow.stage
+                && *asked == request
+            {
+                let next_f_cnt = plan.next_f_cnt;
+                mac.follow_plan(now, devices, flow, next_f_cnt, reply);
             }
-            Stage::Planning { .. }
-            | Stage::Forwarded { .. }
-            | Stage::Standby { .. }
-            | Stage::Collecting
-            | Stage::Asking { .. }
-            | Stage::Wrapping { .. }
-            | Stage::Committing { .. }
-            | Stage::Buffered { .. }
-            | Stage::Waiting
-            | Stage::Sending
-            | Stage::Done => None,
+        });
+    }
+
+    /// * `next_f_cnt`: as the proposal had it.
+    fn follow_plan(
+        &mut self,
+        now: Now,
+        devices: &impl Devices,
+        flow: &mut DataFlow,
+        next_f_cnt: Option<u32>,
+        reply: PlanReply,
+    ) {
+        let unsent = unsent_report(flow).and_then(|report| with_item(report, &reply));
+        let PlanReply::Planned { requests, item, f_pending, range, a_range } = reply else {
+            return self.done(now, flow);
         };
-        if let Some(next_f_cnt) = proposed {
-            let unsent = unsent_report(&flow).and_then(|report| with_item(report, &reply));
-            match reply {
-                PlanReply::Planned { requests, item, f_pending, range, a_range } => {
-                    if let (Body::Data(body), Some(range)) = (&flow.body, range) {
-                        let epoch = body.accept.session_epoch;
-                        let dev_eui = body.accept.dev_eui;
-                        self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, epoch, range);
-                    }
-                    let mac_commands = requests.into();
-                    let content =
-                        DownlinkContent { mac_commands, item, f_pending, ack: None, a_range };
-                    self.planned(now, devices, &mut flow, content);
-                }
-                PlanReply::Gone => self.done(now, &mut flow),
-            }
-            // A transmission reports its item itself, also if it has ended at once.
-            let has_begun = matches!(flow.stage, Stage::Sending)
-                || flow.trace.answer.as_ref().is_some_and(|answer| answer.f_cnt_down.is_some());
-            if let Some(report) = unsent.filter(|_| !has_begun) {
-                self.report(now, report);
-            }
+        if let Some(range) = range {
+            let epoch = flow.body.accept.session_epoch;
+            self.f_cnts.adopt(flow.key.dev_eui(), epoch, next_f_cnt, epoch, range);
         }
-        self.flows.put(id, flow);
+        let mac_commands = requests.into();
+        self.planned(
+            now,
+            devices,
+            flow,
+            DownlinkContent { mac_commands, item, f_pending, ack: None, a_range },
+        );
+        // A transmission reports its item itself, also if it has ended at once.
+        let has_begun = matches!(flow.stage, Stage::Sending)
+            || flow.trace.answer.as_ref().is_some_and(|answer| answer.f_cnt_down.is_some());
+        if let Some(report) = unsent.filter(|_| !has_begun) {
+            self.report(now, report);
+        }
     }
 
     /// Builds and sends a downlink with the contents that the replicated state machine chose.
@@ -315,13 +315,13 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut DataFlow,
         mut content: DownlinkContent,
     ) {
         let Some(context) = self.downlink_context(devices, flow) else {
             return self.done(now, flow);
         };
-        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        let body = &flow.body;
         if content.mac_commands.is_empty() && content.item.is_none() && !context.due {
             return self.done(now, flow);
         }
@@ -346,11 +346,11 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut DataFlow,
         context: &DownlinkContext<'_>,
         content: &DownlinkContent,
     ) -> bool {
-        let Body::Data(body) = &flow.body else { return false };
+        let body = &flow.body;
         let dev_eui = body.accept.dev_eui;
         let session = context.view.session;
         let Some(keys) = devices.keys(dev_eui, session) else {
@@ -370,7 +370,7 @@ impl Mac {
                 return true;
             }
         };
-        self.cache_downlink(now, &flow.key, &bytes, &counter);
+        self.cache_downlink(now, FrameId::of(&body.accept), &bytes, &counter);
         if session.nb_trans > 1 {
             self.repeats.note_answer(dev_eui, body.accept.f_cnt);
         }
@@ -383,7 +383,7 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut DataFlow,
         context: &DownlinkContext<'_>,
         (bytes, counter): (Bytes, FCntDown),
     ) {
@@ -437,40 +437,32 @@ impl Mac {
         answer: AnswerTrace,
         has_item: bool,
     ) -> Option<AnswerTrace> {
-        let Some((id, mut flow)) = self.flows.take(Pending::Sending(id)) else {
-            return Some(answer);
-        };
-        self.conclude(now, &mut flow, answer, has_item);
-        self.flows.put(id, flow);
-        None
+        let mut answer = Some(answer);
+        self.change_flow(self.flows.of_pending(Pending::Sending(id)), |mac, flow| {
+            answer.take().map(|answer| mac.conclude(now, flow, answer, has_item))
+        });
+        answer
     }
 
     /// Ends the flow, unless its answer has failed and a bare one can still follow.
     fn conclude(&mut self, now: Now, flow: &mut Flow, answer: AnswerTrace, has_item: bool) {
         let withheld = Withheld::of(&answer, has_item);
         flow.trace.answer = Some(answer);
-        match &mut flow.body {
-            Body::Data(body) if withheld.is_some() && body.withheld.is_none() => {
+        match flow.body.data_mut().filter(|body| withheld.is_some() && body.withheld.is_none()) {
+            Some(body) => {
                 body.withheld = withheld;
                 (flow.stage, flow.deadline) = (Stage::Waiting, now.instant);
             }
-            Body::Data(_) | Body::Join(_) => self.end_answered(now, flow),
+            None => self.end_answered(now, flow),
         }
     }
 
     /// Marks a frame as fully handled. The node briefly remembers the frame in order to recognise
     /// duplicates that arrive late.
     pub(crate) fn done(&mut self, now: Now, flow: &mut Flow) {
-        let accepted_at = match &mut flow.body {
-            Body::Data(body) => {
-                let answer = flow.trace.answer.as_ref();
-                body.is_unanswered = answer.is_some_and(|answer| answer.failure.is_some());
-                body.accepted_at
-            }
-            Body::Join(_) => None,
-        };
+        let accepted_at = flow.body.data().and_then(|body| body.accepted_at);
+        flow.stage = Stage::Done { is_unanswered: flow.trace.has_failed_answer() };
         self.emit_trace(flow);
-        flow.stage = Stage::Done;
         let end = (accepted_at.unwrap_or(now.instant) + COPY_WINDOW).max(now.instant);
         // Many frames are forgotten in one wake-up.
         flow.deadline = end.round_up(Duration::from_millis(100));
@@ -478,8 +470,8 @@ impl Mac {
 
     /// Caches the downlink that responds to a data uplink. If the device retransmits the uplink,
     /// the node resends the cached bytes.
-    fn cache_downlink(&mut self, now: Now, key: &FlowKey, bytes: &Bytes, counter: &FCntDown) {
-        let FlowKey::Data { dev_eui, epoch, f_cnt, digest } = *key else { return };
+    fn cache_downlink(&mut self, now: Now, uplink: FrameId, bytes: &Bytes, counter: &FCntDown) {
+        let FrameId { dev_eui, session_epoch: epoch, f_cnt, digest } = uplink;
         let FCntDown { owner_epoch, kind, f_cnt_down, item_id, .. } = *counter;
         let answer = CachedDownlink {
             kind,
@@ -520,7 +512,7 @@ impl Mac {
         let request = self.draw_request();
         flow.pending.push(Pending::Request(request));
         self.effects.push_back(Effect::Plan { request, plan: plan.clone() });
-        flow.stage = Stage::Planning { request, plan, again: false, until };
+        flow.stage = Stage::Planning { request, plan, has_failed: false, until };
         flow.deadline = until;
     }
 
@@ -530,9 +522,9 @@ impl Mac {
     pub(crate) fn downlink_context<'a>(
         &self,
         devices: &'a impl Devices,
-        flow: &Flow,
+        flow: &DataFlow,
     ) -> Option<DownlinkContext<'a>> {
-        let Body::Data(body) = &flow.body else { return None };
+        let body = &flow.body;
         let accept = &body.accept;
         if planted_bugs::planted(Bug::SilentWithoutMember) && devices.misses_member() {
             return None;
@@ -589,9 +581,9 @@ impl Mac {
     fn repeat_context<'a>(
         &self,
         devices: &'a impl Devices,
-        flow: &Flow,
+        flow: &DataFlow,
     ) -> Option<DownlinkContext<'a>> {
-        let Body::Data(body) = &flow.body else { return None };
+        let body = &flow.body;
         let context = self.downlink_context(devices, flow)?;
         let is_last = context.view.session.uplink.digest == Some(body.accept.digest);
         let name = FrameId::of(&body.accept);

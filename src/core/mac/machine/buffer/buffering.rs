@@ -14,13 +14,15 @@ use clock::{Duration, Instant, Now};
 use lorawan::DevEui;
 use planted_bugs::Bug;
 
-use super::uplink_buffer::{BUFFER_RETRY, BufferPosition, BufferedUplink, FrameId, ReplicaState};
+use super::uplink_buffer::{
+    BUFFER_RETRY, BufferPosition, BufferedUplink, FrameId, Overflow, ReplicaState,
+};
 use crate::machine::Mac;
 use crate::machine::answer::f_cnt_allocator::PersistedFCnt;
 use crate::machine::answer::respond::{bare, expected_plan};
 use crate::machine::effect::{BufferWrite, Effect, FrameOutcome, NotSent};
 use crate::machine::error::UplinkError;
-use crate::machine::flow::{Body, Flow, FlowKey, Stage};
+use crate::machine::flow::{AnyFlow, DataFlow, Flow, FlowKey, Stage};
 use crate::machine::trace::AnswerTrace;
 use crate::machine::views::Devices;
 use crate::{AcceptUplink, NodeId, ProposalWindow, RequestId, UplinkReply};
@@ -44,7 +46,7 @@ const BACKLOG_AFTER: Duration = Duration::from_secs(2);
 const CATCH_UP_DELAY: Duration = Duration::from_millis(500);
 /// An uplink that has been buffered for longer than this is marked as late, because the device's
 /// receive windows have closed.
-pub(crate) const LATE_AFTER: Duration = Duration::from_secs(2);
+const LATE_AFTER: Duration = Duration::from_secs(2);
 
 impl Mac {
     /// Records whether the cluster currently has a quorum and can commit proposals.
@@ -70,11 +72,11 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut DataFlow,
         request: RequestId,
         in_flight: bool,
-    ) -> bool {
-        let Body::Data(body) = &flow.body else { return false };
+    ) {
+        let body = &flow.body;
         let id = FrameId::of(&body.accept);
         self.last_uplinks.note(&body.accept);
         if self.buffer.get(&id).is_none() {
@@ -93,16 +95,13 @@ impl Mac {
                     now.instant,
                 )
             };
-            if !self.write_buffered(now, id, entry, replica) {
-                return false;
-            }
+            self.write_buffered(id, entry, replica);
         }
         flow.stage = Stage::Buffered { request, is_last_call: false };
         flow.deadline = self.respond_at(flow).max(now.instant);
         if !in_flight {
             self.schedule_scan(now.instant);
         }
-        true
     }
 
     /// Returns the time at which the node should respond to an uplink. By then the deduplication
@@ -111,44 +110,34 @@ impl Mac {
         flow.opened_at + self.config.dedup + self.config.downlink_wait
     }
 
-    /// Adds an uplink to the in-memory buffer, and requests that the uplink be written to disk.
+    /// Adds an uplink to the buffer, and has it written to disk.
     ///
     /// * `replica`: another node that must store a backup copy of the uplink.
-    /// * Returns false if the buffer has no room for the uplink.
-    fn write_buffered(
-        &mut self,
-        now: Now,
-        id: FrameId,
-        entry: BufferedUplink,
-        replica: Option<NodeId>,
-    ) -> bool {
-        let (frame, primary) = (entry.frame.clone(), entry.primary);
-        let Some(dropped) = self.buffer.insert(id, entry) else {
-            self.dropped.note(now.instant, &id);
-            return false;
-        };
-        self.dropped.forget(&id);
-        for (id, entry) in dropped {
-            self.dropped.note(now.instant, &id);
-            self.effects
-                .push_back(Effect::Unbuffer { id, outcome: entry.announced.then_some(false) });
-            // Do not report an uplink as lost if this node has only evicted a backup copy. If this
-            // node drops its backup copy of an uplink, another node still has the original.
-            if entry.primary == self.config.owner
-                && let Some(accept) = decode(&entry.frame)
-            {
-                self.report_buffered(now, &accept, FrameOutcome::Dropped { f_cnt: id.f_cnt });
-            }
-        }
-        if planted_bugs::planted(Bug::AckBeforeBuffer)
-            && let Some(entry) = self.buffer.get_mut(&id)
-        {
+    fn write_buffered(&mut self, id: FrameId, mut entry: BufferedUplink, replica: Option<NodeId>) {
+        if planted_bugs::planted(Bug::AckBeforeBuffer) {
             (entry.on_disk, entry.replica) = (true, ReplicaState::Stored);
-            return true;
+            return self.buffer.insert(id, entry);
         }
+        let (frame, primary) = (entry.frame.clone(), entry.primary);
+        self.buffer.insert(id, entry);
         let token = self.buffer.token(id);
         self.effects.push_back(Effect::Buffer(BufferWrite { id, frame, primary, replica, token }));
-        true
+    }
+
+    /// Takes the oldest uplinks out of a buffer that is full. None of them is acknowledged. The
+    /// caller keeps them on disk, and gives them to [`Self::return_overflow`] when the node
+    /// [has room](Self::has_room). While the buffer is full, further uplinks must wait.
+    pub fn take_overflow(&mut self) -> Vec<Overflow> {
+        self.buffer.take_overflow()
+    }
+
+    /// Buffers the frame of an [`Overflow`] again.
+    pub fn return_overflow(&mut self, now: Now, frame: &[u8]) {
+        let Some(accept) = decode(frame) else { return };
+        self.keep_late(now, &accept);
+        if let Some(entry) = self.buffer.get_mut(&FrameId::of(&accept)) {
+            entry.announced = true;
+        }
     }
 
     /// Call this when a buffered uplink has been durably written to disk.
@@ -190,7 +179,8 @@ impl Mac {
             late: true,
             ..BufferedUplink::new(accept.received_at, frame, from, now.instant + PRIMARY_TIMEOUT)
         };
-        if self.write_buffered(now, id, entry, None) {
+        if !self.buffer.is_full() {
+            self.write_buffered(id, entry, None);
             self.schedule_scan(now.instant + PRIMARY_TIMEOUT);
         }
         None
@@ -231,7 +221,7 @@ impl Mac {
             ..BufferedUplink::new(accept.received_at, frame, primary, due)
         };
         if !planted_bugs::planted(Bug::BufferNotRestored) {
-            self.buffer.insert_unbounded(id, entry);
+            self.buffer.restore(id, entry);
         }
     }
 
@@ -249,15 +239,12 @@ impl Mac {
     /// response, the node first waits for the deduplication window to close and gives applications
     /// time to queue a downlink.
     fn retry_response(&mut self, now: Instant, id: &FrameId) {
-        let FrameId { dev_eui, session_epoch: epoch, f_cnt, digest } = *id;
-        let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
-        let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
-        if let Stage::Buffered { is_last_call, .. } = &mut flow.stage {
-            *is_last_call = false;
-            flow.deadline =
-                (flow.opened_at + self.config.dedup + self.config.downlink_wait).max(now);
-        }
-        self.flows.put(id, flow);
+        self.change_flow(self.flows.of_key(FlowKey::Data(*id)), |mac, flow| {
+            if let Stage::Buffered { is_last_call, .. } = &mut flow.stage {
+                *is_last_call = false;
+                flow.deadline = mac.respond_at(flow).max(now);
+            }
+        });
     }
 
     /// Tries to respond to a buffered uplink that the cluster has not committed yet. The response
@@ -274,14 +261,14 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &mut Flow,
+        flow: &mut DataFlow,
         request: RequestId,
         is_last_call: bool,
     ) {
         let Some(mut context) = self.downlink_context(devices, flow) else {
             return self.done(now, flow);
         };
-        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        let body = &flow.body;
         context.due &= !self.carries_confirmed_frame(flow);
         let id = FrameId::of(&body.accept);
         let Some(entry) = self.buffer.get(&id) else { return self.done(now, flow) };
@@ -313,15 +300,13 @@ impl Mac {
             return;
         }
         if !body.repeat {
-            let AcceptUplink { f_cnt, f_port, data, .. } = body.accept.clone();
-            let best = flow.copies.first().map(|copy| copy.reception.gateway);
-            let outcome = FrameOutcome::Buffered { f_cnt, f_port, data };
-            flow.trace.decide(now, &outcome);
-            self.report_frame(now, dev_eui, best, outcome);
+            let accept = Box::new(body.accept.clone());
+            let (f_cnt, f_port, data) = (accept.f_cnt, accept.f_port, accept.data.clone());
+            self.decide(now, flow, FrameOutcome::Buffered { f_cnt, f_port, data });
             if let Some(entry) = self.buffer.get_mut(&id) {
                 entry.announced = true;
             }
-            self.effects.push_back(Effect::AnnounceBuffered(Box::new(body.accept.clone())));
+            self.effects.push_back(Effect::AnnounceBuffered(accept));
         }
         if !can || !on_disk {
             return self.done(now, flow);
@@ -329,11 +314,11 @@ impl Mac {
         if let Some(why) = self.cannot_send(now, devices, flow, &context) {
             return self.leave_unanswered(now, flow, why);
         }
-        let mut content = bare(devices, &context, body);
+        let mut content = bare(devices, &context, &flow.body);
         content.f_pending |= item.is_some() && self.local.queued(dev_eui) > 1;
         content.item = item;
         if !mask.is_empty() {
-            self.masks.note_sent(&body.accept);
+            self.masks.note_sent(&flow.body.accept);
             content.mac_commands.extend(mask);
         }
         if has_f_cnt && self.compose(now, devices, flow, &context, &content) {
@@ -346,11 +331,11 @@ impl Mac {
     /// Sends the device a plain ACK. This is the fallback when the cluster has accepted the uplink
     /// but does not commit the `PlanDownlink` proposal in time. The node sends the acknowledgement
     /// without any MAC requests or queued application payload.
-    pub(crate) fn send_bare_ack(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
+    pub(crate) fn send_bare_ack(&mut self, now: Now, devices: &impl Devices, flow: &mut DataFlow) {
         let Some(context) = self.downlink_context(devices, flow) else {
             return self.done(now, flow);
         };
-        let Body::Data(body) = &flow.body else { return self.done(now, flow) };
+        let body = &flow.body;
         let dev_eui = body.accept.dev_eui;
         self.f_cnts.track(body.accept.dev_eui, context.session(), self.config.owner);
         let proposal = self.plan_of(&context, body, false);
@@ -431,16 +416,13 @@ impl Mac {
                     let epoch = id.session_epoch;
                     self.f_cnts.adopt(dev_eui, epoch, next_f_cnt, session_epoch, range);
                 }
-                let (epoch, digest) = (session_epoch, id.digest);
-                let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
+                let key = FlowKey::Data(FrameId { session_epoch, ..id });
                 self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
                 // A live copy that is still in progress must not be recorded as accepted, too.
-                if let Some(flow) = self.flows.of_key(&key)
-                    && let (Body::Data(body), Stage::Collecting | Stage::Committing { .. }) =
-                        (&mut flow.body, &flow.stage)
-                {
-                    body.repeat = true;
-                }
+                self.change_data_flow(self.flows.of_key(key), |_, flow| {
+                    flow.body.repeat |=
+                        matches!(flow.stage, Stage::Collecting | Stage::Committing { .. });
+                });
                 let (f_port, data) = (accept.f_port, accept.data.clone());
                 self.report_buffered(now, &accept, FrameOutcome::Late { f_cnt, f_port, data });
                 None
@@ -464,7 +446,7 @@ impl Mac {
     }
 
     /// Buffers an uplink, and has it proposed with the `late` flag, which lets the cluster accept
-    /// it out of order. If the buffer has no room, the uplink is reported as dropped.
+    /// it out of order.
     pub(crate) fn keep_late(&mut self, now: Now, accept: &AcceptUplink) {
         let id = FrameId::of(accept);
         if let Some(entry) = self.buffer.get_mut(&id) {
@@ -475,9 +457,7 @@ impl Mac {
             BufferedUplink::new(accept.received_at, encode(accept), self.config.owner, now.instant);
         let entry = BufferedUplink { late: true, ..new };
         self.schedule_scan(now.instant);
-        if !self.write_buffered(now, id, entry, None) {
-            self.report_buffered(now, accept, FrameOutcome::Dropped { f_cnt: accept.f_cnt });
-        }
+        self.write_buffered(id, entry, None);
     }
 
     /// If the cluster has a quorum, proposes the buffered uplinks that are ready for another
@@ -541,18 +521,9 @@ impl Mac {
     /// Returns true if the cluster has accepted or rejected all of this node's uplinks.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        let is_open = |flow: &Flow| match flow.stage {
-            Stage::Forwarded { .. }
-            | Stage::Collecting
-            | Stage::Committing { .. }
-            | Stage::Buffered { .. } => matches!(flow.body, Body::Data(_)),
-            Stage::Standby { .. }
-            | Stage::Asking { .. }
-            | Stage::Wrapping { .. }
-            | Stage::Waiting
-            | Stage::Planning { .. }
-            | Stage::Sending
-            | Stage::Done => false,
+        let is_open = |flow: &AnyFlow| {
+            flow.body.data().is_some()
+                && (flow.stage.is_undecided() || matches!(flow.stage, Stage::Buffered { .. }))
         };
         let is_empty = self.buffer.is_empty();
         planted_bugs::planted(Bug::SettledTooEarly) || is_empty && !self.flows.iter().any(is_open)

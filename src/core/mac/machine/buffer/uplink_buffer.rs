@@ -11,7 +11,6 @@ use std::ops::Bound;
 use bytes::Bytes;
 use clock::{Duration, Instant, WallTime};
 use lorawan::DevEui;
-use planted_bugs::Bug;
 
 use crate::{AcceptUplink, Digest, NodeId, ProposalWindow, RequestId, SessionEpoch};
 
@@ -29,6 +28,9 @@ const SCANNED_MAX: usize = 256;
 /// Upper limit on the reported number of overdue uplinks. An uplink is overdue if it has waited too
 /// long for a Raft commit. The node reports the number of overdue uplinks as its backlog.
 const BACKLOG_MAX: usize = 1_000;
+/// A full buffer frees one in so many parts of its room at once, so that the overflow is written
+/// in few records.
+const OVERFLOW_PARTS: usize = 4_096;
 
 /// A cluster-wide identifier for a buffered uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,8 +108,8 @@ pub(crate) struct BufferedUplink {
     pub(crate) due: Instant,
     pub(crate) on_disk: bool,
     pub(crate) replica: ReplicaState,
-    /// Whether the device might have received an acknowledgement for this uplink. An uplink that
-    /// might have been acknowledged is never evicted from the buffer.
+    /// Whether the device might have received an acknowledgement for this uplink. Such an uplink
+    /// never overflows, because the answers to newer ones depend on it.
     pub(crate) acked: bool,
     /// Whether the node has told operators and applications that this uplink is waiting to be
     /// committed.
@@ -163,6 +165,17 @@ impl BufferedUplink {
     }
 }
 
+/// An uplink that has made room in a full buffer. Its record is still on disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Overflow {
+    /// Names that record.
+    pub id: FrameId,
+    /// The node that proposes it. Any other has only a second copy.
+    pub primary: NodeId,
+    /// The encoded [`AcceptUplink`].
+    pub frame: Bytes,
+}
+
 /// The place of an uplink in the buffer. A new uplink goes last, whatever its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BufferPosition(u64, WallTime, FrameId);
@@ -178,9 +191,6 @@ pub struct BufferStats {
     pub bytes: usize,
     /// Time at which the oldest buffered uplink was received.
     pub since: Option<WallTime>,
-    /// Number of uplinks that this node has dropped since booting because the buffer was full. The
-    /// node never drops an uplink for which it has sent the device an ACK.
-    pub dropped: u64,
 }
 
 /// The buffer of uplinks that this node is holding until the cluster can commit them.
@@ -189,9 +199,9 @@ pub(crate) struct UplinkBuffer {
     frames: BTreeMap<FrameId, BufferedUplink>,
     /// The buffered uplinks that still need to be proposed or retried, oldest first.
     waiting: BTreeSet<(WallTime, FrameId)>,
-    /// The uplinks that can be evicted, oldest first. The node has not acknowledged these uplinks,
-    /// so dropping them breaks no promise to a device.
-    droppable: BTreeSet<(WallTime, FrameId)>,
+    /// The uplinks that can overflow, oldest first: those that are on disk, and not acknowledged.
+    movable: BTreeSet<(WallTime, FrameId)>,
+    acked: usize,
     /// When the uplinks of each device were received.
     times: BTreeSet<(DevEui, WallTime)>,
     positions: BTreeSet<BufferPosition>,
@@ -203,7 +213,6 @@ pub(crate) struct UplinkBuffer {
     pub(crate) window: ProposalWindow<PROPOSED_MIN, PROPOSED_MAX>,
     bytes: usize,
     limit: usize,
-    dropped: u64,
     last_token: u64,
     /// Time at which the cluster last became able to commit proposals; `None` while the cluster has
     /// no quorum.
@@ -217,7 +226,8 @@ impl UplinkBuffer {
         Self {
             frames: BTreeMap::new(),
             waiting: BTreeSet::new(),
-            droppable: BTreeSet::new(),
+            movable: BTreeSet::new(),
+            acked: 0,
             times: BTreeSet::new(),
             positions: BTreeSet::new(),
             last_arrival: 0,
@@ -227,7 +237,6 @@ impl UplinkBuffer {
             window: ProposalWindow::default(),
             bytes: 0,
             limit,
-            dropped: 0,
             last_token: 0,
             quorum_since: None,
             next_scan: None,
@@ -236,6 +245,10 @@ impl UplinkBuffer {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.frames.is_empty()
+    }
+
+    pub(crate) const fn is_full(&self) -> bool {
+        self.bytes > self.limit
     }
 
     /// Returns whether it is less than half full, and the log keeps up with it if there is one.
@@ -266,10 +279,9 @@ impl UplinkBuffer {
         let in_flight = in_flight.map(|uplink| uplink.received_at);
         BufferStats {
             frames: self.frames.len(),
-            acked: self.frames.len() - self.droppable.len(),
+            acked: self.acked,
             bytes: self.bytes,
             since: self.waiting.first().map(|(at, _)| *at).into_iter().chain(in_flight).min(),
-            dropped: self.dropped,
         }
     }
 
@@ -310,39 +322,33 @@ impl UplinkBuffer {
         Some((last.digest, uplink.received_at))
     }
 
-    /// Adds an uplink to the buffer. If the buffer is full, the node evicts the oldest uplinks to
-    /// make room. An uplink is never evicted if the device might have received an ACK for it.
-    ///
-    /// * Returns the evicted uplinks, or `None` if the new uplink does not fit.
-    pub(crate) fn insert(
-        &mut self,
-        id: FrameId,
-        uplink: BufferedUplink,
-    ) -> Option<Vec<(FrameId, BufferedUplink)>> {
-        let size = uplink.frame.len() + FRAME_OVERHEAD;
-        let mut dropped = Vec::new();
-        while self.bytes + size > self.limit {
-            let (_, oldest) = *self.oldest_to_drop()?;
-            let uplink = self.remove(&oldest)?;
-            planted_bugs::sometimes("buffer-made-room");
-            self.dropped += 1;
-            dropped.push((oldest, uplink));
-        }
+    /// Adds an uplink, even to a full buffer: the node has taken it, so it must not be lost.
+    pub(crate) fn insert(&mut self, id: FrameId, uplink: BufferedUplink) {
         self.last_arrival += 1;
-        self.insert_unbounded(id, BufferedUplink { arrival: self.last_arrival, ..uplink });
-        Some(dropped)
+        self.restore(id, BufferedUplink { arrival: self.last_arrival, ..uplink });
     }
 
-    /// Adds an uplink to the buffer, ignoring the buffer's size limit. The node uses this method to
-    /// reload uplinks from disk at boot. The node might have acknowledged any of those uplinks
-    /// before it restarted. An acknowledged uplink must not be dropped, even if the operator has
-    /// lowered the buffer's size limit.
-    pub(super) fn insert_unbounded(&mut self, id: FrameId, uplink: BufferedUplink) {
+    pub(super) fn take_overflow(&mut self) -> Vec<Overflow> {
+        let mut overflow = Vec::new();
+        let target =
+            if self.is_full() { self.limit - self.limit / OVERFLOW_PARTS } else { self.limit };
+        while self.bytes > target
+            && let Some(&(_, id)) = self.movable.first()
+            && let Some(BufferedUplink { primary, frame, .. }) = self.remove(&id)
+        {
+            overflow.push(Overflow { id, primary, frame });
+        }
+        overflow
+    }
+
+    /// Adds an uplink without giving it a new [`BufferPosition`].
+    pub(super) fn restore(&mut self, id: FrameId, uplink: BufferedUplink) {
         self.remove(&id);
         self.bytes += uplink.frame.len() + FRAME_OVERHEAD;
         let at = (uplink.received_at, id);
-        if !uplink.acked {
-            self.droppable.insert(at);
+        self.acked += usize::from(uplink.acked);
+        if uplink.on_disk && !uplink.acked {
+            self.movable.insert(at);
         }
         if let Some(request) = uplink.request.filter(|_| uplink.in_flight) {
             self.by_request.insert(request, id);
@@ -359,16 +365,9 @@ impl UplinkBuffer {
         let (frames, in_flight) = (self.frames.len(), self.by_request.len());
         debug_assert_eq!(frames, self.waiting.len() + in_flight, "a frame waits or is proposed");
         debug_assert_eq!(frames, self.positions.len(), "each frame has one position");
-        debug_assert!(self.droppable.len() <= frames, "only buffered frames can be dropped");
+        debug_assert!(self.movable.len() + self.acked <= frames, "no acknowledged frame overflows");
         debug_assert!(self.busy.len() <= in_flight, "a device is busy only with a proposal");
         debug_assert_eq!(frames == 0, self.bytes == 0, "the bytes are those of the frames");
-    }
-
-    fn oldest_to_drop(&self) -> Option<&(WallTime, FrameId)> {
-        if planted_bugs::planted(Bug::FullBufferDropsAll) {
-            return self.droppable.first().or(self.waiting.first());
-        }
-        self.droppable.first()
     }
 
     pub(crate) fn remove(&mut self, id: &FrameId) -> Option<BufferedUplink> {
@@ -376,7 +375,8 @@ impl UplinkBuffer {
         self.bytes -= uplink.frame.len() + FRAME_OVERHEAD;
         let at = (uplink.received_at, *id);
         self.waiting.remove(&at);
-        self.droppable.remove(&at);
+        self.movable.remove(&at);
+        self.acked -= usize::from(uplink.acked);
         self.positions.remove(&BufferPosition(uplink.arrival, uplink.received_at, *id));
         self.times.remove(&(id.dev_eui, uplink.received_at));
         if let Some(request) = uplink.request.filter(|_| uplink.in_flight) {
@@ -403,15 +403,20 @@ impl UplinkBuffer {
     /// Records that the disk write identified by `token` is durable.
     pub(super) fn written(&mut self, token: u64) -> Option<FrameId> {
         let id = self.by_token.remove(&token)?;
-        self.frames.get_mut(&id)?.on_disk = true;
+        let uplink = self.frames.get_mut(&id)?;
+        uplink.on_disk = true;
+        if !uplink.acked {
+            self.movable.insert((uplink.received_at, id));
+        }
         Some(id)
     }
 
     /// Records that the device might have received an acknowledgement for the uplink.
     pub(super) fn mark_acked(&mut self, id: &FrameId) {
-        if let Some(uplink) = self.frames.get_mut(id) {
+        if let Some(uplink) = self.frames.get_mut(id).filter(|uplink| !uplink.acked) {
             uplink.acked = true;
-            self.droppable.remove(&(uplink.received_at, *id));
+            self.acked += 1;
+            self.movable.remove(&(uplink.received_at, *id));
         }
     }
 
@@ -505,31 +510,32 @@ mod tests {
     }
 
     #[test]
-    fn a_full_buffer_drops_the_oldest_without_an_acknowledgement_and_then_takes_no_more() {
-        let mut buffer = UplinkBuffer::new(4 * (100 + FRAME_OVERHEAD));
-        for f_cnt in 0..4 {
-            assert!(buffer.insert(id(1, f_cnt), uplink(i64::from(f_cnt), 100)).unwrap().is_empty());
+    fn the_oldest_uplinks_overflow_that_are_written_and_not_acknowledged() {
+        let mut buffer = UplinkBuffer::new(2 * (100 + FRAME_OVERHEAD));
+        for f_cnt in 0..5 {
+            buffer.insert(id(1, f_cnt), uplink(i64::from(f_cnt), 100));
+        }
+        assert!(buffer.is_full() && buffer.take_overflow().is_empty());
+        for f_cnt in [0, 2, 3, 4] {
+            let token = buffer.token(id(1, f_cnt));
+            buffer.written(token);
         }
         buffer.mark_acked(&id(1, 0));
-        assert_eq!(buffer.insert(id(1, 4), uplink(4, 100)).unwrap()[0].0, id(1, 1));
-        for f_cnt in 2..=4 {
-            buffer.mark_acked(&id(1, f_cnt));
-        }
-        assert!(buffer.insert(id(1, 5), uplink(5, 100)).is_none());
-        let BufferStats { frames, acked, dropped, since, .. } = buffer.stats();
-        assert_eq!((frames, acked, dropped), (4, 4, 1));
-        assert_eq!(since, Some(WallTime::from_unix_secs(0)));
-        for f_cnt in [0, 2, 3, 4] {
+        let overflow: Vec<_> = buffer.take_overflow().iter().map(|one| one.id.f_cnt).collect();
+        assert_eq!((overflow, buffer.is_full()), (vec![2, 3, 4], false));
+        let BufferStats { frames, acked, since, .. } = buffer.stats();
+        assert_eq!((frames, acked, since), (2, 1, Some(WallTime::from_unix_secs(0))));
+        for f_cnt in [0, 1] {
             assert!(buffer.remove(&id(1, f_cnt)).is_some());
         }
-        assert_eq!((buffer.bytes, buffer.is_empty(), buffer.has_waiting()), (0, true, false));
+        assert_eq!((buffer.bytes, buffer.acked, buffer.has_waiting()), (0, 0, false));
     }
 
     #[test]
     fn a_reader_gets_restored_uplinks_by_age_and_misses_no_new_one_with_an_old_time() {
         let mut buffer = UplinkBuffer::new(BUFFER_BYTES_DEFAULT);
-        buffer.insert_unbounded(id(1, 1), uplink(20, 10));
-        buffer.insert_unbounded(id(1, 9), uplink(10, 10));
+        buffer.restore(id(1, 1), uplink(20, 10));
+        buffer.restore(id(1, 9), uplink(10, 10));
         let (last, _) = buffer.after(None).last().unwrap();
         assert_eq!(last.2, id(1, 1));
         buffer.remove(&id(1, 1));

@@ -12,11 +12,11 @@ use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{DataFrame, DevEui, DevNonce, GatewayEui, RX2_AFTER_RX1, RxExtras, Uplink};
 
 use crate::machine::error::UplinkError;
-use crate::machine::flow::{Flow, FlowKey};
+use crate::machine::flow::{Flow, FlowKey, JoinRequest};
 use crate::machine::lookup_table::{LookupTable, Salt};
 use crate::machine::receive::verify::VerifiedUplink;
 use crate::mesh::MeshPath;
-use crate::{DeviceSession, Digest, Reception};
+use crate::{DeviceSession, Digest, FrameId, Reception};
 
 /// How late a copy can be and still be recognised.
 pub(crate) const LATE_MAX: Duration = Duration::from_secs(30);
@@ -35,8 +35,10 @@ enum Key {
 impl From<&FlowKey> for Key {
     fn from(key: &FlowKey) -> Self {
         match *key {
-            FlowKey::Data { dev_eui, f_cnt, digest, .. } => Self::Data(dev_eui, f_cnt, digest),
-            FlowKey::Join { dev_eui, dev_nonce, .. } => Self::Join(dev_eui, dev_nonce),
+            FlowKey::Data(FrameId { dev_eui, f_cnt, digest, .. }) => {
+                Self::Data(dev_eui, f_cnt, digest)
+            }
+            FlowKey::Join(JoinRequest { dev_eui, dev_nonce, .. }) => Self::Join(dev_eui, dev_nonce),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::AssignedItem;
 use crate::machine::Mac;
 use crate::machine::answer::class_c_items::can_follow_windows;
 use crate::machine::answer::respond::DownlinkContext;
-use crate::machine::flow::{Body, Flow};
+use crate::machine::flow::DataFlow;
 use crate::machine::views::{Devices, SessionView};
 use crate::transition::{OVERHEAD_LEN, holds_items_back};
 
@@ -17,12 +17,11 @@ impl Mac {
         &mut self,
         now: Now,
         devices: &impl Devices,
-        flow: &Flow,
+        flow: &DataFlow,
         context: &DownlinkContext<'_>,
         requests_len: usize,
     ) -> Option<AssignedItem> {
-        let Body::Data(body) = &flow.body else { return None };
-        if body.repeat
+        if flow.body.repeat
             || !self.local.has(context.view.dev_eui)
             || holds_items_back(context.session())
         {
@@ -31,7 +30,7 @@ impl Mac {
         let payload_max = context.windows.iter().map(|one| one.payload_max).max()?;
         let item = self.next_local_item(now.wall, devices, &context.view, payload_max)?;
         if item.confirmed
-            && body.follows_pause
+            && flow.body.follows_pause
             && let Some((view, session)) = self.last_uplinks.session(devices, context.view.dev_eui)
             && can_follow_windows(&SessionView { session: &session, ..view }, item.data.len())
         {

@@ -7,7 +7,7 @@ use lorawan::DevEui;
 
 use crate::machine::Mac;
 use crate::machine::effect::Effect;
-use crate::machine::flow::{Body, Flow, Stage};
+use crate::machine::flow::{Flow, Stage};
 use crate::machine::send::class_b_c::BusyWith;
 use crate::machine::send::outgoing::Outgoing;
 use crate::machine::views::{Devices, SessionView};
@@ -195,7 +195,7 @@ impl Mac {
     /// must see the item first.
     pub(crate) fn await_hand_over(&self, now: Instant, flow: &mut Flow) -> bool {
         let frozen = self.local.of(flow.key.dev_eui()).filter(|queue| queue.is_frozen);
-        let waits = matches!(&flow.body, Body::Data(body) if body.accept.ack)
+        let waits = flow.body.data().is_some_and(|body| body.accept.ack)
             && self.buffer.quorum_since.is_some()
             && now < flow.opened_at + self.config.dedup + HAND_OVER_WITHIN
             && frozen.flat_map(|queue| &queue.items).any(|one| one.state == LocalState::InFlight);

@@ -6,7 +6,7 @@ use clock::{Duration, Now};
 use crate::machine::Mac;
 use crate::machine::buffer::uplink_buffer::FrameId;
 use crate::machine::effect::Effect;
-use crate::machine::flow::{Body, Flow, FlowKey, Stage};
+use crate::machine::flow::{Flow, FlowKey, Stage};
 use crate::machine::relay::unwrap::is_forwarding;
 use crate::machine::views::Devices;
 use crate::{AcceptUplink, Decoded};
@@ -28,7 +28,7 @@ pub(super) fn await_codec(devices: &impl Devices, accept: &mut AcceptUplink) {
 impl Mac {
     /// Asks the codec, if the frame has one and is new. Returns whether it has asked.
     pub(crate) fn decode(&mut self, flow: &mut Flow) -> bool {
-        let (Stage::Collecting, Body::Data(body)) = (&flow.stage, &mut flow.body) else {
+        let (Stage::Collecting, Some(body)) = (&flow.stage, flow.body.data_mut()) else {
             return false;
         };
         let accept = &mut body.accept;
@@ -54,17 +54,17 @@ impl Mac {
 
     /// Call this with the answer to an [`Effect::Decode`]. Returns false if it comes too late.
     pub fn handle_decoded(&mut self, now: Now, id: FrameId, decoded: Decoded) -> bool {
-        let FrameId { dev_eui, session_epoch: epoch, f_cnt, digest } = id;
-        let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
-        let Some((id, mut flow)) = self.flows.take_key(&key) else { return false };
-        let is_open = matches!(flow.stage, Stage::Collecting);
-        if let (true, Body::Data(body)) = (is_open, &mut flow.body) {
-            (body.accept.decoded, body.accept.awaits_codec) = (Some(decoded), false);
-            // A window that is overdue keeps its place, or later uplinks would overtake this one.
-            let window_end = (flow.opened_at + self.config.dedup).max(now.instant);
-            flow.deadline = flow.deadline.min(window_end);
-        }
-        self.flows.put(id, flow);
-        is_open
+        let taken = self.change_data_flow(self.flows.of_key(FlowKey::Data(id)), |mac, flow| {
+            let is_open = matches!(flow.stage, Stage::Collecting);
+            if is_open {
+                flow.body.accept.decoded = Some(decoded);
+                flow.body.accept.awaits_codec = false;
+                // An overdue window keeps its place, or later uplinks would overtake this one.
+                let window_end = (flow.opened_at + mac.config.dedup).max(now.instant);
+                flow.deadline = flow.deadline.min(window_end);
+            }
+            is_open
+        });
+        taken == Some(true)
     }
 }

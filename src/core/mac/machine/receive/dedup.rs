@@ -14,7 +14,7 @@ use lorawan::{Direction, is_one_channel, same_rate};
 use crate::machine::Mac;
 use crate::machine::effect::FrameOutcome;
 use crate::machine::error::WrongPlan;
-use crate::machine::flow::{Body, Flow, RxInfo, Stage};
+use crate::machine::flow::{DataBody, Flow, RxInfo, Stage};
 use crate::machine::views::{Devices, GatewayAccess};
 use crate::{NodeId, RECEPTIONS_MAX, Reception};
 
@@ -79,10 +79,7 @@ pub(crate) fn awaits_path(
     flow: &Flow,
     dedup: Duration,
 ) -> bool {
-    let wants_answer = match &flow.body {
-        Body::Data(body) => body.accept.confirmed,
-        Body::Join(_) => true,
-    };
+    let wants_answer = flow.body.data().is_none_or(|body| body.accept.confirmed);
     let has_path =
         |copy: &RxInfo| devices.gateway(copy.reception.gateway).is_some_and(|view| view.has_path);
     wants_answer && now < flow.opened_at + dedup + PATH_WAIT && !flow.copies.iter().any(has_path)
@@ -93,18 +90,10 @@ impl Flow {
     ///
     /// * Returns the node responsible for the device, if the caller must forward the copy to it.
     pub(super) fn add_copy(&mut self, copy: RxInfo) -> Option<NodeId> {
-        let owner = match self.stage {
-            Stage::Forwarded { owner } | Stage::Standby { owner } => Some(owner),
-            Stage::Collecting => None,
-            Stage::Asking { .. }
-            | Stage::Wrapping { .. }
-            | Stage::Committing { .. }
-            | Stage::Buffered { .. }
-            | Stage::Waiting
-            | Stage::Planning { .. }
-            | Stage::Sending
-            | Stage::Done => return None,
-        };
+        let owner = self.stage.owner();
+        if owner.is_none() && !matches!(self.stage, Stage::Collecting) {
+            return None;
+        }
         let owner = owner.filter(|_| copy.via.is_none());
         let rival = match self.copies.iter().position(|known| known.is_duplicate_of(&copy)) {
             None if self.copies.len() < RECEPTIONS_MAX => {
@@ -162,20 +151,16 @@ impl Mac {
         for one in &mut flow.copies {
             one.is_barred = devices.access(one.reception.gateway, dev_eui) != GatewayAccess::Both;
         }
-        match &mut flow.body {
-            Body::Data(body) => {
-                let accept = &mut body.accept;
-                let view = devices.session(dev_eui, accept.session_epoch);
-                let extra = view.into_iter().flat_map(|view| &view.session.extra_channels);
-                let extra = extra.map(|(index, channel)| (*index, channel.frequency_hz));
-                flow.frequency_hz = region.channel_centre(strongest.frequency_hz, extra);
-                (accept.frequency_hz, accept.modulation) = (flow.frequency_hz, flow.modulation);
-                accept.dr = dr.unwrap_or(accept.dr);
-            }
-            Body::Join(body) => {
-                flow.frequency_hz = region.channel_centre(strongest.frequency_hz, []);
-                body.dr = dr.unwrap_or(body.dr);
-            }
+        if let Some(DataBody { accept, .. }) = flow.body.data_mut() {
+            let view = devices.session(dev_eui, accept.session_epoch);
+            let extra = view.into_iter().flat_map(|view| &view.session.extra_channels);
+            let extra = extra.map(|(index, channel)| (*index, channel.frequency_hz));
+            flow.frequency_hz = region.channel_centre(strongest.frequency_hz, extra);
+            (accept.frequency_hz, accept.modulation) = (flow.frequency_hz, flow.modulation);
+            accept.dr = dr.unwrap_or(accept.dr);
+        } else if let Some(body) = flow.body.join_mut() {
+            flow.frequency_hz = region.channel_centre(strongest.frequency_hz, []);
+            body.dr = dr.unwrap_or(body.dr);
         }
         for one in flow.copies.iter().filter(|one| !region.is_uplink_frequency(one.frequency_hz)) {
             let (gateway, frequency_hz) = (one.reception.gateway, one.frequency_hz);

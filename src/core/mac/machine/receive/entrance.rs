@@ -4,22 +4,21 @@
 //! frame opens its deduplication window, or joins the one that is open. A late one is buffered.
 
 use clock::{Duration, Now, WallTime};
-use lorawan::{CrcStatus, DataFrame, DevEui, Direction, Frame, Region, Uplink};
+use lorawan::{CrcStatus, DataFrame, DevEui, Direction, Frame, Uplink};
 
 use super::verdict::{Case, Verdict};
 use super::verify::{FCntPolicy, VerifiedUplink, authenticate, check_gateway, verify_join};
-use crate::NodeId;
 use crate::machine::Mac;
 use crate::machine::activation::rejoin::verify_rejoin;
 use crate::machine::error::UplinkError;
-use crate::machine::flow::{Body, FLOWS_MAX, Flow, FlowKey, JoinBody, RxInfo, Stage};
+use crate::machine::flow::{AnyFlow, Flow, FlowKey, JoinBody, JoinRequest, RxInfo};
+use crate::machine::flows::{FLOWS_MAX, FlowId};
 use crate::machine::late::gateway_clocks::Heard;
 use crate::machine::late::overtaken::is_judged_by_time;
 use crate::machine::relay::unwrap::has_relay_port;
-use crate::machine::relay::wrap::Wrapping;
-use crate::machine::trace::FlowTrace;
 use crate::machine::views::Devices;
 use crate::transition::gap_of;
+use crate::{FrameId, NodeId};
 
 /// How a reception has come to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,14 +75,6 @@ impl Received<'_> {
         let late_ms = u64::try_from(late.as_millis()).unwrap_or(u64::MAX);
         UplinkError::LateCopy { dev_eui, gateway: self.rx.gateway, late_ms }
     }
-}
-
-/// A verified frame whose receive windows may be open.
-struct LiveFrame {
-    key: FlowKey,
-    region: &'static Region,
-    frequency_hz: u32,
-    body: Body,
 }
 
 impl Mac {
@@ -165,41 +156,40 @@ impl Mac {
         }
         self.admit_retransmission(now, devices, rx, &copy);
         // An old frame of a device that may restart can have the bytes of another reading.
-        let may_be_earlier = |flow: &Flow| {
-            matches!((received.heard, flow.key), (Heard::InDoubt(_), FlowKey::Data { dev_eui, .. })
-                if is_judged_by_time(devices, dev_eui))
+        let may_be_earlier = |flow: &AnyFlow| {
+            matches!((received.heard, flow.key), (Heard::InDoubt(_), FlowKey::Data(id))
+                if is_judged_by_time(devices, id.dev_eui))
         };
-        if let Some(flow) = self.flows.of_frame(&rx.phy_payload).filter(|it| !may_be_earlier(it)) {
+        if let Some(id) = self.flows.of_frame(&rx.phy_payload)
+            && let Some(flow) = self.flows.get(id).filter(|flow| !may_be_earlier(flow))
+        {
             check_gateway(devices, rx.gateway, flow.key.dev_eui())?;
-            flow.keep_late_path(devices, &copy);
-            let owner = flow.add_copy(copy);
-            self.forward_copy(owner, rx);
+            self.add_copy(devices, id, (rx, copy));
             return Ok(());
         }
         if let Some(error) = self.refusals.find(now.instant, &rx.phy_payload) {
             return Err(error);
         }
-        let frames = self.flows.len();
-        if frames >= FLOWS_MAX {
-            return Err(UplinkError::Overloaded { frames });
+        if self.flows.len() >= FLOWS_MAX {
+            return Err(UplinkError::Overloaded);
         }
         let taken = self.take(devices, received);
         if let Some(error) = taken.as_ref().err().filter(|error| !error.concerns_one_copy()) {
             let until = now.instant + self.config.dedup;
             self.refusals.insert(until, rx.phy_payload.clone(), error.clone());
         }
-        if let Some(frame) = taken? {
-            self.open(now, devices, (rx, copy), frame);
+        if let Some(flow) = taken? {
+            self.open(now, devices, (rx, copy), flow);
         }
         Ok(())
     }
 
-    /// Verifies a frame that no flow has. Returns it if it is live.
+    /// Verifies a frame that no flow has. Returns its flow if it is live.
     fn take(
         &mut self,
         devices: &impl Devices,
         received: &Received<'_>,
-    ) -> Result<Option<LiveFrame>, UplinkError> {
+    ) -> Result<Option<Box<AnyFlow>>, UplinkError> {
         let Received { rx, then, .. } = *received;
         let frame = Frame::parse(&rx.phy_payload)?;
         let taken = if let Frame::Data(data) = &frame
@@ -251,7 +241,7 @@ impl Mac {
         devices: &impl Devices,
         (received, frame): (&Received<'_>, &DataFrame<'_>),
         mut verified: Result<VerifiedUplink, UplinkError>,
-    ) -> Result<Option<LiveFrame>, UplinkError> {
+    ) -> Result<Option<Box<AnyFlow>>, UplinkError> {
         let Received { rx, then, heard, .. } = *received;
         if verified.is_ok() {
             self.clocks.note_verified(rx.gateway, heard);
@@ -263,12 +253,16 @@ impl Mac {
         }
         let (recent, net_id) = (&self.recent, self.config.net_id);
         match (Case { devices, recent, net_id, received, frame }).verdict(verified)? {
+            Verdict::Live(VerifiedUplink { repeat: false, .. }, _) | Verdict::Late(..)
+                if self.buffer.is_full() =>
+            {
+                Err(UplinkError::Overloaded)
+            }
             Verdict::Live(uplink, dated) => {
-                let VerifiedUplink { dev_eui, epoch, f_cnt, region, frequency_hz, .. } = uplink;
+                let channel = (uplink.region, uplink.frequency_hz);
                 let body = self.live_body(devices, (received, frame), uplink, dated);
-                let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest: body.accept.digest };
-                let body = Body::Data(Box::new(body));
-                Ok(Some(LiveFrame { key, region, frequency_hz, body }))
+                let key = FlowKey::Data(FrameId::of(&body.accept));
+                Ok(Some(Box::new(AnyFlow::Data(Flow::new(then, key, rx, channel, body)))))
             }
             Verdict::Late(uplink, dated, place) => {
                 let accept = self.buffer_late(devices, (received, frame), uplink, (dated, place));
@@ -284,19 +278,19 @@ impl Mac {
         devices: &impl Devices,
         received: &Received<'_>,
         frame: &Frame<'_>,
-    ) -> Result<LiveFrame, UplinkError> {
+    ) -> Result<Box<AnyFlow>, UplinkError> {
         let Received { rx, then, .. } = *received;
         let explain = |error| self.recent.explain_join(then.instant, rx, error);
-        let (key, (region, dr, frequency_hz), is_outside) = match frame {
+        let (request, (region, dr, frequency_hz), is_outside) = match frame {
             Frame::JoinRequest(signed) => {
                 let lorawan::JoinRequest { join_eui, dev_eui, dev_nonce } = signed.fields;
                 let channel = verify_join(devices, signed, rx).map_err(explain)?;
-                let key = FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin: None };
-                (key, channel, devices.has_join_server(dev_eui, join_eui))
+                let request = JoinRequest { dev_eui, join_eui, dev_nonce, rejoin: None };
+                (request, channel, devices.has_join_server(dev_eui, join_eui))
             }
             Frame::Rejoin(signed) => {
-                let (key, channel) = verify_rejoin(devices, signed, rx).map_err(explain)?;
-                (key, channel, false)
+                let (request, channel) = verify_rejoin(devices, signed, rx).map_err(explain)?;
+                (request, channel, false)
             }
             Frame::Data(_) | Frame::JoinAccept(_) | Frame::Proprietary(_) => {
                 return Err(UplinkError::Unserved { mtype: frame.mtype() });
@@ -304,10 +298,11 @@ impl Mac {
         };
         // It carries no reading, and an answer would make a session that the device never hears of.
         if let Some(since) = received.late_since() {
-            return Err(received.late_copy(key.dev_eui(), since));
+            return Err(received.late_copy(request.dev_eui, since));
         }
-        let body = Body::Join(Box::new(JoinBody { dr, is_outside, ..JoinBody::default() }));
-        Ok(LiveFrame { key, region, frequency_hz, body })
+        let body = JoinBody { request, dr, is_outside, ..JoinBody::default() };
+        let flow = Flow::new(then, FlowKey::Join(request), rx, (region, frequency_hz), body);
+        Ok(Box::new(AnyFlow::Join(flow)))
     }
 
     /// Opens the deduplication window of a frame.
@@ -316,34 +311,32 @@ impl Mac {
         now: Now,
         devices: &impl Devices,
         (rx, copy): (&Uplink, RxInfo),
-        LiveFrame { key, region, frequency_hz, body }: LiveFrame,
+        mut flow: Box<AnyFlow>,
     ) {
-        let known = self.flows.of_frame(&rx.phy_payload).map_or(key, |flow| flow.key);
+        let key = self.flows.with_frame(&rx.phy_payload).map_or(flow.key, |known| known.key);
         // With another MIC, one of two unchecked requests is forged, and must not hide the other.
-        let is_same = |flow: &&mut Flow| !flow.is_outside_join() || flow.frame == rx.phy_payload;
-        if let Some(flow) = self.flows.of_key(&known).filter(is_same) {
-            let owner = flow.add_copy(copy);
-            return self.forward_copy(owner, rx);
+        let is_same = |known: &AnyFlow| !known.is_outside_join() || known.frame == rx.phy_payload;
+        if let Some(id) =
+            self.flows.of_key(key).filter(|id| self.flows.get(*id).is_some_and(is_same))
+        {
+            return self.add_copy(devices, id, (rx, copy));
         }
         let via = copy.via;
-        let mut flow = Flow {
-            key,
-            frame: rx.phy_payload.clone(),
-            copies: vec![copy],
-            region,
-            frequency_hz,
-            modulation: rx.modulation,
-            received_wall: now.wall,
-            opened_at: now.instant,
-            body,
-            stage: Stage::Collecting,
-            deadline: now.instant + self.config.dedup,
-            pending: Vec::new(),
-            wrapping: Wrapping::default(),
-            trace: FlowTrace::default(),
-        };
+        flow.copies = vec![copy];
+        flow.deadline = now.instant + self.config.dedup;
         self.route_frame(now, devices, &mut flow, rx, via);
         self.decode(&mut flow);
         self.flows.open(flow);
+    }
+
+    fn add_copy(&mut self, devices: &impl Devices, id: FlowId, (rx, copy): (&Uplink, RxInfo)) {
+        self.change_flow(Some(id), |mac, flow| {
+            if let AnyFlow::Join(flow) = flow {
+                flow.keep_late_path(devices, &copy);
+            }
+            if let Some(owner) = flow.add_copy(copy) {
+                mac.forward(owner, rx);
+            }
+        });
     }
 }

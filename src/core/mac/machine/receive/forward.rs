@@ -16,9 +16,9 @@ use lorawan::{CrcStatus, Uplink};
 
 use crate::machine::Mac;
 use crate::machine::effect::Effect;
-use crate::machine::flow::{Body, Flow, FlowKey, RxInfo, Stage};
+use crate::machine::flow::{AnyFlow, DataBody, DataFlow, Flow, FlowKey, RxInfo, Stage};
 use crate::machine::views::Devices;
-use crate::{AcceptJoin, AcceptUplink, NodeId, SessionEpoch};
+use crate::{AcceptJoin, AcceptUplink, FrameId, NodeId, SessionEpoch};
 
 /// How long this node waits for a forwarded frame to be committed. The timeout starts when the
 /// deduplication window closes.
@@ -55,11 +55,11 @@ impl Mac {
             (None, _) if let Some(relay) = flow.relay() => {
                 devices.session_owner(relay.dev_eui, SessionEpoch(relay.session_epoch))
             }
-            (None, FlowKey::Data { dev_eui, epoch, .. }) => devices.session_owner(dev_eui, epoch),
-            (None, FlowKey::Join { dev_eui, .. }) => devices.owner(dev_eui),
+            (None, FlowKey::Data(id)) => devices.session_owner(id.dev_eui, id.session_epoch),
+            (None, FlowKey::Join(request)) => devices.owner(request.dev_eui),
         };
         let Owner::Remote(owner) = owner else { return };
-        if matches!(&flow.body, Body::Data(body) if body.repeat) {
+        if flow.body.data().is_some_and(|body| body.repeat) {
             flow.stage = Stage::Standby { owner };
             flow.deadline = now.instant + STANDBY_TIME;
         } else {
@@ -70,15 +70,7 @@ impl Mac {
         self.forward(owner, rx);
     }
 
-    /// Called when one more gateway reports a frame. Forwards that report to the node responsible
-    /// for the device. Does nothing if `owner` is `None`.
-    pub(super) fn forward_copy(&mut self, owner: Option<NodeId>, rx: &Uplink) {
-        if let Some(owner) = owner {
-            self.forward(owner, rx);
-        }
-    }
-
-    fn forward(&mut self, to: NodeId, rx: &Uplink) {
+    pub(super) fn forward(&mut self, to: NodeId, rx: &Uplink) {
         self.effects.push_back(Effect::ForwardUplink { to, uplink: Box::new(rx.clone()) });
     }
 
@@ -92,12 +84,11 @@ impl Mac {
     /// another node. Call this when a peer forwards the same frame to this node. A peer forwards a
     /// frame to this node only if the peer considers this node responsible for the device.
     pub(super) fn become_owner(&mut self, now: Now, frame: &Bytes) {
-        if let Some((id, mut flow)) = self.flows.take_frame(frame) {
+        self.change_flow(self.flows.of_frame(frame), |mac, flow| {
             if let Stage::Forwarded { .. } = flow.stage {
-                self.take_back(now, &mut flow);
+                mac.take_back(now, flow);
             }
-            self.flows.put(id, flow);
-        }
+        });
     }
 
     /// Stops waiting for another node to process a forwarded frame, and processes the frame on this
@@ -144,106 +135,84 @@ impl Mac {
         accept: &AcceptUplink,
         epoch: SessionEpoch,
     ) {
-        let AcceptUplink { dev_eui, f_cnt, digest, owner, .. } = *accept;
-        let key = FlowKey::Data { dev_eui, epoch: accept.session_epoch, f_cnt, digest };
+        let key = FlowKey::Data(FrameId::of(accept));
         self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
         if !accept.late {
             self.clocks.note(now, &accept.receptions);
             accept.receptions.iter().for_each(|one| self.note_gps_time(now.instant, one));
         }
-        let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
-        if let (Stage::Forwarded { .. }, Body::Data(body)) = (&flow.stage, &mut flow.body) {
-            body.accept.session_epoch = epoch;
-            body.accepted_at = Some(now.instant);
-            flow.stage = Stage::Standby { owner };
+        self.change_data_flow(self.flows.of_key(key), |mac, flow| {
+            let Stage::Forwarded { .. } = flow.stage else { return };
+            flow.body.accept.session_epoch = epoch;
+            flow.body.accepted_at = Some(now.instant);
+            flow.key = FlowKey::Data(FrameId::of(&flow.body.accept));
+            flow.stage = Stage::Standby { owner: accept.owner };
             flow.deadline = (flow.opened_at + STANDBY_TIME).max(now.instant);
-            self.flows.rekey(id, &mut flow, FlowKey::Data { dev_eui, epoch, f_cnt, digest });
-            if !devices.is_reachable(owner) {
-                flow.leave_rx1_to_winner();
-                self.respond_for_owner(now, devices, &mut flow);
+            if !devices.is_reachable(accept.owner) {
+                flow.body.leave_rx1_to_winner();
+                mac.respond_for_owner(now, devices, flow);
             }
-        }
-        self.flows.put(id, flow);
+        });
     }
 
     /// Call this when the cluster has accepted a join-request that another node proposed.
     pub fn handle_joined_elsewhere(&mut self, now: Now, join: &AcceptJoin) {
-        let AcceptJoin { dev_eui, join_eui, dev_nonce, rejoin, .. } = *join;
-        let key = FlowKey::Join { dev_eui, join_eui, dev_nonce, rejoin };
+        let key = FlowKey::from(join);
         self.recent.note_logged(now, &key, join.received_at, &join.receptions);
-        let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
-        if let Stage::Forwarded { .. } = flow.stage {
-            self.done(now, &mut flow);
-        }
-        self.flows.put(id, flow);
+        self.change_flow(self.flows.of_key(key), |mac, flow| {
+            if let Stage::Forwarded { .. } = flow.stage {
+                mac.done(now, flow);
+            }
+        });
     }
 
     /// Call this when the connection to another node is lost. This node takes over any frames that
     /// the disconnected node was still processing.
     pub fn handle_node_lost(&mut self, now: Now, devices: &impl Devices, node: NodeId) {
         for id in self.flows.of_owner(node) {
-            let Some((id, mut flow)) = self.flows.take_id(id) else { continue };
-            match flow.stage {
+            self.change_flow(Some(id), |mac, flow| match flow {
+                AnyFlow::Data(flow) if matches!(flow.stage, Stage::Standby { .. }) => {
+                    mac.respond_for_owner(now, devices, flow);
+                }
                 // Otherwise each node that has heard the request would call the join server.
-                Stage::Forwarded { .. }
-                    if flow.is_outside_join()
+                AnyFlow::Join(flow)
+                    if flow.body.is_outside
                         && let Owner::Remote(owner) = devices.owner(flow.key.dev_eui())
                         && owner != node =>
                 {
-                    self.forward_own_copies(&flow, owner);
+                    mac.forward_own_copies(flow, owner);
                     flow.stage = Stage::Forwarded { owner };
                 }
-                Stage::Forwarded { .. } => {
-                    self.take_back(now, &mut flow);
-                }
-                Stage::Standby { .. } => self.respond_for_owner(now, devices, &mut flow),
-                Stage::Collecting
-                | Stage::Asking { .. }
-                | Stage::Wrapping { .. }
-                | Stage::Committing { .. }
-                | Stage::Buffered { .. }
-                | Stage::Waiting
-                | Stage::Planning { .. }
-                | Stage::Sending
-                | Stage::Done => {}
-            }
-            self.flows.put(id, flow);
-        }
-    }
-
-    /// Notes whether a node that is out of reach has had the time to answer. A device that has
-    /// heard it in RX1 does not open RX2, and would miss an item there.
-    fn note_lost_answer(&self, now: Now, flow: &mut Flow) {
-        let due_at = flow.opened_at + self.config.dedup + self.config.downlink_wait;
-        if let Body::Data(body) = &mut flow.body {
-            body.may_be_answered |= now.instant >= due_at;
+                AnyFlow::Data(_) | AnyFlow::Join(_) => drop(mac.take_back(now, flow)),
+            });
         }
     }
 
     /// Responds to an accepted uplink on behalf of the device's owner, which might have failed
     /// before it could respond.
-    fn respond_for_owner(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        // Receptions are normally sorted when the deduplication window closes. A forwarded frame
-        // skips the deduplication window on this node, so its receptions have not been sorted yet.
+    fn respond_for_owner(&mut self, now: Now, devices: &impl Devices, flow: &mut DataFlow) {
+        // A forwarded frame has had no deduplication window here, at whose end copies are ranked.
         self.rank_copies(now, devices, flow);
-        self.note_lost_answer(now, flow);
-        match &flow.body {
-            Body::Data(body) if body.repeat => self.respond_to_repeat(now, devices, flow),
-            Body::Data(_) => self.respond(now, devices, flow),
-            Body::Join(_) => self.done(now, flow),
+        // A device that has heard the owner in RX1 does not open RX2, and would miss an item there.
+        flow.body.may_be_answered |= now.instant >= self.respond_at(flow);
+        if flow.body.repeat {
+            self.respond_to_repeat(now, devices, flow);
+        } else {
+            self.respond(now, devices, flow);
         }
     }
 }
 
-impl Flow {
+impl DataBody {
     /// A winner that is out of this node's reach has just reached the leader, so it is probably
     /// alive. Two answers in RX1 would collide. One in RX2 is heard only if the winner's is not.
     pub(super) fn leave_rx1_to_winner(&mut self) {
-        if let Body::Data(body) = &mut self.body {
-            (body.may_be_answered, body.leaves_rx1) = (true, true);
-        }
+        self.may_be_answered = true;
+        self.leaves_rx1 = true;
     }
+}
 
+impl Flow {
     /// Converts a stored reception back into the `Uplink` that the gateway reported.
     fn uplink_of(&self, copy: &RxInfo) -> Uplink {
         let reception = &copy.reception;

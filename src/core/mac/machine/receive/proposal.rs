@@ -42,9 +42,6 @@ impl Mac {
             may_be_answered: false,
             leaves_rx1: false,
             accepted_at: None,
-            is_unanswered: false,
-            is_given_up: false,
-            range: None,
             withheld: None,
         }
     }
@@ -58,13 +55,13 @@ impl Mac {
         (dated, place): (Dated, Place),
     ) -> AcceptUplink {
         let VerifiedUplink { dev_eui, epoch, f_cnt, digest, may_reset, .. } = uplink;
-        let key = |digest| FlowKey::Data { dev_eui, epoch, f_cnt, digest };
+        let key = |digest| FlowKey::Data(FrameId { dev_eui, session_epoch: epoch, f_cnt, digest });
         let mut accept = self.proposal(devices, (received, frame), uplink, dated);
         accept.f_cnt_reset = place == Place::Restart;
         accept.receptions = vec![self.rx_info(received.then, received.rx, None).reception];
         // A live frame with the same bytes is then no copy, and needs an identifier of its own.
         let is_told_by_time = may_reset && matches!(dated, Dated::Gateway(_));
-        while is_told_by_time && self.flows.of_key(&key(accept.digest)).is_some() {
+        while is_told_by_time && self.flows.of_key(key(accept.digest)).is_some() {
             accept.digest = accept.digest.next_occurrence();
         }
         // An older uplink says nothing of the device's windows, or of the items that it has taken.

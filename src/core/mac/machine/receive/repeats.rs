@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use clock::{Duration, Now};
 use lorawan::{DevEui, Uplink};
 
-use crate::machine::flow::{Body, Flow, RxInfo, Stage};
+use crate::machine::flow::{AnyFlow, RxInfo, Stage};
 use crate::machine::views::Devices;
 use crate::machine::{FrameId, LogCode, LogEvent, LogLevel, Mac};
 
@@ -55,40 +55,28 @@ impl Mac {
         rx: &Uplink,
         copy: &RxInfo,
     ) {
-        let Some(flow) = self.flows.of_frame(&rx.phy_payload) else { return };
-        let Body::Data(body) = &flow.body else { return };
+        let Some(AnyFlow::Data(flow)) = self.flows.with_frame(&rx.phy_payload) else { return };
+        let body = &flow.body;
         if !body.accept.confirmed || flow.copies.iter().any(|one| one.is_duplicate_of(copy)) {
             return;
         }
-        let is_due = match flow.stage {
-            Stage::Done => body.is_unanswered,
-            // A station fails in silence. An answer to the same transmission would collide with
-            // its answer, so this copy must be of another channel, or come after RX1.
-            Stage::Sending => {
-                let view = devices.session(body.accept.dev_eui, body.accept.session_epoch);
-                let rx1_delay_s = view.map_or(1, |view| view.session.rx1_delay_s.max(1));
-                flow.copies.iter().all(|one| one.frequency_hz != copy.frequency_hz)
-                    || now.instant.since(flow.opened_at) >= Duration::from_secs(rx1_delay_s.into())
-            }
-            Stage::Forwarded { .. }
-            | Stage::Standby { .. }
-            | Stage::Collecting
-            | Stage::Asking { .. }
-            | Stage::Wrapping { .. }
-            | Stage::Committing { .. }
-            | Stage::Buffered { .. }
-            | Stage::Waiting
-            | Stage::Planning { .. } => false,
+        // A station fails in silence. An answer to the same transmission would collide with its
+        // answer, so this copy must be of another channel, or come after RX1.
+        let is_of_next_transmission = || {
+            let view = devices.session(body.accept.dev_eui, body.accept.session_epoch);
+            let rx1_delay_s = view.map_or(1, |view| view.session.rx1_delay_s.max(1));
+            flow.copies.iter().all(|one| one.frequency_hz != copy.frequency_hz)
+                || now.instant.since(flow.opened_at) >= Duration::from_secs(rx1_delay_s.into())
         };
+        let is_due = matches!(flow.stage, Stage::Done { is_unanswered: true })
+            || matches!(flow.stage, Stage::Sending) && is_of_next_transmission();
         if is_due {
             self.flows.detach(&rx.phy_payload);
         }
     }
 
     /// Tells the application that an uplink has come again.
-    pub(crate) fn log_repeat(&mut self, now: Now, flow: &Flow) {
-        let Body::Data(body) = &flow.body else { return };
-        let frame = FrameId::of(&body.accept);
+    pub(crate) fn log_repeat(&mut self, now: Now, frame: FrameId) {
         let event = LogEvent {
             dev_eui: frame.dev_eui,
             level: LogLevel::Info,

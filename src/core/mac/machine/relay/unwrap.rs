@@ -9,7 +9,7 @@ use lorawan::{
 use crate::machine::Mac;
 use crate::machine::effect::{Effect, LogLevel};
 use crate::machine::error::{LogCode, UplinkError};
-use crate::machine::flow::{Body, Flow, RxInfo};
+use crate::machine::flow::{AnyFlow, Flow, RxInfo};
 use crate::machine::receive::dedup::strength;
 use crate::machine::receive::entrance::Arrival;
 use crate::machine::views::Devices;
@@ -111,9 +111,9 @@ impl Mac {
         (rx, arrival): (&Uplink, Arrival),
         taken: &Result<(), UplinkError>,
     ) {
-        let outer = match (taken, self.flows.of_frame(&rx.phy_payload)) {
-            (Ok(()), Some(Flow { body: Body::Data(body), .. })) if arrival == Arrival::Live => {
-                Some(Outer::of(&body.accept))
+        let outer = match (taken, self.flows.with_frame(&rx.phy_payload)) {
+            (Ok(()), Some(AnyFlow::Data(flow))) if arrival == Arrival::Live => {
+                Some(Outer::of(&flow.body.accept))
             }
             (Ok(()), _) => None,
             (Err(error), _) => Outer::of_refused(devices, rx, error),
@@ -168,7 +168,7 @@ impl RxInfo {
     }
 }
 
-impl Flow {
+impl<B: ?Sized> Flow<B> {
     /// The relay through which the frame is answered.
     pub(crate) fn relay(&self) -> Option<RelayRx> {
         self.copies.first()?.reception.relay().copied()

@@ -12,7 +12,7 @@ use crate::machine::Mac;
 use crate::machine::answer::downlink::{Window, data_windows};
 use crate::machine::answer::respond::DownlinkContext;
 use crate::machine::effect::{Effect, NotSent};
-use crate::machine::flow::{Body, Flow, Pending, Stage};
+use crate::machine::flow::{AnyFlow, DataFlow, Flow, Pending, Stage};
 use crate::machine::receive::mic_1_1::low_half;
 use crate::machine::send::candidates::latest;
 use crate::machine::send::outgoing::{FCntDown, Outgoing};
@@ -110,11 +110,7 @@ impl Mac {
             class_b_c: false,
             for_relay: true,
         };
-        let dr = match &flow.body {
-            Body::Data(body) => body.accept.dr,
-            Body::Join(body) => body.dr,
-        };
-        let windows = windows_through_relay(devices, flow, dr).unwrap_or_default();
+        let windows = windows_through_relay(devices, flow, flow.body.dr()).unwrap_or_default();
         let request = self.draw_request();
         flow.wrapping.has_asked = true;
         flow.pending.push(Pending::Request(request));
@@ -140,16 +136,16 @@ impl Mac {
     }
 
     /// Goes on with the answer, with or without a counter of the relay.
-    pub(crate) fn resume_answer(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        match &flow.body {
-            Body::Join(body) => {
-                let first_window = if body.prefers_rx2 { 2 } else { 1 };
+    pub(crate) fn resume_answer(&mut self, now: Now, devices: &impl Devices, flow: &mut AnyFlow) {
+        match flow {
+            AnyFlow::Join(flow) => {
+                let first_window = if flow.body.prefers_rx2 { 2 } else { 1 };
                 self.send_join_accept(now, devices, flow, first_window);
             }
-            Body::Data(body) if body.repeat && body.withheld.is_none() => {
-                self.respond_to_repeat(now, devices, flow)
+            AnyFlow::Data(flow) if flow.body.repeat && flow.body.withheld.is_none() => {
+                self.respond_to_repeat(now, devices, flow);
             }
-            Body::Data(_) => self.respond(now, devices, flow),
+            AnyFlow::Data(flow) => self.respond(now, devices, flow),
         }
     }
 
@@ -200,18 +196,17 @@ impl Mac {
     }
 
     /// Finds the flow of the frame in a relay's uplink, if it is answered through that uplink.
-    fn flow_of_end_device(&mut self, flow: &Flow) -> Option<&Flow> {
-        let Body::Data(body) = &flow.body else { return None };
-        let AcceptUplink { dev_eui, f_cnt, f_port, ref data, .. } = body.accept;
+    fn flow_of_end_device(&self, flow: &DataFlow) -> Option<&AnyFlow> {
+        let AcceptUplink { dev_eui, f_cnt, f_port, ref data, .. } = flow.body.accept;
         let request = ForwardUplinkReq::parse(data).filter(|_| f_port == Some(RELAY_F_PORT))?;
-        let inner = &*self.flows.of_frame(&data.slice_ref(request.phy_payload))?;
+        let inner = self.flows.with_frame(&data.slice_ref(request.phy_payload))?;
         inner.relay().filter(|it| (it.dev_eui, it.f_cnt) == (dev_eui, f_cnt)).map(|_| inner)
     }
 
     /// Returns whether a relay's uplink has a confirmed frame in it, whose answer goes first.
-    pub(crate) fn carries_confirmed_frame(&mut self, flow: &Flow) -> bool {
+    pub(crate) fn carries_confirmed_frame(&self, flow: &DataFlow) -> bool {
         let inner = self.flow_of_end_device(flow);
-        inner.is_some_and(|inner| matches!(&inner.body, Body::Data(body) if body.accept.confirmed))
+        inner.and_then(|inner| inner.body.data()).is_some_and(|body| body.accept.confirmed)
     }
 
     /// Leaves the receive windows of a relay's uplink to the frame in it. Returns false if the
@@ -219,7 +214,7 @@ impl Mac {
     pub(crate) fn yield_to_end_device(
         &mut self,
         now: Now,
-        flow: &mut Flow,
+        flow: &mut DataFlow,
         context: &DownlinkContext<'_>,
     ) -> bool {
         let Some(inner) = self.flow_of_end_device(flow) else { return false };
@@ -228,7 +223,7 @@ impl Mac {
             return true;
         }
         let next_look = now.instant + ANSWER_POLL;
-        let may_answer = !matches!(inner.stage, Stage::Done) && next_look < context.latest;
+        let may_answer = !matches!(inner.stage, Stage::Done { .. }) && next_look < context.latest;
         if may_answer {
             (flow.stage, flow.deadline) = (Stage::Waiting, next_look);
         }

@@ -13,12 +13,12 @@ use planted_bugs::Bug;
 use super::candidates::{CLASS_C_TRIES, Candidate, Timing};
 use super::outgoing::Outgoing;
 use super::ping_slots::{BEACON_PAUSE, TimedSlot, device_slot};
+use crate::machine::Mac;
 use crate::machine::answer::downlink::{DownlinkContent, Window, build, class_c_window};
 use crate::machine::effect::{Effect, NotSent};
 use crate::machine::receive::forward::Owner;
 use crate::machine::schedule::airtime::Priority;
 use crate::machine::views::{Devices, GatewayAccess, SessionView};
-use crate::machine::{Mac, PROPOSAL_TIMEOUT};
 use crate::multicast::{PING_SLOT_LEAD, TURN_BEGINS_WITHIN};
 use crate::transition::{
     ClassBCStep, OVERHEAD_LEN, class_b_c_airtime, class_b_c_step, downlink_dwell_time, windows_last,
@@ -27,6 +27,8 @@ use crate::{
     AssignedItem, DeviceClass, DeviceSession, PlanDownlink, PlanReply, RecordTxAck, RequestId,
 };
 
+/// A node waits so long for the cluster to accept or reject a downlink.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a node looks at a device that it cannot serve.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 /// How often a node looks whether a gateway has time for a class C frame.

@@ -116,7 +116,7 @@ impl Transmission {
 /// candidates and of its last TX_ACK have passed.
 ///
 /// The collection has no size limit of its own. Responses are limited by the uplinks in progress
-/// ([`crate::machine::flow::FLOWS_MAX`]). Class B and C downlinks are limited by the number of
+/// ([`crate::machine::flows::FLOWS_MAX`]). Class B and C downlinks are limited by the number of
 /// devices, because the cluster assigns each device one queue item at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Transmissions {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lorawan::{DevEui, GatewayEui, Uplink};
 
-use super::super::flow::BATCH_FROM;
+use super::super::flows::BATCH_FROM;
 use super::super::{FrameOutcome, UplinkError};
 use super::joins::request;
 use super::missing_metadata::reception;

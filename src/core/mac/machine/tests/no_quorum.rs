@@ -149,13 +149,13 @@ fn a_frame_on_the_disk_is_proposed_although_the_limit_is_lower_now() {
 }
 
 #[test]
-fn a_frame_that_finds_no_room_is_late_too_when_the_log_returns() {
+fn a_frame_that_fills_the_buffer_is_kept_and_acknowledged() {
     let mut world = World::cut_off();
     world.mac.buffer = UplinkBuffer::new(0);
     world.hear_868(6_000, &confirmed_up(11));
     world.heal(15_000);
     world.run_to(16_000);
-    assert!(world.seen.buffered.is_empty() && world.answered().is_empty());
+    assert_eq!((world.seen.buffered.len(), world.answered().len()), (1, 1));
     assert_eq!(world.accepted()[1..], [(11, true)]);
 }
 

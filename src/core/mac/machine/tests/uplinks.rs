@@ -370,7 +370,7 @@ fn a_failed_proposal_is_sent_again_under_the_same_name() {
 }
 
 #[test]
-fn a_refused_proposal_and_one_never_answered_are_given_up() {
+fn an_uplink_is_buffered_if_its_proposal_is_refused_or_never_answered() {
     let mut world = World::new("EU868");
     world.no_quorum = true;
     world.hear_868(1_000, &confirmed_up(10));
@@ -379,13 +379,13 @@ fn a_refused_proposal_and_one_never_answered_are_given_up() {
     let request = *request;
     world.mac.handle_proposal_failed(world.now(), request, false);
     world.run_to(1_300);
-    assert_eq!(world.seen.outcomes, [FrameOutcome::GivenUp]);
+    assert_eq!(world.mac.buffer_stats().frames, 1);
     world.hear_868(5_000, &confirmed_up(11));
     world.run_to(60_000);
     let data = Bytes::from_static(&[1, 2, 3]);
-    let buffered = FrameOutcome::Buffered { f_cnt: 11, f_port: Some(1), data };
-    let pending = FrameOutcome::NotSent(crate::NotSent::NoFCntRange);
-    assert_eq!(world.seen.outcomes, [FrameOutcome::GivenUp, buffered, pending]);
+    let buffered = |f_cnt| FrameOutcome::Buffered { f_cnt, f_port: Some(1), data: data.clone() };
+    assert!([10, 11].into_iter().all(|f_cnt| world.seen.outcomes.contains(&buffered(f_cnt))));
+    assert!(!world.seen.outcomes.contains(&FrameOutcome::GivenUp));
     assert_eq!(world.mac.frames_in_progress(), 0);
     assert_eq!(world.mac.poll_timeout(), None, "nothing is left behind");
 }

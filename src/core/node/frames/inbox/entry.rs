@@ -19,13 +19,15 @@ pub(crate) enum Content {
     Unread(Uplink),
     /// A reception that the MAC layer has seen, so that it is counted and shown already.
     Counted(Uplink),
+    /// The frame of a [`mac::Overflow`].
+    Verified(Bytes),
 }
 
 impl Content {
     pub(crate) const fn frames(&self) -> usize {
         match self {
             Self::Datagram { frames, .. } => *frames,
-            Self::Unread(_) | Self::Counted(_) => 1,
+            Self::Unread(_) | Self::Counted(_) | Self::Verified(_) => 1,
         }
     }
 }
@@ -37,7 +39,7 @@ pub(crate) struct Entry {
 }
 
 /// A record of 0.4 is a page with one of these. Its field 0 says what the frame waits for.
-#[derive(Encode, Decode)]
+#[derive(Default, Encode, Decode)]
 struct Stored {
     #[n(1)]
     arrived: WallTime,
@@ -48,26 +50,31 @@ struct Stored {
     is_unread: bool,
     #[n(4)]
     datagram: Option<(u8, SocketAddr, ByteVec, usize)>,
+    #[n(5)]
+    verified: Option<ByteVec>,
 }
 
 impl Entry {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let is_unread = matches!(self.content, Content::Unread(_));
-        let (rx, datagram) = match &self.content {
+        let mut stored = Stored { arrived: self.arrived, ..Stored::default() };
+        match &self.content {
             Content::Datagram { listener, from, bytes, frames } => {
-                (None, Some((*listener, *from, bytes.to_vec().into(), *frames)))
+                stored.datagram = Some((*listener, *from, bytes.to_vec().into(), *frames));
             }
             Content::Unread(rx) | Content::Counted(rx) => {
-                (Some(ForwardedUplink::of(rx, rx.received_at)), None)
+                stored.rx = Some(ForwardedUplink::of(rx, rx.received_at));
+                stored.is_unread = matches!(self.content, Content::Unread(_));
             }
-        };
-        let stored = Stored { arrived: self.arrived, rx, is_unread, datagram };
+            Content::Verified(frame) => stored.verified = Some(frame.to_vec().into()),
+        }
         minicbor::to_vec(stored).expect("writing to a vector cannot fail")
     }
 
-    fn of(Stored { arrived, rx, is_unread, datagram }: Stored) -> Option<Self> {
+    fn of(Stored { arrived, rx, is_unread, datagram, verified }: Stored) -> Option<Self> {
         let content = if let Some((listener, from, bytes, frames)) = datagram {
             Content::Datagram { listener, from, bytes: Vec::from(bytes).into(), frames }
+        } else if let Some(frame) = verified {
+            Content::Verified(Vec::from(frame).into())
         } else {
             let rx = rx?.build(Instant::ZERO, Duration::ZERO);
             if is_unread { Content::Unread(rx) } else { Content::Counted(rx) }
@@ -77,7 +84,7 @@ impl Entry {
 }
 
 /// Decodes the record of a page, whose first byte is its format.
-pub(super) fn entries(record: &[u8]) -> impl Iterator<Item = Entry> {
+pub(crate) fn entries(record: &[u8]) -> impl Iterator<Item = Entry> {
     let mut decoder = Decoder::new(record.get(1..).unwrap_or_default());
     core::iter::from_fn(move || Entry::of(decoder.decode().ok()?))
 }

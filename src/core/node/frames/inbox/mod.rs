@@ -1,10 +1,12 @@
-//! The inbox: on disk, the receptions that the node cannot give to the MAC layer yet, or that no
-//! known session verifies.
+//! The inbox: on disk, the frames that the MAC layer cannot take yet, or has no room for.
 //!
 //! Entries that [`Wait`] for the same are gathered in a page, which is one record. Of a page that
 //! is written, memory has only the size and the addresses. A page is handed in as a whole, and is
 //! deleted when its frames are on a disk in another form. After a crash it is thus handed in again,
 //! which the MAC layer takes like any copy.
+//!
+//! Verified frames may fill half of the free space. Any other frame may be junk, so those have a
+//! small room of their own.
 
 mod entry;
 pub(crate) mod sessions;
@@ -17,20 +19,24 @@ use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use lorawan::DevAddr;
 use planted_bugs::Bug;
+use store::Id;
 
-pub(crate) use self::entry::{Content, Entry};
+pub(crate) use self::entry::{Content, Entry, entries};
 use self::sessions::News;
-use super::local_records::FORMAT;
+use super::local_records::{FORMAT, overflow_prefix};
 use crate::effect::Effect;
 use crate::input::Token;
 
-/// Key prefix of the pages; 0.4 has stored the uplinks of unknown sessions under it. No key names a
-/// cluster, because any cluster can verify a reception. The pages thus go wherever the node goes.
+/// Key prefix of the pages of unverified frames; 0.4 has stored the uplinks of unknown sessions
+/// under it. No key names a cluster, because any cluster can verify a reception. The pages thus go
+/// wherever the node goes.
 pub const INBOX: &[u8] = b"unverified:";
 
 /// A page is written when it has so many frames, or is [`WRITE_AFTER`] old.
 const PAGE_FRAMES: usize = 64;
 const WRITE_AFTER: Duration = Duration::from_millis(20);
+/// Bounds the memory of the index. So many full pages are about 20 GiB.
+const PAGES_MAX: usize = 1 << 20;
 /// So long after the MAC layer has taken a frame, it is committed or buffered.
 const SETTLES_WITHIN: Duration = Duration::from_secs(2);
 /// When the cluster has been whole for so long, each member has handed in its joins and downlinks.
@@ -46,6 +52,8 @@ pub(crate) enum Wait {
     Session(DevAddr),
     /// Nothing: the MAC layer has the frame, and this copy is for the case of a crash.
     Commit,
+    /// Room in the buffer. The frame is verified.
+    Buffer,
 }
 
 impl Wait {
@@ -55,6 +63,7 @@ impl Wait {
             Self::Turn => 0,
             Self::Session(_) => 1,
             Self::Commit => 2,
+            Self::Buffer => 3,
         }
     }
 }
@@ -72,8 +81,11 @@ struct Page {
     record: Option<Vec<u8>>,
     bytes: usize,
     frames: usize,
-    /// Whether it has frames that the MAC layer has not seen.
-    is_unread: bool,
+    is_verified: bool,
+    /// Whether its frames count as waiting for the cluster: they are verified, or not read yet.
+    is_backlog: bool,
+    /// The keys of the records that are deleted once the page is written.
+    replaces: Vec<Vec<u8>>,
     addresses: BTreeSet<DevAddr>,
     /// The sessions for which its frames are checked; `None` for all.
     news: Option<Vec<News>>,
@@ -88,15 +100,24 @@ pub(crate) struct DuePage {
     pub(crate) news: Option<Vec<News>>,
 }
 
+#[derive(Clone, Copy, Debug, Default)]
+struct Room {
+    bytes: usize,
+    limit: usize,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
-    limit_bytes: usize,
+    /// The room of unverified frames, and that of verified ones.
+    rooms: [Room; 2],
+    /// The cluster whose sessions have verified the frames.
+    cluster: Id,
     /// Tells the keys of this boot from all others.
     salt: u64,
     last_page: PageId,
     pages: BTreeMap<PageId, Page>,
     /// The page that takes entries, for each kind of [`Wait`].
-    open: [Option<PageId>; 3],
+    open: [Option<PageId>; 4],
     unwritten: BTreeSet<PageId>,
     /// Each page is due from some time on, or is parked until a session comes.
     due: BTreeSet<(Instant, PageId)>,
@@ -107,15 +128,33 @@ pub(crate) struct Inbox {
     spent: VecDeque<(Instant, PageId, Vec<u8>)>,
     /// Since when this node has had a quorum and reached all members. Kept while pages are parked.
     whole_since: Option<Instant>,
-    bytes: usize,
-    unread_frames: usize,
+    backlog: usize,
     evicted_frames: usize,
     effects: VecDeque<Effect>,
 }
 
 impl Inbox {
-    pub(crate) fn new(limit_bytes: usize, salt: u64) -> Self {
-        Self { limit_bytes, salt, ..Self::default() }
+    /// * `unverified_bytes`: the room of the frames that may be junk.
+    pub(crate) fn new(unverified_bytes: usize, salt: u64) -> Self {
+        let rooms = [unverified_bytes, usize::MAX].map(|limit| Room { bytes: 0, limit });
+        Self { rooms, salt, ..Self::default() }
+    }
+
+    pub(crate) const fn set_cluster(&mut self, cluster: Id) {
+        self.cluster = cluster;
+    }
+
+    /// Leaves the other half of the space to the log, which must take the frames in the end.
+    pub(crate) fn set_free_bytes(&mut self, free: u64) {
+        let [_, verified] = &mut self.rooms;
+        let free = usize::try_from(free).unwrap_or(usize::MAX);
+        verified.limit = free.saturating_add(verified.bytes) / 2;
+    }
+
+    /// Returns whether [`Self::put_overflow`] may be called.
+    pub(crate) fn takes_overflow(&self) -> bool {
+        let [_, verified] = self.rooms;
+        verified.bytes < verified.limit && self.pages.len() < PAGES_MAX
     }
 
     /// Takes note of a page that the disk has at boot. It counts even beyond the limit.
@@ -125,33 +164,54 @@ impl Inbox {
         }
         let is_counted = |entry: &Entry| matches!(entry.content, Content::Counted(_));
         let page = Page {
+            is_verified: !key.starts_with(INBOX),
             key: key.to_vec(),
             bytes: record.len(),
-            frames: entry::entries(record).map(|entry| entry.content.frames()).sum(),
-            is_unread: !entry::entries(record).all(|entry| is_counted(&entry)),
+            frames: entries(record).map(|entry| entry.content.frames()).sum(),
+            is_backlog: !entries(record).all(|entry| is_counted(&entry)),
             ..Page::default()
         };
-        self.bytes += page.bytes;
-        self.unread_frames += if page.is_unread { page.frames } else { 0 };
+        self.rooms[usize::from(page.is_verified)].bytes += page.bytes;
+        self.backlog += if page.is_backlog { page.frames } else { 0 };
         let id = self.add(page);
         self.due.insert((Instant::ZERO, id));
     }
 
-    /// Returns the page that has taken the entry; `None` if there is no room. Frames that no
-    /// session verifies make room, the oldest first, and no other frame does.
+    /// Keeps an unverified frame. Returns the page that has taken it; `None` if there is no room.
+    /// Frames that no session verifies make room, the oldest first, and no other frame does.
     pub(crate) fn put(&mut self, now: Now, wait: Wait, entry: &Entry) -> Option<PageId> {
-        let (encoded, frames) = (entry.encode(), entry.content.frames());
-        while self.bytes + encoded.len() > self.limit_bytes {
+        let encoded = entry.encode();
+        while let [unverified, _] = self.rooms
+            && (unverified.bytes + encoded.len() > unverified.limit
+                || self.pages.len() >= PAGES_MAX)
+        {
             let oldest = *self.parked.first().filter(|_| wait != Wait::Commit)?;
             self.evicted_frames += self.discard(now.instant, oldest);
         }
+        self.append(now, wait, (&encoded, entry.content.frames()), None)
+    }
+
+    /// Keeps a verified frame in the place of the record `replaces`.
+    pub(crate) fn put_overflow(&mut self, now: Now, frame: Bytes, replaces: Vec<u8>) {
+        let encoded = Entry { arrived: now.wall, content: Content::Verified(frame) }.encode();
+        self.append(now, Wait::Buffer, (&encoded, 1), Some(replaces));
+    }
+
+    fn append(
+        &mut self,
+        now: Now,
+        wait: Wait,
+        (encoded, frames): (&[u8], usize),
+        replaces: Option<Vec<u8>>,
+    ) -> Option<PageId> {
         let id = self.open[wait.kind()].unwrap_or_else(|| self.open_page(now, wait));
         let page = self.pages.get_mut(&id)?;
-        page.record.get_or_insert_with(|| vec![FORMAT]).extend_from_slice(&encoded);
+        page.record.get_or_insert_with(|| vec![FORMAT]).extend_from_slice(encoded);
         page.bytes += encoded.len();
         page.frames += frames;
-        self.bytes += encoded.len();
-        self.unread_frames += if page.is_unread { frames } else { 0 };
+        page.replaces.extend(replaces);
+        self.rooms[usize::from(page.is_verified)].bytes += encoded.len();
+        self.backlog += if page.is_backlog { frames } else { 0 };
         if let Wait::Session(dev_addr) = wait {
             page.addresses.insert(dev_addr);
             self.addresses.insert((dev_addr, id));
@@ -171,6 +231,8 @@ impl Inbox {
         self.unwritten.remove(&id);
         if let Some(page) = self.pages.get_mut(&id) {
             page.record = None;
+            let replaced = core::mem::take(&mut page.replaces);
+            self.effects.extend(replaced.into_iter().map(|key| Effect::DeleteRecord { key }));
         }
     }
 
@@ -198,7 +260,7 @@ impl Inbox {
         self.due.remove(&(at, id));
         let Page { key, opened, news, .. } = self.remove(id)?;
         self.spent.push_back((now + SETTLES_WITHIN, id, key));
-        Some(DuePage { entries: entry::entries(&record).collect(), opened, news })
+        Some(DuePage { entries: entries(&record).collect(), opened, news })
     }
 
     /// Has the frames of an address checked against a session that may be new.
@@ -280,9 +342,9 @@ impl Inbox {
         !self.addresses.is_empty()
     }
 
-    /// Returns how many frames wait for their turn.
-    pub(crate) const fn unread_frames(&self) -> usize {
-        self.unread_frames
+    /// Returns how many frames wait for their turn, or for room in the buffer.
+    pub(crate) const fn backlog(&self) -> usize {
+        self.backlog
     }
 
     /// Returns how many frames have made room since the last call.
@@ -300,15 +362,18 @@ impl Inbox {
         // The keys sort by age, which is the order of the pages after a boot.
         let time = now.wall.unix_micros().to_be_bytes();
         let number = self.salt.wrapping_add(self.last_page.0).to_be_bytes();
+        let is_verified = wait == Wait::Buffer;
+        let prefix = if is_verified { overflow_prefix(self.cluster) } else { INBOX.to_vec() };
         let id = self.add(Page {
-            key: [INBOX, &time, &number].concat(),
+            key: [&prefix[..], &time, &number].concat(),
+            is_verified,
             opened: Some(now.instant),
-            is_unread: wait == Wait::Turn,
+            is_backlog: is_verified || wait == Wait::Turn,
             news: matches!(wait, Wait::Session(_)).then(Vec::new),
             ..Page::default()
         });
         match wait {
-            Wait::Turn => self.due.insert((now.instant, id)),
+            Wait::Turn | Wait::Buffer => self.due.insert((now.instant, id)),
             Wait::Commit => self.due.insert((now.instant + SETTLES_WITHIN, id)),
             Wait::Session(_) => self.parked.insert(id),
         };
@@ -341,8 +406,8 @@ impl Inbox {
 
     fn remove(&mut self, id: PageId) -> Option<Page> {
         let page = self.pages.remove(&id)?;
-        self.bytes -= page.bytes;
-        self.unread_frames -= if page.is_unread { page.frames } else { 0 };
+        self.rooms[usize::from(page.is_verified)].bytes -= page.bytes;
+        self.backlog -= if page.is_backlog { page.frames } else { 0 };
         for dev_addr in &page.addresses {
             self.addresses.remove(&(*dev_addr, id));
         }

@@ -99,7 +99,7 @@ impl Bench {
     }
 
     fn crash(&mut self) {
-        self.inbox = Inbox::new(self.inbox.limit_bytes, self.inbox.salt + (1 << 32));
+        self.inbox = Inbox::new(self.inbox.rooms[0].limit, self.inbox.salt + (1 << 32));
         self.disk.iter().for_each(|(key, record)| self.inbox.restore(key, record));
     }
 }
@@ -115,12 +115,12 @@ fn frames_come_back_in_order_after_any_crash_until_they_are_safe_elsewhere() {
     assert!(bench.inbox.pages.values().all(|page| page.record.is_none()), "none is in memory");
     for _ in 0..2 {
         bench.crash();
-        assert_eq!(bench.inbox.unread_frames(), 203);
+        assert_eq!(bench.inbox.backlog(), 203);
         assert_eq!(bench.take_all(), entries);
     }
     bench.pass(SETTLES_WITHIN);
     assert!(bench.disk.is_empty() && bench.inbox.is_idle());
-    assert_eq!((bench.inbox.bytes, bench.inbox.unread_frames()), (0, 0));
+    assert_eq!((bench.inbox.rooms[0].bytes, bench.inbox.backlog()), (0, 0));
 }
 
 #[test]
@@ -145,6 +145,30 @@ fn a_full_inbox_refuses_a_frame_and_keeps_the_others() {
     let mut bench = Bench::new(2 * unread(0).encode().len());
     let taken = [0, 1, 2].map(|number| bench.put(Wait::Turn, &unread(number)).is_some());
     assert_eq!((taken, bench.take_all()), ([true, true, false], vec![unread(0), unread(1)]));
+}
+
+#[test]
+fn verified_frames_get_half_of_the_free_space_however_much_junk_there_is() {
+    let mut bench = Bench::new(1_000);
+    while bench.put(Wait::Turn, &unread(0)).is_some() {}
+    for free in [100_000, 1_000_000] {
+        bench.inbox.set_free_bytes(free - bench.inbox.rooms[1].bytes as u64);
+        while bench.inbox.takes_overflow() {
+            bench.inbox.put_overflow(bench.now, vec![0; 100].into(), Vec::new());
+        }
+        assert_eq!(bench.inbox.rooms[1].bytes as u64 / 1_000, free / 2_000);
+    }
+}
+
+#[test]
+fn the_record_of_an_overflow_stays_until_its_page_is_written() {
+    for (is_full, stays) in [(true, true), (false, false)] {
+        let mut bench = Bench { is_full, ..Bench::new(0) };
+        bench.disk.insert(b"buffered".to_vec(), Vec::new());
+        bench.inbox.put_overflow(bench.now, Bytes::from_static(b"frame"), b"buffered".to_vec());
+        bench.pass(WRITE_AFTER);
+        assert_eq!((bench.disk.len(), bench.disk.contains_key(&b"buffered"[..])), (1, stays));
+    }
 }
 
 #[test]

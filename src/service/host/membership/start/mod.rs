@@ -282,11 +282,18 @@ impl BootingNode {
         node.set_copied_at(copied_at(disk.database())?);
         saved_uplinks::import_uplinks(&*world, &*disk).await?;
         let keys = Node::local_record_prefixes(bootstrapped.identity.cluster);
-        let records: Vec<_> =
-            keys.iter().map(|key| disk.database().local_records(key)).collect::<Result<_, _>>()?;
-        let cluster = bootstrapped.identity.cluster;
+        let scans: Vec<_> = keys
+            .iter()
+            .map(|key| disk.database().scan_local_records(key))
+            .collect::<Result<_, _>>()?;
+        let mut failure = None;
+        let records = scans
+            .into_iter()
+            .flatten()
+            .map_while(|read| read.map_err(|error| failure = Some(error)).ok());
         let unknown =
-            node.restore_local_records(world.now(), cluster, records.into_iter().flatten());
+            node.restore_local_records(world.now(), bootstrapped.identity.cluster, records);
+        failure.map_or(Ok(()), Err)?;
         if unknown > 0 {
             tracing::error!(
                 unknown,

@@ -117,7 +117,8 @@ pub(crate) async fn run_pending(
 fn accept_buffered(state: &mut State, frames: &[(bytes::Bytes, bytes::Bytes)]) -> Vec<EventRecord> {
     let mut uplinks: Vec<_> = frames
         .iter()
-        .filter_map(|(key, value)| Some(node::buffered_uplink(key, value)?.1))
+        .flat_map(|(key, value)| node::buffered_uplinks(key, value))
+        .map(|(_, uplink)| uplink)
         .collect();
     uplinks.sort_by_key(|uplink| uplink.received_at);
     let joins = frames.iter().filter_map(|(key, value)| node::buffered_join(key, value));
