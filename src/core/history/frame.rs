@@ -4,6 +4,8 @@ use bytes::Bytes;
 use clock::WallTime;
 use eventual_store::{Counts, Key, Row, Stamp};
 use lorawan::{DevAddr, GatewayEui, Modulation, TxStatus};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use crate::owner::Owner;
 use crate::resolution::seconds;
@@ -34,29 +36,33 @@ pub enum Entry {
     Error(u8),
 }
 
-/// What kind of frame it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a frame asks of the network.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum FrameKind {
     /// A data uplink.
     Uplink,
-    /// A join-request.
+    /// A join-request or a rejoin-request.
     Join,
-    /// Anything else.
+    /// Any other bytes, and the frames of a gateway that is not registered.
+    #[default]
     Other,
 }
 
 /// What became of a frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum FrameResult {
-    /// The log has it.
+    /// The cluster has committed it.
     Accepted,
-    /// It waits for a majority.
+    /// It waits on a node's disk until the cluster can commit it.
     Buffered,
-    /// It had come before.
+    /// It is a retransmission or a late copy of an accepted frame.
     Repeated,
-    /// It was refused.
+    /// It was refused or lost.
+    #[default]
     Refused,
-    /// Its device or its gateway is unknown.
+    /// Its device or its gateway is not registered.
     Unknown,
 }
 

@@ -1,42 +1,13 @@
 //! The API's data types for the records of frames. ChirpStack's REST API has no such records.
 
 use clock::WallTime;
+pub use history::{FrameKind, FrameResult};
 use lorawan::{DevAddr, DevEui, GatewayEui};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::live_view::{WatchLevel, WatchLine};
 use crate::schema::Time;
-
-/// What a frame asks of the network.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum FrameKind {
-    /// A data uplink.
-    Uplink,
-    /// A join-request or a rejoin-request.
-    Join,
-    /// Any other bytes, and the frames of a gateway that is not registered.
-    #[default]
-    Other,
-}
-
-/// What became of a frame.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum FrameResult {
-    /// The cluster has committed it.
-    Accepted,
-    /// It waits on a node's disk until the cluster can commit it.
-    Buffered,
-    /// It is a retransmission or a late copy of an accepted frame.
-    Repeated,
-    /// It was refused or lost.
-    #[default]
-    Refused,
-    /// Its device or its gateway is not registered.
-    Unknown,
-}
 
 /// The record of one frame that gateways have received.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -6,15 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use clock::{Duration, Instant};
-use history::{
-    Answer, Attempt, Channel, Entry, Frame, FrameKind, FrameResult, Logged, Owner, Reception,
-    Registry as _, Trace,
-};
+use history::{Entry, FrameResult, Logged, Owner, Registry as _};
 use lorawan::DevEui;
-use mac::{AnswerTrace, AttemptTrace, FrameOutcome, FrameTrace, ReceptionTrace};
-use reports::WatchLevel;
 use store::{Command, NodeId, State};
 
 use crate::metrics::drops::DropReason;
@@ -116,7 +110,7 @@ impl Frames {
         state: &State,
         record: &Record,
     ) -> Result<Option<history::Record>, DropReason> {
-        if record.result == reports::FrameResult::Accepted {
+        if record.result == FrameResult::Accepted {
             let row = self.accepted(node, record);
             let had_no_room = row.is_none() && self.awaiting.len() >= AWAITING_MAX / 2;
             return if had_no_room { Err(DropReason::HistoryOverload) } else { Ok(row) };
@@ -132,8 +126,7 @@ impl Frames {
         let [a, b, c, d, ..] =
             (node.0 << 24 ^ boot).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
         let id = u32::from_be_bytes([a, b, c, d]).wrapping_add(self.unlogged);
-        let mut frame = unlogged(record);
-        add_trace(&mut frame, node, record);
+        let frame = record.frame(node);
         let (time, entry) = (record.trace.received_at, Entry::Frame(Box::new(frame)));
         Ok(Some(history::Record { owner, time, id, entry }))
     }
@@ -145,7 +138,7 @@ impl Frames {
         };
         let (_, mut row) = self.awaiting.remove(&(record.trace.dev_eui?, name))?;
         let Entry::Frame(frame) = &mut row.entry else { return None };
-        add_trace(frame, node, record);
+        record.add_trace(frame, node);
         Some(row)
     }
 }
@@ -162,112 +155,4 @@ fn owner_of(state: &State, record: &Record) -> Option<Owner> {
     };
     let tenant = state.place(owner).map(|place| place.tenant);
     (tenant == record.tenant.map(|id| id.0)).then_some(owner)
-}
-
-/// Returns a frame that has no event, without its receptions and its trace.
-fn unlogged(record: &Record) -> Frame {
-    let on_air = match lorawan::Frame::parse(&record.trace.phy_payload) {
-        Ok(lorawan::Frame::Data(data)) => Some((u32::from(data.fcnt), data.f_port)),
-        Ok(_) | Err(_) => None,
-    };
-    let content = record.trace.content.as_ref();
-    let fields = content.map(|one| (one.f_cnt, one.f_port)).or(on_air);
-    Frame {
-        kind: match record.kind {
-            reports::FrameKind::Uplink => FrameKind::Uplink,
-            reports::FrameKind::Join => FrameKind::Join,
-            reports::FrameKind::Other => FrameKind::Other,
-        },
-        result: match record.result {
-            reports::FrameResult::Accepted => FrameResult::Accepted,
-            reports::FrameResult::Buffered => FrameResult::Buffered,
-            reports::FrameResult::Repeated => FrameResult::Repeated,
-            reports::FrameResult::Refused => FrameResult::Refused,
-            reports::FrameResult::Unknown => FrameResult::Unknown,
-        },
-        is_problem: false,
-        dev_addr: record.dev_addr,
-        f_cnt: fields.map(|(f_cnt, _)| f_cnt),
-        f_port: fields.and_then(|(_, f_port)| f_port),
-        data: content.map_or_else(Bytes::new, |one| one.data.clone()),
-        channel: None,
-        dr: None,
-        lost: 0,
-        receptions: Vec::new(),
-        trace: None,
-        measurements: Vec::new(),
-    }
-}
-
-/// Adds what only this node knows. An uplink's sums take its first reception and its channel, which
-/// stay as the event has them. A join's event has neither, and its sums need neither.
-fn add_trace(frame: &mut Frame, node: NodeId, record: &Record) {
-    let trace = &record.trace;
-    let channel_of = |one: &ReceptionTrace| Channel {
-        frequency_hz: one.frequency_hz,
-        modulation: one.modulation,
-    };
-    frame.channel = frame.channel.or_else(|| trace.receptions.first().map(channel_of));
-    let receptions = trace.receptions.iter().map(|one| Reception {
-        gateway: one.gateway,
-        rssi_dbm: one.rssi_dbm,
-        snr_ddb: one.snr_ddb,
-        via: one.via.map(|via| via.0),
-        after_ms: millis(one.after),
-        channel: Some(channel_of(one)).filter(|own| Some(*own) != frame.channel),
-    });
-    let mut others: Vec<_> = receptions.collect();
-    let signal = |one: &Reception| (one.gateway, one.rssi_dbm, one.snr_ddb);
-    for known in &mut frame.receptions {
-        if let Some(at) = others.iter().position(|one| signal(one) == signal(known)) {
-            *known = others.remove(at);
-        }
-    }
-    frame.receptions.append(&mut others);
-    frame.is_problem = record.level == WatchLevel::Bad;
-    frame.trace = Some(trace_of(node, trace));
-}
-
-fn trace_of(node: NodeId, trace: &FrameTrace) -> Trace {
-    let (reason, verdict) = if matches!(
-        trace.outcome,
-        FrameOutcome::Accepted { reset: false, .. } | FrameOutcome::Joined { .. }
-    ) {
-        (String::new(), String::new())
-    } else {
-        (trace.outcome.reason().to_owned(), trace.outcome.to_string())
-    };
-    Trace {
-        node: node.0,
-        phy_payload: trace.phy_payload.clone(),
-        mac_commands: trace
-            .content
-            .as_ref()
-            .map_or_else(Bytes::new, |one| one.mac_commands.clone()),
-        decided_after_ms: trace.decided_after.map(millis),
-        reason,
-        verdict,
-        answer: trace.answer.as_deref().map(answer_of),
-    }
-}
-
-fn answer_of(trace: &AnswerTrace) -> Answer {
-    let attempt = |one: &AttemptTrace| Attempt {
-        gateway: one.gateway,
-        window: one.window,
-        channel: Channel { frequency_hz: one.frequency_hz, modulation: one.modulation },
-        eirp_dbm: one.eirp_dbm,
-        spare_ms: millis(one.spare),
-        status: one.status,
-    };
-    Answer {
-        phy_payload: trace.phy_payload.clone(),
-        f_cnt_down: trace.f_cnt_down,
-        attempts: trace.attempts.iter().map(attempt).collect(),
-        failure: trace.failure.as_ref().map(ToString::to_string).unwrap_or_default(),
-    }
-}
-
-fn millis(duration: Duration) -> u32 {
-    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }

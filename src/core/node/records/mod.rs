@@ -6,6 +6,7 @@
 
 mod describe;
 mod f_opts;
+mod frame;
 mod gateway_stats;
 mod heard;
 mod questions;
@@ -20,6 +21,7 @@ use reports::metrics::ReasonCounts;
 use reports::{FailingDownlinks, PerformanceMinute, TrafficMinute};
 use store::State;
 
+pub use self::describe::describe_frame;
 pub use self::f_opts::decrypt_f_opts;
 use self::gateway_stats::GatewayReports;
 use self::heard::HeardDevices;

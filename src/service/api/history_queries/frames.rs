@@ -10,7 +10,7 @@ use super::graph::TimeRange;
 use crate::ApiError;
 use crate::call::FrameFilter;
 use crate::context::{PAGE_MAX, RequestContext};
-use crate::wire::{Frame, FrameKind, FrameResult, PastFrames};
+use crate::wire::{Frame, PastFrames};
 use reports::question::TenantScope;
 
 /// Number of frames for a caller who names no limit, or 0.
@@ -47,8 +47,8 @@ impl RequestContext {
                 application: chosen.application,
                 gateway: chosen.gateway,
                 dev_addr: chosen.dev_addr,
-                kind: chosen.kind.map(stored_kind),
-                result: chosen.outcome.map(stored_result),
+                kind: chosen.kind,
+                result: chosen.outcome,
                 problems: chosen.problems,
             },
             limit: usize::try_from(limit).unwrap_or(1),
@@ -155,22 +155,4 @@ fn tenants(scope: &TenantScope) -> Option<Vec<[u8; 16]>> {
 fn applications(scope: &TenantScope) -> Vec<[u8; 16]> {
     let TenantScope::Limited { applications, .. } = scope else { return Vec::new() };
     applications.iter().copied().collect()
-}
-
-const fn stored_kind(kind: FrameKind) -> history::FrameKind {
-    match kind {
-        FrameKind::Uplink => history::FrameKind::Uplink,
-        FrameKind::Join => history::FrameKind::Join,
-        FrameKind::Other => history::FrameKind::Other,
-    }
-}
-
-const fn stored_result(result: FrameResult) -> history::FrameResult {
-    match result {
-        FrameResult::Accepted => history::FrameResult::Accepted,
-        FrameResult::Buffered => history::FrameResult::Buffered,
-        FrameResult::Repeated => history::FrameResult::Repeated,
-        FrameResult::Refused => history::FrameResult::Refused,
-        FrameResult::Unknown => history::FrameResult::Unknown,
-    }
 }

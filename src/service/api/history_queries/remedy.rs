@@ -5,7 +5,7 @@ use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
 use mac::{NotSent, UplinkError};
 
 use crate::wire::Frame;
-use reports::frame_text::{of_not_sent, of_status};
+use reports::frame_text::of_not_sent;
 
 /// Returns the remedy for a refused frame. There is none if it needs more than the row has.
 ///
@@ -43,7 +43,7 @@ pub(super) fn of_frame(
     refusals.iter().find(|refusal| refusal.reason() == frame.reason)?.remedy()
 }
 
-/// Returns the remedy for a downlink that no gateway has accepted.
+/// Returns the remedy for a downlink that was not sent.
 pub(super) fn of_answer(answer: &Answer) -> Option<&'static str> {
     let reasons = [
         NotSent::NoGatewayPath { pull_age_s: None },
@@ -60,8 +60,7 @@ pub(super) fn of_answer(answer: &Answer) -> Option<&'static str> {
     let is_named = |reason: &NotSent| {
         reason.to_string().split(':').next().is_some_and(|head| answer.failure.contains(head))
     };
-    let of_gateway = answer.attempts.last().map(|last| of_status(last.status));
-    reasons.into_iter().find(is_named).and_then(of_not_sent).or(of_gateway)
+    reasons.into_iter().find(is_named).and_then(of_not_sent)
 }
 
 #[cfg(test)]
