@@ -16,13 +16,15 @@ fn a_start_reserves_again_what_was_used() {
         bench.uplink(0, true);
         bench.handle(node::Input::Quorum { available: true, disk_full: false, leader: Some(1) });
         let mut state = bench.node.state().clone();
-        let before = state.device(DEVICE).unwrap().session.clone().unwrap().n_f_cnt_down.next;
+        let before =
+            state.device(DEVICE).unwrap().sessions.current().cloned().unwrap().n_f_cnt_down.next;
         let boot =
             store::Command::Boot { node: NodeId(1), boot: 2, feature_level: 1, identity: None };
         let proposals = vec![Proposal::new(RequestId([1; 16]), boot)];
         let entry = Entry { wall: clock::WallTime::UNIX_EPOCH, elapsed_micros: 0, proposals };
         state.apply(state.applied_index() + 1, &entry).unwrap();
-        let after = state.device(DEVICE).unwrap().session.clone().unwrap().n_f_cnt_down.next;
+        let after =
+            state.device(DEVICE).unwrap().sessions.current().cloned().unwrap().n_f_cnt_down.next;
         (before, after)
     };
     assert_eq!(both(Bug::CounterReuseAfterRestart, f_cnts), ((256, 256), (256, 0)));

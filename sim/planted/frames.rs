@@ -127,7 +127,8 @@ fn a_counter_reset_reserves_downlink_counters_again() {
         bench.ok(ops::UpdateDevice(lenient, None).into());
         bench.activate(0);
         [0, 1, 2, 0].into_iter().for_each(|f_cnt| bench.uplink(f_cnt, true));
-        let session = bench.node.state().device(DEVICE).unwrap().session.clone().unwrap();
+        let session =
+            bench.node.state().device(DEVICE).unwrap().sessions.current().cloned().unwrap();
         session.n_f_cnt_down.range.unwrap().lo
     };
     assert_eq!(both(Bug::ResetRestartsDownlinks, granted_from), (3, 0));

@@ -76,6 +76,45 @@ fn an_old_frame_that_looks_like_a_restart_does_not_silence_a_device_with_a_high_
     }
 }
 
+/// Activates the first device with the keys of the device `keys_of`.
+fn activate(node: &Tern, keys_of: u32) {
+    let (eui, dev_addr) = (traffic::dev_eui(0).to_string(), traffic::dev_addr(0).to_string());
+    let key = format!("{keys_of:08x}{}", "5a".repeat(12));
+    let keys = ["--nwk-s-key", &key, "--app-s-key", &key];
+    node.ok(&[&["device", "activate", &eui, "--dev-addr", &dev_addr][..], &keys].concat());
+}
+
+#[test]
+fn a_backlog_is_accepted_across_an_activation_with_new_keys() {
+    let node = single();
+    send(&node, 1, 3);
+    activate(&node, 7);
+    // The old keys verify what was skipped, and what the gateway has stored. They verify no more.
+    push_all(&node, &[4, 3, 2], &Value::Null);
+    push_all(&node, &[5], &json!({"delayed": true, "time": minutes_ago(5)}));
+    assert_eq!(counters(&node, 3), [2, 3, 5]);
+}
+
+#[test]
+fn a_backlog_is_accepted_behind_the_first_uplink_after_an_activation() {
+    let node = single();
+    send(&node, 1, 3);
+    activate(&node, 0);
+    send(&node, 1, 40);
+    // The keys are the same, so the frame with counter 3 is a recording.
+    push_all(&node, &[3, 10, 11], &Value::Null);
+    assert_eq!(counters(&node, 4), [3, 10, 11, 40]);
+}
+
+#[test]
+fn overtaken_frames_without_a_time_keep_the_order_of_their_counters() {
+    let node = single();
+    send(&node, 1, 9);
+    push_all(&node, &[4, 2], &Value::Null);
+    let time = |up: &Value| serde_json::from_value::<WallTime>(up["time"].clone()).unwrap();
+    assert!(uplinks(&node, 3).iter().map(time).is_sorted());
+}
+
 /// Lets `node` buffer uplinks while `other` is down, and then starts both again.
 fn push_without_majority(node: &mut Tern, other: &mut Tern, f_cnts: &[u32]) {
     other.kill();

@@ -6,12 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use lorawan::JoinNonce;
-use mac::{DeviceSession, SessionEpoch};
+use mac::DeviceSession;
 use store::limits::{CLIENT_SESSIONS_MAX, DEVICE_QUEUE_MAX, LONG_QUEUE_MAX};
 use store::model::{Device, DeviceKeys, DeviceProfile, EarlierReplies, Tags, TenantUser};
-use store::{
-    Change, Event, EventRecord, Id, Member, MessageRef, MqttLimit, Notice, SessionSlot, State, Text,
-};
+use store::{Change, Event, EventRecord, Id, Member, MessageRef, MqttLimit, Notice, State, Text};
 
 use super::model::Model;
 use super::names::{address, application, profile, tenant};
@@ -103,29 +101,22 @@ fn devices(model: &Model, state: &State) {
     let seen = by(state.devices(), |one| one.dev_eui);
     assert!(seen.keys().eq(model.devices.keys()), "devices: {:?}", seen.keys());
     for (dev_eui, device) in seen {
-        let essence = |device: &Device| Device {
-            session: device.session.as_ref().map(without_negotiation),
-            pending_session: device
-                .pending_session
-                .as_deref()
-                .map(without_negotiation)
-                .map(Box::new),
-            replaced_sessions: device
-                .replaced_sessions
-                .as_ref()
-                .map(|all| all.iter().map(without_negotiation).collect()),
-            earlier_replies: None,
-            ended_sessions: None,
-            recent_uplinks: None,
-            ..device.clone()
+        let essence = |mut device: super::model::Device| {
+            (device.earlier_replies, device.recent_uplinks) = (None, None);
+            let sessions = device.session.iter_mut().chain(device.pending_session.as_deref_mut());
+            for session in sessions.chain(&mut device.replaced_sessions) {
+                *session = without_negotiation(session);
+            }
+            device
         };
         let earlier: Vec<_> =
             device.earlier_replies.iter().flat_map(EarlierReplies::iter).collect();
         assert_eq!(earlier, model.earlier.get(&dev_eui).cloned().unwrap_or_default());
-        assert_eq!(essence(device), essence(&model.devices[&dev_eui]), "device {dev_eui}");
+        let (seen, wanted) = (super::model::Device::of(device), model.devices[&dev_eui].clone());
+        assert_eq!(essence(seen), essence(wanted), "device {dev_eui}");
         assert!(device.queue.len() <= DEVICE_QUEUE_MAX);
-        for session in device.current_and_pending() {
-            assert!(session.epoch <= device.last_epoch);
+        for session in device.sessions.current_and_pending() {
+            assert!(session.epoch <= device.sessions.last_epoch());
             for counter in [session.n_f_cnt_down, session.a_f_cnt_down] {
                 assert!(counter.range.is_none_or(|range| range.hi == counter.next));
             }
@@ -173,22 +164,11 @@ fn addresses(state: &State) {
     for dev_addr in (0..4).map(address) {
         let mut wanted = Vec::new();
         for device in state.devices() {
-            let slots = [
-                (device.session.as_ref(), SessionSlot::Current),
-                (device.pending_session.as_deref(), SessionSlot::Pending),
-            ];
-            for (session, slot) in slots {
-                if session.is_some_and(|session| session.dev_addr == dev_addr) {
-                    wanted.push((device.dev_eui, slot));
-                }
-            }
-            let replaced = device.replaced_sessions.iter().flatten().zip(0..);
-            let replaced = replaced.filter(|(session, _)| session.dev_addr == dev_addr);
-            wanted
-                .extend(replaced.map(|(_, place)| (device.dev_eui, SessionSlot::Replaced(place))));
+            let sessions = device.sessions.iter().filter(|session| session.dev_addr == dev_addr);
+            wanted.extend(sessions.map(|session| (device.dev_eui, session.epoch)));
         }
         let seen = state.sessions_by_addr(dev_addr);
-        let seen: Vec<_> = seen.map(|(device, slot, _)| (device.dev_eui, slot)).collect();
+        let seen: Vec<_> = seen.map(|(device, session)| (device.dev_eui, session.epoch)).collect();
         assert_eq!(seen, wanted, "sessions of {dev_addr}");
     }
 }
@@ -322,7 +302,7 @@ fn differing<K: Ord + Clone, T: PartialEq>(
 /// Returns a device's registration data, keys and sessions, for comparison. If any of these change,
 /// a node must refresh its decrypted copy of the device's keys.
 fn identity(device: &Device) -> impl PartialEq {
-    let sessions = [device.session.as_ref(), device.pending_session.as_deref()].map(|session| {
+    let sessions = [device.sessions.current(), device.sessions.pending()].map(|session| {
         session.map(|session| (session.epoch, session.dev_addr, session.keys.clone()))
     });
     let without_nonces = |keys: &DeviceKeys| DeviceKeys {
@@ -332,13 +312,9 @@ fn identity(device: &Device) -> impl PartialEq {
     };
     let registration = Device {
         keys: device.keys.as_ref().map(without_nonces),
-        session: None,
-        pending_session: None,
-        replaced_sessions: None,
-        local_joins: None,
+        sessions: Default::default(),
         local_queues: None,
         values: None,
-        last_epoch: SessionEpoch(0),
         queue: Vec::new(),
         status: None,
         last_seen_at: None,
@@ -346,7 +322,6 @@ fn identity(device: &Device) -> impl PartialEq {
         last_owner: None,
         last_join_eui: None,
         heard_by: None,
-        ended_sessions: None,
         recent_uplinks: None,
         earlier_replies: None,
         ..device.clone()

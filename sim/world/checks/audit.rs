@@ -188,7 +188,7 @@ fn forgotten(replay: &Replay) -> Vec<String> {
     let mut wrong = Vec::new();
     for (device, address, counter, number) in &replay.permits.f_cnts {
         let Some(known) = replay.state.device(*device) else { continue };
-        let mut sessions = known.sessions();
+        let mut sessions = known.sessions.iter();
         let session = sessions.find(|session| session.dev_addr == *address);
         let next = session.map(|one| match counter {
             FCntKind::Network => one.n_f_cnt_down.next,

@@ -107,9 +107,9 @@ impl ApplyRecorder {
             return;
         };
         let Some(device) = state.device(uplink.dev_eui) else { return };
-        let mut sessions = device.sessions();
+        let mut sessions = device.sessions.iter();
         let session = sessions.find(|session| session.epoch == *session_epoch);
-        let is_abp = device.session.as_ref().is_some_and(|session| session.abp);
+        let is_abp = device.sessions.current().is_some_and(|session| session.abp);
         let newest = |session: &DeviceSession| session.uplink.last;
         let decision = Acceptance {
             uplink: id_of(uplink),
@@ -167,7 +167,7 @@ impl ApplyRecorder {
         epoch: SessionEpoch,
         [given, a_range]: [Option<FCntRange>; 2],
     ) {
-        let mut sessions = known.sessions();
+        let mut sessions = known.sessions.iter();
         let Some(session) = sessions.find(|session| session.epoch == epoch) else { return };
         let stands = session.n_f_cnt_down.range.filter(|stands| Some(*stands) != given);
         let network = [given, stands].into_iter().flatten().map(|one| (FCntKind::Network, one));

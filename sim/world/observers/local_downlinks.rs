@@ -25,7 +25,7 @@ pub(super) fn ranges_ahead(
     let mut all = Vec::new();
     for &dev_eui in devices.iter().filter(|one| state.has_local_downlinks(**one)) {
         let Some(device) = state.device(dev_eui) else { continue };
-        for session in device.current_and_pending() {
+        for session in device.sessions.current_and_pending() {
             let (n, a) = (session.n_f_cnt_down.range, session.a_f_cnt_down.range);
             for (kind, range) in [(FCntKind::Network, n), (FCntKind::Application, a)] {
                 all.extend(range.map(|range| (dev_eui, session.dev_addr, kind, range)));

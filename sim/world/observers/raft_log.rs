@@ -307,14 +307,14 @@ impl Replay {
     /// `self.state`.
     fn note_new_owner(&mut self, device: DevEui, epoch: SessionEpoch) {
         let Some(known) = self.state.device(device) else { return };
-        let session = known.sessions().find(|session| session.epoch == epoch);
+        let session = known.sessions.get(epoch);
         let range = session.and_then(|session| session.n_f_cnt_down.range);
         self.range(device, epoch, FCntKind::Network, range);
     }
 
     fn learn_addresses(&mut self, device: DevEui) {
         let Some(known) = self.state.device(device) else { return };
-        let sessions = known.sessions();
+        let sessions = known.sessions.iter();
         let addresses = sessions.map(|session| ((device, session.epoch), session.dev_addr));
         self.addresses.extend(addresses);
     }

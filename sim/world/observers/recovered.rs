@@ -53,7 +53,7 @@ impl ApplyObserver for RecoveryObserver {
         // A recovery also applies the uncommitted end of the node's log.
         let log = self.record.logs(|all| all.of(&self.node));
         for reading in log.replay(u64::MAX).unwrap_or_default().permits.uplinks.values() {
-            let session = state.device(reading.device).and_then(|one| one.session.as_ref());
+            let session = state.device(reading.device).and_then(|one| one.sessions.current());
             if session.is_some_and(|session| session.uplink.last == Some(reading.f_cnt)) {
                 let (uplink, proposer) = (reading.into(), 0);
                 let (late, is_behind, has_ended) = (false, false, false);

@@ -196,6 +196,11 @@ pub struct Gap {
     /// later.
     #[n(3)]
     pub at_s: Option<u32>,
+    /// Bit `n` is set if the log has had the counter `from + n`. Thus one entry can stand for
+    /// several short gaps.
+    #[n(4)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
+    pub had: u64,
 }
 
 /// A channel that a device has in addition to the region's default channels.

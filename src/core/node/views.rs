@@ -82,19 +82,19 @@ impl<'a> StateView<'a> {
 impl Devices for StateView<'_> {
     fn current_session(&self, dev_eui: DevEui) -> Option<SessionView<'_>> {
         let device = self.state.device(dev_eui)?;
-        self.view(device, device.session.as_ref()?)
+        self.view(device, device.sessions.current()?)
     }
 
     fn sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
         let sessions = self.state.sessions_by_addr(dev_addr);
-        let committed = sessions.filter_map(|(device, _, session)| self.view(device, session));
+        let committed = sessions.filter_map(|(device, session)| self.view(device, session));
         let local = self.local.with_address(dev_addr);
         committed.chain(local.filter_map(|(dev_eui, epoch)| self.session(dev_eui, epoch))).collect()
     }
 
     fn session(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<SessionView<'_>> {
         let device = self.state.device(dev_eui)?;
-        let session = device.sessions().find(|session| session.epoch == epoch);
+        let session = device.sessions.get(epoch);
         self.view(device, session.or_else(|| self.local.session((dev_eui, epoch)))?)
     }
 
@@ -104,8 +104,8 @@ impl Devices for StateView<'_> {
     }
 
     fn lacks_uplink(&self, dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32) -> bool {
-        let ended = self.state.device(dev_eui).and_then(|device| device.ended_sessions.as_ref());
-        ended.into_iter().flatten().any(|one| one.epoch == epoch && one.lacks(f_cnt))
+        let ended = self.state.device(dev_eui).and_then(|device| device.sessions.get_ended(epoch));
+        ended.is_some_and(|one| one.lacks(f_cnt))
     }
 
     fn f_cnt_before_reset(&self, dev_eui: DevEui) -> Option<u32> {
@@ -200,8 +200,9 @@ impl Devices for StateView<'_> {
         if let Some(local) = self.local.of_device(dev_eui).next_back() {
             return Some((local.epoch(), local.join.received_at));
         }
-        let device = self.state.device(dev_eui).filter(|device| device.session.is_none())?;
-        Some((device.pending_session.as_ref()?.epoch, device.last_seen_at?))
+        let device =
+            self.state.device(dev_eui).filter(|device| device.sessions.current().is_none())?;
+        Some((device.sessions.pending()?.epoch, device.last_seen_at?))
     }
 
     fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool {

@@ -92,9 +92,7 @@ pub struct BufferedUplinks {
     /// When the oldest buffered uplink was received.
     #[schemars(with = "Option<Time>")]
     pub since: Option<WallTime>,
-    /// Number of uplinks that the node has dropped because its buffer was full (see the
-    /// `storage.hold` setting). The node drops only uplinks that it has not acknowledged to the
-    /// device. The count resets when the node restarts.
+    /// Number of frames for which the inbox had no room, since the start of the node.
     pub dropped: u64,
     /// Number of joins that were answered without a quorum, and wait for their commit.
     pub joins: u64,
@@ -148,7 +146,7 @@ pub struct ClusterSettings {
     /// current value.
     pub shared_strategy: Option<String>,
     /// For how long a gateway may bring an uplink that newer ones have overtaken, like `1d`; up to
-    /// `7d`. With `0` it is 30 s. Omit this field to keep the current value.
+    /// `365d`. With `0` it is 30 s. Omit this field to keep the current value.
     pub late_max: Option<String>,
     /// The default region, like `EU868`. If it is empty, each node uses its setting `region`. Omit
     /// this field to keep the current value.

@@ -108,7 +108,7 @@ pub fn state_of(state: &State, device: &Device, now: WallTime, limit_s: u32) -> 
     if device.is_disabled {
         return DeviceState::Disabled;
     }
-    let has_session = device.session.is_some() || device.pending_session.is_some();
+    let has_session = device.sessions.current().is_some() || device.sessions.pending().is_some();
     if device.keys.is_none() && !has_session && !state.may_join_outside(device) {
         return DeviceState::NoKeys;
     }
@@ -119,9 +119,9 @@ pub fn state_of(state: &State, device: &Device, now: WallTime, limit_s: u32) -> 
     // A device that missed its join-accept can go on in the old session, and the new one stays
     // pending.
     let goes_on = |session: &DeviceSession| {
-        device.unused_session().is_none() || session.uplink.at >= Some(seen_at)
+        device.sessions.unused().is_none() || session.uplink.at >= Some(seen_at)
     };
-    let is_active = device.session.as_ref().is_some_and(goes_on);
+    let is_active = device.sessions.current().is_some_and(goes_on);
     if is_active { DeviceState::Active } else { DeviceState::Joining }
 }
 

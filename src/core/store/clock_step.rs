@@ -145,10 +145,10 @@ impl State {
         let stored = device.last_seen_at?;
         let Some((step, ticks)) = self.core.clock_step else { return Some(stored) };
         // A clock in 1970 does not replace a later time, so an uplink's ticks say more.
-        let uplink = device.session.as_ref().and_then(|one| ticks.checked_sub(one.uplink.ticks?));
+        let uplink = device.sessions.current().and_then(|one| ticks.checked_sub(one.uplink.ticks?));
         // A clock that boots at a saved time shows some times twice. Only a join lacks ticks.
-        let has_joined_since = device.pending_session.is_some()
-            && device.session.as_ref().is_none_or(|one| one.uplink.at < Some(stored));
+        let has_joined_since = device.sessions.pending().is_some()
+            && device.sessions.current().is_none_or(|one| one.uplink.at < Some(stored));
         let needs_wall = uplink.is_none() || has_joined_since;
         let uplink = uplink.filter(|age| *age < step.led_micros);
         let by_ticks = uplink.map(|age| {

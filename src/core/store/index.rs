@@ -6,36 +6,20 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use lorawan::{DevAddr, DevEui, GatewayEui};
-use mac::{DevAddrPrefix, RequestId, SessionEpoch};
+use mac::{DevAddrPrefix, RequestId};
 use user_text::Natural;
 
 use crate::broker::client_session::ClientSession;
 use crate::broker::queue_bytes::QueueBytes;
 use crate::broker::subscriptions::Subscriptions;
-use crate::model::{
-    Application, Device, DeviceProfile, ENDED_MAX, Gateway, REPLACED_MAX, Tenant, User,
-};
+use crate::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
 use crate::{Id, State};
-
-/// Selects one of a device's sessions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SessionSlot {
-    /// [`Device::session`]
-    Current,
-    /// [`Device::pending_session`]
-    Pending,
-    /// The one at this place in [`Device::replaced_sessions`].
-    Replaced(u8),
-    /// One of the candidates that local joins have left.
-    Candidate(SessionEpoch),
-}
 
 /// Lookup tables that are derived from the replicated state.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Index {
-    pub(crate) addresses: OrdSet<(DevAddr, DevEui, SessionSlot)>,
-    /// The addresses of the ended sessions that still have their keys.
-    pub(crate) ended_addresses: OrdSet<(DevAddr, DevEui)>,
+    /// The addresses of the sessions that have their keys, also of ended ones.
+    pub(crate) addresses: OrdSet<(DevAddr, DevEui)>,
     pub(crate) devices_of: OrdSet<(Id, DevEui)>,
     /// The application of each device. The map key consists of the device's name and DevEUI.
     pub(crate) device_names: OrdMap<(Natural<Arc<str>>, DevEui), Id>,
@@ -76,29 +60,24 @@ pub(crate) struct Index {
 pub(crate) struct IndexedFields {
     application: Id,
     profile: Id,
-    /// In the order of [`SessionSlot`].
-    addresses: [Option<DevAddr>; 2 + REPLACED_MAX],
-    ended: [Option<DevAddr>; ENDED_MAX],
-    candidates: Vec<(DevAddr, SessionSlot)>,
+    /// Nearly every device has only this address, which needs no allocation.
+    address: Option<DevAddr>,
+    more_addresses: Vec<DevAddr>,
 }
 
 impl IndexedFields {
     pub(crate) fn of(device: &Device) -> Self {
-        let replaced = device.replaced_sessions.iter().flatten().map(Some);
-        let mut sessions = [device.session.as_ref(), device.pending_session.as_deref()]
-            .into_iter()
-            .chain(replaced);
-        let mut ended = device.kept_sessions();
-        let candidates = device.candidates().iter();
+        let mut addresses = device.sessions.addresses();
         Self {
             application: device.application_id,
             profile: device.device_profile_id,
-            addresses: core::array::from_fn(|_| Some(sessions.next()??.dev_addr)),
-            ended: core::array::from_fn(|_| Some(ended.next()?.dev_addr)),
-            candidates: candidates
-                .map(|one| (one.dev_addr, SessionSlot::Candidate(one.epoch)))
-                .collect(),
+            address: addresses.next(),
+            more_addresses: addresses.collect(),
         }
+    }
+
+    fn addresses(self) -> impl Iterator<Item = DevAddr> {
+        self.address.into_iter().chain(self.more_addresses)
     }
 }
 
@@ -127,22 +106,15 @@ impl Index {
             self.devices_of.remove(&(before.application, dev_eui));
             count(&mut self.device_counts, before.application, false);
             count(&mut self.profile_uses, before.profile, false);
-            for (address, slot) in Self::slots(&before) {
-                self.addresses.remove(&(address, dev_eui, slot));
-            }
-            for address in before.ended.into_iter().flatten() {
-                self.ended_addresses.remove(&(address, dev_eui));
+            for address in before.addresses() {
+                self.addresses.remove(&(address, dev_eui));
             }
         }
         if let Some(after) = after {
             self.devices_of.insert((after.application, dev_eui));
             count(&mut self.device_counts, after.application, true);
             count(&mut self.profile_uses, after.profile, true);
-            for (address, slot) in Self::slots(&after) {
-                self.addresses.insert((address, dev_eui, slot));
-            }
-            let ended = after.ended.into_iter().flatten();
-            self.ended_addresses.extend(ended.map(|address| (address, dev_eui)));
+            self.addresses.extend(after.addresses().map(|address| (address, dev_eui)));
         }
     }
 
@@ -162,15 +134,6 @@ impl Index {
             self.device_names.insert(key, after.application_id);
             self.application_of.insert(after.dev_eui, after.application_id);
         }
-    }
-
-    fn slots(traits: &IndexedFields) -> impl Iterator<Item = (DevAddr, SessionSlot)> {
-        let slots = [SessionSlot::Current, SessionSlot::Pending]
-            .into_iter()
-            .chain((0..).map(SessionSlot::Replaced));
-        let fixed = traits.addresses.into_iter().zip(slots);
-        let fixed = fixed.filter_map(|(address, slot)| Some((address?, slot)));
-        fixed.chain(traits.candidates.iter().copied())
     }
 
     pub(crate) fn event_held(&mut self, tenant: Id) {
@@ -242,7 +205,6 @@ impl Index {
         // No `..` here: whoever adds an index must also build it below.
         let mut index = Self {
             addresses: OrdSet::new(),
-            ended_addresses: OrdSet::new(),
             devices_of: OrdSet::new(),
             device_names: OrdMap::new(),
             application_of: OrdMap::new(),

@@ -19,16 +19,19 @@ pub enum Feature {
     Codes,
     /// Thresholds also judge the readings that come late: see [`crate::model::Excursion`].
     Excursions,
+    /// Backlogs are awaited for longer, and in every session: see [`crate::model::Sessions`].
+    Backlogs,
 }
 
 impl Feature {
-    const ALL: &[Self] = &[Self::Codes, Self::Excursions];
+    const ALL: &[Self] = &[Self::Codes, Self::Excursions, Self::Backlogs];
 
     /// What `tern cluster upgrade status` lists while the feature is switched off.
     const fn description(self) -> &'static str {
         match self {
             Self::Codes => "codes in place of texts in stored events and replies",
             Self::Excursions => "thresholds for readings that come late",
+            Self::Backlogs => "backlogs of more than a day, and across any join or activation",
         }
     }
 

@@ -85,7 +85,6 @@ pub use events::history_registry::HistoryRegistry;
 pub use events::missing_events::MissingEvents;
 pub use events::retention::{EventLogUsage, Retention};
 pub use id::{Id, ParseIdError};
-pub use index::SessionSlot;
 pub use levels::Feature;
 pub use mac::{NodeId, RequestId};
 pub use notice::{Notice, Request};

@@ -112,6 +112,6 @@ pub const QUEUED_BYTES_MAX: u64 = 64 << 20;
 
 /// For so many seconds a gateway may bring an uplink that newer ones have overtaken, unless an
 /// operator has chosen another time.
-pub const LATE_DEFAULT_S: u32 = 86_400;
+pub const LATE_DEFAULT_S: u32 = 30 * 86_400;
 /// The longest such time that an operator can choose.
-pub const LATE_MAX_S: u32 = 7 * 86_400;
+pub const LATE_MAX_S: u32 = 365 * 86_400;

@@ -11,7 +11,6 @@ use crate::Member;
 use crate::broker::client_session::{
     ClientSession, MessageRef, QueueEntry, Retained, StoredMessage,
 };
-use crate::index::SessionSlot;
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
@@ -325,7 +324,7 @@ impl State {
     /// used. Returns `None` if no downlink frame counters of the device are reserved for any node.
     pub fn owner_of(&self, dev_eui: DevEui) -> Option<NodeId> {
         let device = self.device(dev_eui)?;
-        let session = device.session.as_ref().or(device.pending_session.as_deref())?;
+        let session = device.sessions.current().or(device.sessions.pending())?;
         session.n_f_cnt_down.range.map(|range| range.owner)
     }
 
@@ -413,24 +412,18 @@ impl State {
     pub fn sessions_by_addr(
         &self,
         dev_addr: DevAddr,
-    ) -> impl Iterator<Item = (&Device, SessionSlot, &DeviceSession)> {
-        let lowest = (dev_addr, DevEui::from_be_bytes([0; 8]), SessionSlot::Current);
-        let keys = self.index.addresses.range(lowest..);
-        let keys = keys.take_while(move |(address, _, _)| *address == dev_addr);
-        keys.filter_map(|(_, dev_eui, slot)| {
-            let device = self.device(*dev_eui)?;
-            let session = match slot {
-                SessionSlot::Current => device.session.as_ref(),
-                SessionSlot::Pending => device.pending_session.as_deref(),
-                SessionSlot::Candidate(epoch) => {
-                    device.candidates().iter().find(|one| one.epoch == *epoch)
-                }
-                SessionSlot::Replaced(place) => {
-                    device.replaced_sessions.as_ref()?.get(usize::from(*place))
-                }
-            };
-            session.map(|session| (device, *slot, session))
+    ) -> impl Iterator<Item = (&Device, &DeviceSession)> {
+        self.devices_at(dev_addr).flat_map(move |device| {
+            let sessions = device.sessions.iter().filter(move |one| one.dev_addr == dev_addr);
+            sessions.map(move |session| (device, session))
         })
+    }
+
+    /// The devices that have keys for this DevAddr.
+    pub(crate) fn devices_at(&self, dev_addr: DevAddr) -> impl Iterator<Item = &Device> {
+        let keys = self.index.addresses.range((dev_addr, DevEui::default())..);
+        let keys = keys.take_while(move |(address, _)| *address == dev_addr);
+        keys.filter_map(|(_, dev_eui)| self.device(*dev_eui))
     }
 }
 

@@ -113,7 +113,7 @@ function SettingsForm({ stored }: { stored: Settings }) {
           />
           <TextField
             {...text('lateMax')}
-            hint="For gateways that were offline. Like 1d, up to 7d."
+            hint="For gateways that were offline. Like 30d, up to 365d."
           />
         </div>
       </Card>

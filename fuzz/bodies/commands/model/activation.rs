@@ -4,12 +4,13 @@
 use lorawan::{DevEui, JoinNonce};
 use mac::{DeviceSession, DownlinkCounter, Sealed, SessionEpoch};
 use store::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX};
-use store::model::{Device, DeviceKeys, ItemState, QueueItem};
+use store::model::{DeviceKeys, ItemState, QueueItem};
 use store::{Command, Event, Id, LogCode, Refusal};
 
 use super::f_cnt_ranges::skip;
 use super::{
-    DONE, Decision, Model, already_exists, expect, in_use, invalid, limit_reached, need, not_found,
+    DONE, Decision, Device, Model, already_exists, expect, in_use, invalid, limit_reached, need,
+    not_found,
 };
 
 impl Model {
@@ -97,7 +98,7 @@ impl Model {
             noted.iter_mut().for_each(|counter| counter.next = next);
         }
         let device = self.device(dev_eui)?;
-        device.replaced_sessions = None;
+        device.replaced_sessions.clear();
         let earlier = [device.session.take(), device.pending_session.take().map(|one| *one)];
         let earlier = earlier.iter().flatten().filter(|old| old.dev_addr == given.dev_addr);
         let mut session = given.clone();
@@ -124,7 +125,8 @@ impl Model {
         need(device.session.is_some() || device.pending_session.is_some(), not_found())?;
         self.note_reached(dev_eui);
         let device = self.device(dev_eui)?;
-        (device.session, device.pending_session, device.replaced_sessions) = (None, None, None);
+        (device.session, device.pending_session, device.replaced_sessions) =
+            (None, None, Vec::new());
         let queue = device.queue.clone();
         let lost = end_flights(device, false);
         self.emit_dropped(dev_eui, &queue);
@@ -180,7 +182,7 @@ impl Model {
         let Some(device) = self.devices.remove(&dev_eui) else { return };
         self.recent_uplinks.remove(&dev_eui);
         self.epoch_floor = self.epoch_floor.max(device.last_epoch.0);
-        let next = device.keys.map_or(0, |keys| keys.next_join_nonce.0);
+        let next = device.rest.keys.map_or(0, |keys| keys.next_join_nonce.0);
         self.join_nonce_floor = self.join_nonce_floor.max(next);
     }
 

@@ -12,15 +12,15 @@ use mac::{
     AcceptJoin, AcceptUplink, AssignedItem, DeviceSession, JoinReply, PlanDownlink, PlanReply,
     RecordTxAck, RequestId, SessionEpoch, UplinkCounter, UplinkReply,
 };
-use store::model::{Device, DeviceStatus, ItemState, QueueItem, Tags, UsedNonces};
+use store::model::{DeviceStatus, ItemState, QueueItem, Tags, UsedNonces};
 use store::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, Reply, TxAckEvent, UpEvent};
 
-use super::Model;
 use super::activation::end_flights;
 use super::f_cnt_ranges::{
     counter_of, has_single_f_cnt_ranges, jump, range, range_with_plan, range_with_uplink, received,
     remainder, usable,
 };
+use super::{Device, Model};
 
 /// The maximum number of downlink frame counters that an application is allowed to skip. An
 /// application that encrypts its own payload chooses the frame counter, and the payload can only be
@@ -65,7 +65,7 @@ impl Model {
             .pending_session
             .as_deref()
             .into_iter()
-            .chain(device.replaced_sessions.iter().flatten())
+            .chain(&device.replaced_sessions)
             .find(has_epoch);
         let Some(session) = pending.or(device.session.as_ref()) else { return UplinkReply::Gone };
         let counter = session.uplink;
@@ -246,7 +246,7 @@ impl Model {
         if device.is_disabled || !profile.supports_otaa || !names_us {
             return JoinReply::Gone;
         }
-        let Some(keys) = &mut device.keys else { return JoinReply::Gone };
+        let Some(keys) = &mut device.rest.keys else { return JoinReply::Gone };
         let mut used: Vec<DevNonce> = keys.nonces_of(join.join_eui).to_vec();
         let rises = profile.mac_version.dev_nonce_rises();
         let (known, passed) =
@@ -273,7 +273,7 @@ impl Model {
         device.last_epoch = session_epoch;
         let unused = device.pending_session.replace(Box::new(session));
         if let Some(unused) = unused.filter(|_| !rises) {
-            let replaced = device.replaced_sessions.get_or_insert_default();
+            let replaced = &mut device.replaced_sessions;
             replaced.push(*unused);
             replaced.drain(..replaced.len().saturating_sub(7));
         }
@@ -300,7 +300,7 @@ impl Model {
         let Some(device) = device else { return Reply::Plan(PlanReply::Gone) };
         let session = device.session.as_mut().filter(|one| one.epoch == plan.session_epoch);
         let Some(session) = session else { return Reply::Plan(PlanReply::Gone) };
-        let queue = &mut device.queue;
+        let queue = &mut device.rest.queue;
         let choice = choose(session, queue, plan, (requests.len(), may_grow), now);
         queue.retain(|item| choice.dropped.iter().all(|(id, _)| *id != item.id));
         let counts_apart = session.mac_version.is_1_1() && choice.item.is_some();
@@ -352,7 +352,8 @@ impl Model {
         let session = device.session.as_mut().filter(|one| one.epoch == record.session_epoch);
         let Some(session) = session else { return Reply::Done };
         if record.requeue_for.is_some_and(|f_cnt| session.item_for == Some(f_cnt))
-            && let Some(item) = device.queue.iter_mut().find(|one| Some(one.id.0) == record.item_id)
+            && let Some(item) =
+                device.rest.queue.iter_mut().find(|one| Some(one.id.0) == record.item_id)
         {
             item.state = ItemState::Queued;
             return Reply::Done;
@@ -579,9 +580,7 @@ fn tx_ack_event(record: &RecordTxAck, item_id: [u8; 16]) -> TxAckEvent {
 
 /// Takes the pending session or a replaced one. The replaced sessions before it end.
 fn take_unused(device: &mut Device, epoch: SessionEpoch) -> Option<DeviceSession> {
-    let mut replaced = device.replaced_sessions.take().unwrap_or_default();
-    let found = replaced.iter().find(|one| one.epoch == epoch).cloned();
-    replaced.retain(|one| one.epoch > epoch);
-    device.replaced_sessions = Some(replaced).filter(|all| !all.is_empty());
+    let found = device.replaced_sessions.iter().find(|one| one.epoch == epoch).cloned();
+    device.replaced_sessions.retain(|one| one.epoch > epoch);
     found.or_else(|| device.pending_session.take().map(|one| *one))
 }

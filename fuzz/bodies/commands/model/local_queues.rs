@@ -44,7 +44,8 @@ impl Model {
                     old.state == ItemState::Queued && old.created_at > item.created_at
                 };
                 let newer = device.queue.iter().rev().take_while(is_newer).count();
-                device.queue.insert(device.queue.len() - newer, QueueItem::from(item));
+                let place = device.queue.len() - newer;
+                device.queue.insert(place, QueueItem::from(item));
             }
         }
         self.devices.insert(dev_eui, device);

@@ -10,6 +10,7 @@
 mod accounts;
 mod activation;
 mod clients;
+mod device;
 mod f_cnt_ranges;
 mod frames;
 mod local_queues;
@@ -24,7 +25,7 @@ use lorawan::{DevAddr, DevEui, GatewayEui};
 use mac::{DownlinkCounter, NodeId, RequestId};
 use store::limits::{ELAPSED_MICROS_MAX, REPLIES_MAX};
 use store::model::{
-    ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
+    ApiKey, Application, DeviceProfile, Gateway, MqttAccount, Tenant, TenantUser, User,
 };
 use store::{
     Command, Entry, EventRecord, Id, Member, MqttMessage, NodeIdentity, Proposal, Refusal, Reply,
@@ -32,6 +33,7 @@ use store::{
 };
 
 pub(crate) use clients::ClientSession;
+pub(crate) use device::Device;
 
 /// The expected content of the replicated state.
 #[derive(Default)]

@@ -2,7 +2,7 @@
 //! ownership, tenant limits and cascading deletes.
 
 use mac::SessionEpoch;
-use store::model::{Application, Device, DeviceProfile, Gateway, MqttScope};
+use store::model::{Application, Device, DeviceProfile, Gateway, MqttScope, Sessions};
 use store::{Id, Put, Refusal};
 
 use super::{
@@ -106,12 +106,9 @@ impl Model {
         let device = match old {
             Some(old) => {
                 need(self.owner_of(old)? == owner, invalid())?;
-                Device {
+                let rest = Device {
                     keys: old.keys.clone(),
-                    session: old.session.clone(),
-                    pending_session: old.pending_session.clone(),
-                    replaced_sessions: old.replaced_sessions.clone(),
-                    last_epoch: old.last_epoch,
+                    sessions: Sessions::default(),
                     queue: old.queue.clone(),
                     status: old.status,
                     last_seen_at: old.last_seen_at,
@@ -124,7 +121,8 @@ impl Model {
                     created_at: old.created_at,
                     updated_at: self.version_after(Some(old.updated_at)),
                     ..value.clone()
-                }
+                };
+                super::Device { rest, ..old.clone() }
             }
             None => {
                 let all = self.devices.values();
@@ -132,7 +130,7 @@ impl Model {
                 let limit = self.tenants.get(&owner).map_or(0, |tenant| tenant.max_device_count);
                 need(fits(owned, limit), limit_reached())?;
                 self.earlier.remove(&value.dev_eui);
-                let mut device = blank(value);
+                let mut device = super::Device { rest: blank(value), ..Default::default() };
                 (device.created_at, device.updated_at) = (self.now, self.now);
                 device.last_epoch = SessionEpoch(self.epoch_floor);
                 if let Some(keys) = &mut device.keys {
@@ -156,8 +154,7 @@ fn fits(count: usize, limit: u32) -> bool {
 /// recorded activity.
 fn blank(value: &Device) -> Device {
     Device {
-        session: None,
-        pending_session: None,
+        sessions: Sessions::default(),
         queue: Vec::new(),
         status: None,
         last_seen_at: None,
@@ -165,9 +162,6 @@ fn blank(value: &Device) -> Device {
         last_owner: None,
         last_join_eui: None,
         heard_by: None,
-        ended_sessions: None,
-        replaced_sessions: None,
-        local_joins: None,
         local_queues: None,
         values: None,
         earlier_replies: None,

@@ -10,9 +10,9 @@ use mac::{
     PlanDownlink, Reception, RecordTxAck, SessionEpoch,
 };
 use store::Command;
-use store::model::{Device, ItemState, QueueItem};
+use store::model::{ItemState, QueueItem};
 
-use super::super::model::Model;
+use super::super::model::{Device, Model};
 use super::super::names::{address, device, gateway, item, join_eui, node, sealed, sealed_by_join};
 use super::registry::mac_profile;
 use super::{Script, bit, op, two};

@@ -111,8 +111,8 @@ pub trait Devices {
     /// session no longer exists.
     fn session(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<SessionView<'_>>;
 
-    /// Finds the sessions with this device address that a join has ended, and whose uplinks a
-    /// gateway may still bring.
+    /// Finds the sessions with this device address that have ended, and whose uplinks a
+    /// gateway may still bring. Those of one device come oldest first.
     fn ended_sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>> {
         let _ = dev_addr;
         Vec::new()

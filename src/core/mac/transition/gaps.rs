@@ -15,13 +15,13 @@ use planted_bugs::Bug;
 
 use crate::Gap;
 
-/// A session stops tracking a missing uplink when the uplink's frame counter is this far below the
-/// last accepted counter. This limit equals the largest frame counter jump that LoRaWAN 1.0.3 and
-/// earlier allow.
-pub const GAP_DEPTH: u32 = 16_384;
-/// Maximum number of skipped frame counter ranges that a session remembers. Beyond this limit, the
-/// session discards its oldest ranges of skipped frame counters.
-const GAPS_MAX: usize = 512;
+/// A frame has 16 bits of its counter, so one that lies further back cannot be verified.
+const DEPTH: u32 = 1 << 16;
+/// So many of the newest gaps keep their own time. Older ones that lie close share an entry.
+const SEPARATE_MAX: usize = 16;
+/// Without [`GapHorizon::keeps_backlogs`]: the depth, and the number of gaps.
+const OLD_DEPTH: u32 = 16_384;
+const OLD_GAPS_MAX: usize = 512;
 
 /// Tells for how long a skipped uplink is awaited, as of one log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +39,8 @@ pub struct GapHorizon {
     pub may_repeat: bool,
     /// Whether the cluster has local joins. More than four ended sessions are then awaited.
     pub has_local_joins: bool,
+    /// Whether the cluster awaits any number of gaps, and keeps the keys of every ended session.
+    pub keeps_backlogs: bool,
 }
 
 impl GapHorizon {
@@ -49,10 +51,45 @@ impl GapHorizon {
         (self.late_max_s > 0 && is_awaited).then_some(self.clock_s)
     }
 
+    /// Returns how far below the last counter a skipped one is awaited.
+    #[must_use]
+    pub const fn depth(&self) -> u32 {
+        if self.keeps_backlogs { DEPTH } else { OLD_DEPTH }
+    }
+
     /// Returns whether a gateway may still bring what was skipped at this time.
     #[must_use]
     pub fn awaits_backlog(&self, at_s: Option<u32>) -> bool {
         at_s.is_some_and(|at_s| self.clock_s.saturating_sub(at_s) < self.late_max_s)
+    }
+}
+
+impl Gap {
+    fn lacks(&self, f_cnt: u32) -> bool {
+        (self.from..self.to).contains(&f_cnt) && self.had.unbounded_shr(f_cnt - self.from) & 1 == 0
+    }
+
+    /// Takes in the next gap, if both fit into one entry. They are then awaited as long as `next`.
+    fn take_in(&mut self, next: &Self) -> bool {
+        let fits = self.to <= next.from
+            && next.to - self.from <= u64::BITS
+            && self.at_s.is_some() == next.at_s.is_some();
+        if fits {
+            let (end, start) = (self.to - self.from, next.from - self.from);
+            let between = (1 << start) - (1 << end);
+            *self = Self { from: self.from, had: self.had | between | next.had << start, ..*next };
+        }
+        fits
+    }
+
+    /// Returns what is left of the gap when the log has this counter of it.
+    fn without(self, f_cnt: u32) -> impl Iterator<Item = Self> {
+        let (below, above) = if self.had == 0 {
+            (Self { to: f_cnt, ..self }, Some(Self { from: f_cnt + 1, ..self }))
+        } else {
+            (Self { had: self.had | 1 << (f_cnt - self.from), ..self }, None)
+        };
+        [below].into_iter().chain(above).filter(|part| part.had.count_ones() < part.to - part.from)
     }
 }
 
@@ -61,23 +98,27 @@ impl GapHorizon {
 ///
 /// * `last`: the previously accepted frame counter; `None` before the first frame of the session.
 pub fn note_gap(gaps: &mut Option<Vec<Gap>>, last: Option<u32>, f_cnt: u32, horizon: GapHorizon) {
-    let deepest = f_cnt.saturating_sub(GAP_DEPTH);
+    let deepest = f_cnt.saturating_sub(horizon.depth());
     let mut list = gaps.take().unwrap_or_default();
     let is_awaited = |gap: &Gap| gap.since > horizon.settled || horizon.awaits_backlog(gap.at_s);
     list.retain(|gap| is_awaited(gap) && gap.to > deepest);
     let from = last.map_or(0, |last| last.saturating_add(1)).max(deepest);
     if from < f_cnt {
-        list.push(Gap { from, to: f_cnt, since: horizon.index, at_s: horizon.stamp() });
+        list.push(Gap { from, to: f_cnt, since: horizon.index, at_s: horizon.stamp(), had: 0 });
     }
-    let excess = list.len().saturating_sub(GAPS_MAX);
-    list.drain(..excess);
+    if !horizon.keeps_backlogs {
+        list.drain(..list.len().saturating_sub(OLD_GAPS_MAX));
+    } else if list.len() > SEPARATE_MAX {
+        let newest = list[list.len() - SEPARATE_MAX].from;
+        list.dedup_by(|next, gap| next.from < newest && gap.take_in(next));
+    }
     *gaps = Some(list).filter(|list| !list.is_empty());
 }
 
 /// Returns the gap that has this frame counter.
 #[must_use]
 pub fn gap_of(gaps: Option<&[Gap]>, f_cnt: u32) -> Option<&Gap> {
-    gaps?.iter().find(|gap| (gap.from..gap.to).contains(&f_cnt))
+    gaps?.iter().find(|gap| gap.lacks(f_cnt))
 }
 
 /// Removes `f_cnt` from the recorded ranges of skipped frame counters. Returns false if `f_cnt` is
@@ -87,12 +128,9 @@ pub fn fill_gap(gaps: &mut Option<Vec<Gap>>, f_cnt: u32, settled: u64) -> bool {
     let Some(all) = gaps else { return false };
     // The node that took the frame from a gateway has checked its age.
     let is_awaited = |gap: &Gap| gap.since > settled || gap.at_s.is_some();
-    let has_it = |gap: &Gap| is_awaited(gap) && (gap.from..gap.to).contains(&f_cnt);
+    let has_it = |gap: &Gap| is_awaited(gap) && gap.lacks(f_cnt);
     let Some(at) = all.iter().position(has_it) else { return false };
-    let gap = all.remove(at);
-    let (below, above) = (Gap { to: f_cnt, ..gap }, Gap { from: f_cnt + 1, ..gap });
-    let rest = [below, above].into_iter().filter(|part| part.from < part.to);
-    all.splice(at..at, rest);
+    all.splice(at..=at, all[at].without(f_cnt));
     if all.is_empty() {
         *gaps = None;
     }
@@ -135,7 +173,7 @@ mod tests {
         note_gap(&mut gaps, Some(5), 7, at(20, 10));
         assert_eq!(ranges(&gaps), [(6, 7)]);
         note_gap(&mut gaps, Some(7), 50_000, at(21, 10));
-        assert_eq!(ranges(&gaps), [(50_000 - GAP_DEPTH, 50_000)]);
+        assert_eq!(ranges(&gaps), [(50_000 - OLD_DEPTH, 50_000)]);
     }
 
     #[test]
@@ -150,12 +188,28 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_gaps_is_limited() {
+    fn an_older_level_limits_the_number_of_gaps() {
         let mut gaps = None;
         for f_cnt in (2..4_000).step_by(2) {
             note_gap(&mut gaps, Some(f_cnt - 2), f_cnt, at(1, 0));
         }
-        assert_eq!(ranges(&gaps).len(), GAPS_MAX);
+        assert_eq!(ranges(&gaps).len(), OLD_GAPS_MAX);
         assert_eq!(ranges(&gaps).last(), Some(&(3_997, 3_998)));
+    }
+
+    #[test]
+    fn every_skipped_counter_is_accepted_once_however_many_gaps_there_are() {
+        let horizon = GapHorizon { keeps_backlogs: true, ..at(1, 0) };
+        let is_heard = |f_cnt: &u32| f_cnt.wrapping_mul(2_654_435_761) >> 30 == 0;
+        let (mut gaps, mut last) = (None, None);
+        for f_cnt in (0..DEPTH).filter(is_heard) {
+            note_gap(&mut gaps, last.replace(f_cnt), f_cnt, horizon);
+        }
+        assert!(ranges(&gaps).len() < 1_200, "{} entries", ranges(&gaps).len());
+        for f_cnt in 0..last.unwrap() {
+            assert_eq!(fill_gap(&mut gaps, f_cnt, 0), !is_heard(&f_cnt), "{f_cnt}");
+            assert_eq!(gap_of(gaps.as_deref().map(|all| &all[..1]), f_cnt), None);
+        }
+        assert_eq!(gaps, None);
     }
 }

@@ -16,7 +16,7 @@ const OVERTAKEN_MAX: u32 = 16;
 #[must_use]
 pub fn is_overtaken(session: &DeviceSession, f_cnt: u32) -> bool {
     let behind = session.uplink.last.and_then(|last| last.checked_sub(f_cnt));
-    let is_missing = session.gaps.iter().flatten().any(|gap| (gap.from..gap.to).contains(&f_cnt));
+    let is_missing = super::gap_of(session.gaps.as_deref(), f_cnt).is_some();
     // Devices begin to count at 0 or at 1.
     behind.is_some_and(|behind| behind <= OVERTAKEN_MAX)
         && (f_cnt > OVERTAKEN_MAX || is_missing && f_cnt > 1)

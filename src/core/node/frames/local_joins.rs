@@ -41,7 +41,7 @@ impl LocalJoins {
         let has_a_range = join.mac_version.is_1_1() && cx.state.has_local_downlinks(join.dev_eui);
         let local = LocalJoin {
             join,
-            after: device.last_epoch,
+            after: device.sessions.last_epoch(),
             registered_at: device.created_at,
             boot: member.boot,
             nwk_key: keys.nwk_key.clone(),
@@ -158,7 +158,8 @@ pub(crate) fn share(cx: &mut Context, to: NodeId, id: JoinId) {
 /// Keeps a join that another member has sent.
 pub(crate) fn handle_shared(cx: &mut Context, records: &LocalRecords, now: Now, local: LocalJoin) {
     let (dev_eui, epoch) = id_of(&local);
-    let is_committed = cx.state.device(dev_eui).is_some_and(|one| one.has_local_join(epoch));
+    let is_committed =
+        cx.state.device(dev_eui).is_some_and(|one| one.sessions.has_local_join(epoch));
     if is_committed || cx.local_sessions.get((dev_eui, epoch)).is_some() {
         return;
     }

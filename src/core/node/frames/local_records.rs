@@ -179,7 +179,8 @@ impl LocalRecords {
     pub(crate) fn forget_ended_sessions(&mut self, cx: &mut Context) {
         for ((dev_eui, epoch), kind) in core::mem::take(&mut self.counted) {
             let is_over = cx.state.device(dev_eui).is_none_or(|device| {
-                device.has_local_join(epoch) && device.sessions().all(|one| one.epoch != epoch)
+                device.sessions.has_local_join(epoch)
+                    && device.sessions.iter().all(|one| one.epoch != epoch)
             });
             if is_over {
                 let key = used_key(dev_eui, epoch, kind);
@@ -283,7 +284,7 @@ fn accepted_name(cx: &Context, frame: &[u8]) -> Option<FrameId> {
 
 pub(crate) fn is_last_committed(cx: &Context, accept: &AcceptUplink) -> bool {
     let Some(device) = cx.state.device(accept.dev_eui) else { return false };
-    let session = device.sessions().find(|session| session.epoch == accept.session_epoch);
+    let session = device.sessions.get(accept.session_epoch);
     let last = session.map(|session| (session.uplink.last, session.uplink.digest));
     last == Some((Some(accept.f_cnt), Some(accept.digest)))
 }

@@ -38,11 +38,10 @@ pub(crate) fn publish(cx: &mut Context, now: Now, accept: &AcceptUplink) {
 /// Returns the `up` event that the log will make of an uplink, without a sequence number.
 pub(crate) fn record_of(cx: &Context, accept: &AcceptUplink) -> Option<EventRecord> {
     let device = cx.state.device(accept.dev_eui)?;
-    let session = device.sessions().find(|session| session.epoch == accept.session_epoch);
+    let session = device.sessions.get(accept.session_epoch);
     let session = session.or(cx.local_sessions.session((accept.dev_eui, accept.session_epoch)));
     // An uplink that an older release has buffered has no DevAddr, and its session may have ended.
-    let ended =
-        device.ended_sessions.iter().flatten().find(|one| one.epoch == accept.session_epoch);
+    let ended = device.sessions.get_ended(accept.session_epoch);
     let dev_addr = session.map(|one| one.dev_addr).or(ended.map(|one| one.dev_addr));
     let up = UpEvent {
         dev_addr: accept.dev_addr.or(dev_addr)?,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use broker::Incident;
 use clock::{Duration, GpsTime, Instant, Now, WallTime};
 use lorawan::Uplink;
-use mac::transition::{GAP_DEPTH, gap_of};
+use mac::transition::gap_of;
 use mac::{FrameOutcome, FrameReport, UplinkError};
 use reports::metrics::catalog;
 use reports::{DropInfo, Metric, WatchLine};
@@ -97,7 +97,7 @@ impl DropReason {
             Self::UplinkTooOld => (
                 "uplink_too_old",
                 "uplinks of a backlog that were too old to be told from recordings",
-                "allow more with `tern cluster set --late-max 3d`, or check the gateway's clock",
+                "allow more with `tern cluster set --late-max 90d`, or check the gateway's clock",
             ),
             Self::UplinkFCnt => (
                 "uplink_f_cnt",
@@ -350,8 +350,9 @@ pub(crate) fn count_refused_uplink(cx: &mut Context, now: Now, rx: &Uplink, erro
     }
     let heard = rx.gps_time.map(GpsTime::to_wall).or(rx.gateway_time);
     let age = heard.map_or(Duration::ZERO, |heard| now.wall.since(heard));
-    let is_too_deep = last.saturating_sub(f_cnt) > GAP_DEPTH && age > LIVE_WITHIN;
-    let session = cx.state.device(dev_eui).and_then(|device| device.session.as_ref());
+    let is_too_deep =
+        last.saturating_sub(f_cnt) > cx.state.gap_horizon().depth() && age > LIVE_WITHIN;
+    let session = cx.state.device(dev_eui).and_then(|device| device.sessions.current());
     let was_skipped =
         session.is_some_and(|session| gap_of(session.gaps.as_deref(), f_cnt).is_some());
     if age > late_max || is_too_deep {
@@ -369,7 +370,9 @@ pub(crate) fn count_dropped_uplink(cx: &mut Context, now: Now, verdict: &FrameRe
         } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::Gone { .. })) {
             // A restart of the device ends its session, too, and no operator knows of that.
             let may_restart = cx.state.device(verdict.dev_eui).is_some_and(|device| {
-                device.skip_f_cnt_check && device.session.is_some() && !device.is_disabled
+                device.skip_f_cnt_check
+                    && device.sessions.current().is_some()
+                    && !device.is_disabled
             });
             if may_restart { DropReason::UplinkFCnt } else { DropReason::UplinkDeviceGone }
         } else if matches!(verdict.outcome, FrameOutcome::Refused(UplinkError::FCntGap { .. })) {

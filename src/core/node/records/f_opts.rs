@@ -18,7 +18,7 @@ pub fn decrypt_f_opts(state: &State, vault: &Vault, mut frame: Frame) -> Frame {
     let Some(device) = frame.dev_eui.and_then(|dev_eui| state.device(dev_eui)) else {
         return frame;
     };
-    let sessions = device.sessions();
+    let sessions = device.sessions.iter();
     let profile = state.device_profile(device.device_profile_id);
     let is_1_1 = match sessions.clone().next() {
         Some(_) => sessions.clone().any(|one| one.mac_version.is_1_1()),

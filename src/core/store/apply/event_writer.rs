@@ -160,8 +160,8 @@ impl State {
             region: profile.map(|p| p.mac.region.to_ascii_lowercase()).unwrap_or_default(),
             is_class_c: self.is_class_c(device).then_some(true),
             is_class_b: device
-                .session
-                .as_ref()
+                .sessions
+                .current()
                 .filter(|one| one.class() == mac::DeviceClass::B)
                 .map(|_| true),
         }
@@ -170,7 +170,7 @@ impl State {
     /// Returns whether the device's profile has class C, and had it at the last uplink.
     pub fn is_class_c(&self, device: &Device) -> bool {
         let profile = || self.device_profile(device.device_profile_id);
-        device.session.as_ref().is_some_and(|session| session.class() == mac::DeviceClass::C)
+        device.sessions.current().is_some_and(|session| session.class() == mac::DeviceClass::C)
             && profile().is_some_and(|profile| profile.mac.class_c_timeout().is_some())
     }
 }

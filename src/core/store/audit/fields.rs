@@ -98,9 +98,8 @@ fields! {
         device_profile_id: "deviceProfileId", join_eui: "joinEui",
         skip_f_cnt_check: "skipFcntCheck", is_disabled: "isDisabled", variables: "variables",
         tags: "tags";
-        dev_eui, keys, session, pending_session, last_epoch, queue, status, last_seen_at,
-        last_reply, earlier_replies, last_owner, last_join_eui, heard_by, ended_sessions,
-        replaced_sessions, local_joins, local_queues, values, created_at, updated_at,
+        dev_eui, keys, sessions, queue, status, last_seen_at, last_reply, earlier_replies,
+        last_owner, last_join_eui, heard_by, local_queues, values, created_at, updated_at,
         codec_failures, recent_uplinks, outside_nonces, relay_devices
     }
     Gateway {

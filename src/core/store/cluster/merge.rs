@@ -56,8 +56,8 @@ impl State {
         let addresses = (dev_eui, DevAddr::from_u32(0))..=(dev_eui, DevAddr::from_u32(u32::MAX));
         let ended = self.retired.range(addresses).map(|((_, dev_addr), one)| (*dev_addr, *one));
         let device = self.device(dev_eui);
-        let session = device.and_then(|device| device.session.clone());
-        let pending_session = device.and_then(|device| device.unused_session().cloned());
+        let session = device.and_then(|device| device.sessions.current().cloned());
+        let pending_session = device.and_then(|device| device.sessions.unused().cloned());
         let live = session.iter().chain(&pending_session);
         let mut f_cnts: BTreeMap<DevAddr, RetiredFCnts> = BTreeMap::new();
         for (dev_addr, one) in live.map(|one| (one.dev_addr, RetiredFCnts::of(one))).chain(ended) {

@@ -53,8 +53,9 @@ impl State {
     /// Returns what the lists of a relay are to say about a device.
     pub fn listed_device(&self, device: &Device) -> ListedDevice {
         let profile = self.device_profile(device.device_profile_id).map(|one| &one.mac);
-        let newest = device.unused_session();
-        let others = device.sessions().filter(|one| Some(one.epoch) != newest.map(|it| it.epoch));
+        let newest = device.sessions.unused();
+        let others =
+            device.sessions.iter().filter(|one| Some(one.epoch) != newest.map(|it| it.epoch));
         let sessions = newest.into_iter().chain(others).filter(|_| !device.is_disabled);
         ListedDevice {
             dev_eui: device.dev_eui,
@@ -77,7 +78,7 @@ impl State {
         &'a self,
         relay: &'a Device,
     ) -> impl Iterator<Item = (&'a UnknownEndDevice, Option<&'a Device>)> {
-        let state = relay.session.as_ref().and_then(|session| session.relay());
+        let state = relay.sessions.current().and_then(|session| session.relay());
         let reports = state.filter(|_| self.is_relay(relay)).into_iter().flat_map(|it| &it.unknown);
         let with_device = reports.rev().map(|report| {
             let holders = self.sessions_by_addr(report.dev_addr).map(|(device, ..)| device);

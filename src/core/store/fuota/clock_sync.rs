@@ -34,7 +34,7 @@ impl State {
         let device = self.device(dev_eui)?;
         let profile = &self.device_profile(device.device_profile_id)?.mac;
         let settings = profile.class_b().filter(|one| one.downlink_only)?;
-        let state = device.session.as_ref()?.class_b().filter(|one| one.is_active)?;
+        let state = device.sessions.current()?.class_b().filter(|one| one.is_active)?;
         Some(Duration::from_secs(2 << state.periodicity.unwrap_or(settings.periodicity).min(7)))
     }
 

@@ -76,7 +76,7 @@ impl State {
     }
 
     pub(super) fn session_epoch_of(&self, dev_eui: DevEui) -> Option<SessionEpoch> {
-        Some(self.device(dev_eui)?.session.as_ref()?.epoch)
+        Some(self.device(dev_eui)?.sessions.current()?.epoch)
     }
 
     /// Whether to send a device its request, if the last attempt has had `wait` for its answer.

@@ -227,7 +227,7 @@ impl<'a> Planner<'a> {
                 self.target.channel.region_table().and_then(|it| it.max_payload(dr, dwell_time));
             max.is_some_and(|max| max.frm_payload >= GROUP_SETUP_LEN)
         };
-        let mut sessions = self.devices.iter().filter_map(|one| one.session.as_ref()).peekable();
+        let mut sessions = self.devices.iter().filter_map(|one| one.sessions.current()).peekable();
         self.target.uplink_interval > CLASS_C_PERIOD
             && sessions.peek().is_some()
             && sessions.all(|one| one.class() == DeviceClass::C && has_room(one.rx2_dr))
@@ -268,7 +268,7 @@ impl<'a> Planner<'a> {
         let region = self.target.channel.region_table();
         // The data rate of a device that was never heard is only a default.
         for device in self.devices.iter().filter(|one| one.heard_by.is_some()) {
-            let Some((region, session)) = region.zip(device.session.as_ref()) else { continue };
+            let Some((region, session)) = region.zip(device.sessions.current()) else { continue };
             let uplink_hz = region.uplink_channels().next().map_or(0, |one| one.frequency_hz);
             // A device keeps a duty cycle, too.
             period = period.max(load(region, (uplink_hz, session.dr), &[ANSWER_LEN], 100));

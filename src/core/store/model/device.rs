@@ -3,121 +3,75 @@
 use bytes::Bytes;
 use clock::WallTime;
 use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
-use mac::{DeviceSession, MacVersion, Sealed, SessionEpoch};
+use mac::{MacVersion, Sealed};
 use minicbor::{Decode, Encode};
 use planted_bugs::Bug;
 
-use super::{EarlierReplies, EndedSession, LastReply, Tags};
+use super::{EarlierReplies, LastReply, Sessions, Tags};
 use crate::Id;
 
-/// A registered device with its replicated data.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+/// A registered device with its replicated data. `sessions/stored.rs` has its stored form.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Device {
     /// DevEUI.
-    #[n(0)]
     pub dev_eui: DevEui,
     /// The application that the device belongs to.
-    #[n(1)]
     pub application_id: Id,
     /// The device profile.
-    #[n(2)]
     pub device_profile_id: Id,
     /// Display name.
-    #[n(3)]
     pub name: String,
     /// Description in free text.
-    #[n(4)]
     pub description: String,
     /// The JoinEUI that the device's join-requests must contain; `None` if any JoinEUI is accepted.
-    #[n(5)]
     pub join_eui: Option<JoinEui>,
     /// Whether to accept uplinks from an ABP device that has reset its frame counter.
-    #[n(6)]
     pub skip_f_cnt_check: bool,
     /// Whether the server ignores the device's frames.
-    #[n(7)]
     pub is_disabled: bool,
     /// Key-value pairs for use by integrations. Unlike tags, these pairs are not included in the
     /// device's events.
-    #[n(8)]
     pub variables: Tags,
     /// Key-value pairs that are included in every event of the device.
-    #[n(9)]
     pub tags: Tags,
     /// Root keys; `None` for a device without them, such as an ABP device.
-    #[n(10)]
     pub keys: Option<DeviceKeys>,
-    /// The session in use.
-    #[n(11)]
-    pub session: Option<DeviceSession>,
-    /// The session created by the last accepted join-request. The session remains pending until its
-    /// first uplink arrives. It is boxed, because few devices have one.
-    #[n(12)]
-    pub pending_session: Option<Box<DeviceSession>>,
-    /// The number that identifies the device's most recent session. This number, called the epoch,
-    /// increases each time the device is activated.
-    #[n(13)]
-    pub last_epoch: SessionEpoch,
+    /// Its sessions.
+    pub sessions: Sessions,
     /// The downlink queue, oldest item first.
-    #[n(14)]
     pub queue: Vec<QueueItem>,
     /// The status that the device last reported.
-    #[n(15)]
     pub status: Option<DeviceStatus>,
     /// When the server last received a frame from the device. A frame that is processed out of
     /// order does not move this timestamp backwards.
-    #[n(16)]
     pub last_seen_at: Option<WallTime>,
     /// The cached reply to the most recent uplink, join or downlink command for this device. A
     /// retry of the same request receives this cached reply.
-    #[n(17)]
     pub last_reply: Option<LastReply>,
     /// The node that proposed the device's last accepted uplink.
-    #[n(18)]
     pub last_owner: Option<mac::NodeId>,
     /// When the device was created.
-    #[n(19)]
     pub created_at: WallTime,
     /// When an operator last changed the device.
-    #[n(20)]
     pub updated_at: WallTime,
     /// Older replies from the state machine, kept in case a retried request arrives late. The most
     /// recent reply is stored in `last_reply`.
-    #[n(21)]
     pub earlier_replies: Option<EarlierReplies>,
     /// The JoinEUI of the device's last accepted join-request, for display only.
-    #[n(22)]
     pub last_join_eui: Option<JoinEui>,
-    /// The device's last few past sessions, oldest first; `None` if there are none.
-    #[n(23)]
-    pub ended_sessions: Option<Vec<EndedSession>>,
     /// The gateways of the last uplink.
-    #[n(24)]
     pub heard_by: Option<Vec<mac::HeardBy>>,
-    /// Sessions that were pending when another join-request came, oldest first; `None` if there are
-    /// none.
-    #[n(25)]
-    pub replaced_sessions: Option<Vec<DeviceSession>>,
     /// The latest failures of its codec.
-    #[n(26)]
     pub codec_failures: Option<Box<crate::held_events::CodecFailures>>,
     /// Kept only with `skip_f_cnt_check`.
-    #[n(27)]
     pub recent_uplinks: Option<Box<super::RecentUplinks>>,
-    /// `None` until a node has answered a join without a quorum.
-    #[n(28)]
-    pub local_joins: Option<Box<super::LocalJoins>>,
     /// `None` unless the device has had local downlinks.
-    #[n(29)]
     pub local_queues: Option<Box<super::LocalQueues>>,
     /// `None` until an uplink is decoded.
-    #[n(30)]
     pub values: Option<Box<super::LatestValues>>,
     /// `None` until a join server has accepted a join.
-    #[n(31)]
     pub outside_nonces: Option<Box<super::OutsideNonces>>,
     /// The end devices of a relay; `None` if it has none.
-    #[n(32)]
     pub relay_devices: Option<Box<crate::relays::RelayDevices>>,
 }
 

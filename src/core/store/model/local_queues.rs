@@ -87,7 +87,7 @@ impl Device {
     }
 
     pub(crate) fn note_item_f_cnt(&mut self, epoch: SessionEpoch, f_cnt: u32) {
-        if self.sessions().any(|one| one.mac_version.is_1_1()) {
+        if self.sessions.iter().any(|one| one.mac_version.is_1_1()) {
             remember(&mut self.local_queues.get_or_insert_default().f_cnts, (epoch, f_cnt));
         }
     }

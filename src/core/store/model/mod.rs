@@ -6,19 +6,17 @@ mod account;
 mod application;
 mod device;
 mod earlier_replies;
-mod ended_sessions;
 mod excursion;
 mod gateway;
 mod gateway_credentials;
 mod last_reply;
 mod latest_values;
-mod local_joins;
 mod local_queues;
 mod measurement;
 mod outside_nonces;
 mod profile;
 mod recent_uplinks;
-mod replaced_sessions;
+mod sessions;
 mod tenant;
 
 use std::collections::BTreeMap;
@@ -27,8 +25,6 @@ pub use account::{ApiKey, MqttAccount, MqttScope, PasswordHash, User};
 pub use application::Application;
 pub use device::{Device, DeviceKeys, DeviceStatus, ItemState, QueueItem, UsedNonces};
 pub use earlier_replies::EarlierReplies;
-pub(crate) use ended_sessions::ENDED_MAX;
-pub use ended_sessions::EndedSession;
 pub use excursion::Excursion;
 pub use gateway::{Gateway, GatewayPlan, GatewayReport};
 pub use gateway_credentials::{
@@ -37,7 +33,6 @@ pub use gateway_credentials::{
 pub use last_reply::LastReply;
 pub(crate) use latest_values::Reading;
 pub use latest_values::{Crossing, LatestValue, LatestValues, VALUES_MAX};
-pub use local_joins::{LocalJoin, LocalJoins};
 pub use local_queues::LocalQueues;
 pub use lorawan::Location;
 pub(crate) use mac::transition::GapHorizon;
@@ -48,7 +43,7 @@ pub use profile::{
     UnusedSettings,
 };
 pub use recent_uplinks::RecentUplinks;
-pub(crate) use replaced_sessions::REPLACED_MAX;
+pub use sessions::{EndedSession, LocalJoin, Sessions};
 pub use tenant::{Tenant, TenantUser};
 
 /// Key-value pairs that users attach to an object.

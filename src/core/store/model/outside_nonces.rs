@@ -29,7 +29,7 @@ impl Device {
 
     /// Returns whether the newest session hides its payloads from this server.
     pub fn is_end_to_end_encrypted(&self) -> bool {
-        let newest = self.pending_session.as_deref().or(self.session.as_ref());
+        let newest = self.sessions.pending().or(self.sessions.current());
         newest.is_some_and(|session| session.join_server.is_some())
     }
 }

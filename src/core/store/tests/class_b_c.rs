@@ -29,7 +29,7 @@ pub(super) fn set_dwell_time(log: &mut Log) {
     let radio = RadioSettings { tx_params, class_c_timeout_s: Some(8), ..Default::default() };
     (profile.mac.region, profile.mac.radio) = ("AS923".into(), Some(Box::new(radio)));
     log.state.device_profiles.insert(PROFILE, profile.into());
-    log.state.change_device(DEVICE, |device| device.session.as_mut().unwrap().rx2_dr = 2);
+    log.state.change_device(DEVICE, |device| device.sessions.current_mut().unwrap().rx2_dr = 2);
 }
 
 #[test]

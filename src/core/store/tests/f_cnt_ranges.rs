@@ -97,10 +97,9 @@ fn what_older_binaries_wrote_is_read() {
     let mut log = Log::with_session();
     log.propose(accept(adr_uplink(8, NODE, None)));
     let mut device = log.device().clone();
-    let mut session = device.session.take().unwrap();
+    let session = device.sessions.current_mut().unwrap();
     session.traffic = None;
     session.n_f_cnt_down.skipped = None;
-    device.session = Some(session);
     (device.earlier_replies, device.heard_by) = (None, None);
     let mut bytes = Vec::new();
     codec::write(&device, &mut bytes);

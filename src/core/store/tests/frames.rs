@@ -157,7 +157,7 @@ fn a_reset_of_the_counter_begins_an_epoch_and_keeps_f_cnt_down() {
     let UplinkReply::Accepted { session_epoch, range } = verdict(&reply) else { panic!() };
     assert_eq!(*session_epoch, SessionEpoch(2));
     assert!(range.unwrap().lo >= 5);
-    assert_eq!(log.device().last_epoch, SessionEpoch(2));
+    assert_eq!(log.device().sessions.last_epoch(), SessionEpoch(2));
     assert_eq!(kinds(&applied), ["up"]);
     // The device has reset its frame counter, so the server has started a second session (epoch 2).
     // Both sessions contain an uplink with frame counter 8, and the two uplinks must get different
@@ -185,7 +185,10 @@ fn the_same_bytes_after_a_reset_are_another_reading_once_no_repeat_can_come() {
     let next = log.session().n_f_cnt_down.next;
     let (reply, applied) = log.propose(after_reset(1, false));
     let UplinkReply::Accepted { session_epoch, .. } = verdict(&reply) else { panic!("{reply:?}") };
-    assert_eq!((*session_epoch, log.device().last_epoch), (SessionEpoch(2), SessionEpoch(2)));
+    assert_eq!(
+        (*session_epoch, log.device().sessions.last_epoch()),
+        (SessionEpoch(2), SessionEpoch(2))
+    );
     assert!(log.session().n_f_cnt_down.next >= next, "the keys are the same");
     assert_ne!(applied.events[0].id, first.id);
     // A slow node might propose the same uplink again, without knowing that the device's session
@@ -398,8 +401,7 @@ fn a_join_counts_from_the_first_uplink_on() {
     plan(&mut log);
     join_request(&mut log, 1, 1);
     assert_eq!(log.session().epoch, SessionEpoch(1), "the device may not have heard the accept");
-    let slots: Vec<_> = log.state.sessions_by_addr(ADDRESS).map(|(_, slot, _)| slot).collect();
-    assert_eq!(slots.len(), 2);
+    assert_eq!(log.state.sessions_by_addr(ADDRESS).count(), 2);
     let first = AcceptUplink { session_epoch: SessionEpoch(2), f_cnt: 0, ..uplink(0) };
     let (reply, applied) = log.propose(accept(first));
     assert!(matches!(verdict(&reply), UplinkReply::Accepted { .. }));
@@ -409,7 +411,7 @@ fn a_join_counts_from_the_first_uplink_on() {
     assert_eq!((queue_item_id, acknowledged), (id(1), false), "in flight when its session ended");
     assert_eq!(log.device().queue.iter().map(|item| item.id).collect::<Vec<_>>(), [id(2)]);
     assert_eq!(log.session().epoch, SessionEpoch(2));
-    assert!(log.device().pending_session.is_none());
+    assert!(log.device().sessions.pending().is_none());
     assert_eq!(log.state.sessions_by_addr(ADDRESS).count(), 1);
     let (reply, _) = log.propose(accept(uplink(9)));
     assert_eq!(verdict(&reply), &UplinkReply::Gone, "the old session has ended");

@@ -71,13 +71,10 @@ fn many_at_once_are_what_they_are_one_by_one() {
     // The audit log has one record of the import, and one of each command.
     one_by_one.state.audit_records = at_once.state.audit_records.clone();
     one_by_one.state.core.last_audit_record = at_once.state.core.last_audit_record;
-    // Exclude ended sessions from the comparison. The record of an ended session contains a Raft
-    // log index. A bulk import uses fewer log entries than separate commands do, so the two methods
-    // end the same session at different log indexes.
-    for log in [&mut one_by_one, &mut at_once] {
-        let ended = log.state.change_device(DEVICE, |device| device.ended_sessions.take());
-        assert_eq!(ended.flatten().map(|sessions| sessions.len()), Some(1));
-    }
+    // An import takes fewer log entries, so it ends the session at another index and time.
+    let ended = at_once.device().sessions.ended().to_vec();
+    assert_eq!(ended.len(), 1);
+    one_by_one.state.change_device(DEVICE, |one| one.sessions.ended_mut().clone_from_slice(&ended));
     assert_same_but_for_the_log(&one_by_one.state, &at_once.state);
     assert_eq!(at_once.device().name, "moved");
     assert_eq!(at_once.device().queue.len(), 2);

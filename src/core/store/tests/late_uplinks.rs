@@ -88,11 +88,11 @@ fn a_frame_of_an_ended_session_is_accepted_once() {
     let mut log = Log::with_session();
     assert!(log.takes(uplink(8)) && log.takes(uplink(10)));
     log.done(activate(ADDRESS, 5));
-    let before = log.device().session.clone();
+    let before = log.device().sessions.current().cloned();
     for (f_cnt, accepted) in [(9, true), (9, false), (10, false), (12, true), (11, true)] {
         assert_eq!(log.takes(late(f_cnt)), accepted, "{f_cnt}");
     }
-    assert_eq!(log.device().session, before, "the new session is as it was");
+    assert_eq!(log.device().sessions.current(), before.as_ref(), "the new session is as it was");
     for _ in 0..4 {
         log.done(activate(ADDRESS, 5));
     }
@@ -104,17 +104,42 @@ fn a_frame_of_an_ended_session_is_accepted_once() {
 }
 
 #[test]
-fn the_keys_of_four_sessions_that_joins_have_ended_are_kept_for_backlogs() {
+fn the_keys_of_ended_sessions_are_kept_for_backlogs() {
     let mut log = Log::with_device();
     log.done(frames::keys());
-    for number in 1..=6 {
+    for number in 1..=70 {
         log.propose(Command::AcceptJoin(Box::new(join(number, number.into()))));
         let session_epoch = SessionEpoch(number.into());
         assert!(log.takes(AcceptUplink { session_epoch, ..uplink(0) }));
     }
-    assert_eq!(log.state.ended_sessions_by_addr(ADDRESS).count(), 4);
+    assert_eq!(log.state.ended_sessions_by_addr(ADDRESS).count(), 64);
+    log.pass(29 * 86_400);
+    assert_eq!(log.state.ended_sessions_by_addr(ADDRESS).count(), 64);
     log.pass(86_400);
     assert_eq!(log.state.ended_sessions_by_addr(ADDRESS).count(), 0);
+}
+
+#[test]
+fn an_activation_keeps_the_old_keys_and_a_deactivation_forgets_them() {
+    let mut log = Log::with_session();
+    log.done(activate(ADDRESS, 5));
+    assert_eq!(log.state.ended_sessions_by_addr(ADDRESS).count(), 1);
+    log.done(Command::Deactivate(DEVICE));
+    assert_eq!(log.state.ended_sessions_by_addr(ADDRESS).count(), 0);
+}
+
+#[test]
+fn a_member_that_returns_after_four_weeks_hands_in_its_frames() {
+    let mut log = Log::with_session();
+    let identity = NodeIdentity { key: [2; 32], name: "n2@b".into(), address: "b:1".into() };
+    let admit = Command::AdmitMember { identity, feature_level: FEATURE_LEVEL, replaces: None };
+    let (Reply::Admitted(node), _) = log.propose(admit) else { panic!("not admitted") };
+    log.done(Command::SetMemberStatus { node, status: MemberStatus::Cleaned });
+    assert!((12..2_000).step_by(2).all(|f_cnt| log.takes(uplink(f_cnt))));
+    log.settle(NODE.0, log.index);
+    log.pass(28 * 86_400);
+    assert!(log.takes(uplink(2_000)));
+    assert!((11..2_000).all(|f_cnt| log.takes(late(f_cnt)) == (f_cnt % 2 == 1)));
 }
 
 #[test]
@@ -240,5 +265,5 @@ fn below_its_feature_level_the_log_takes_no_late_frame() {
     log.done(Command::PutDevice(Box::new(create(device(DEVICE)))));
     log.done(activate(ADDRESS, 5));
     assert!(log.takes(uplink(12)) && !log.takes(uplink(9)));
-    assert_eq!((log.session().gaps.clone(), log.device().ended_sessions.clone()), (None, None));
+    assert_eq!((log.session().gaps.clone(), log.device().sessions.ended().len()), (None, 0));
 }

@@ -28,7 +28,7 @@ fn two_members() -> Log {
 pub(super) fn answered(device: &Device, dev_nonce: u16) -> Box<LocalJoin> {
     Box::new(LocalJoin {
         join: AcceptJoin { owner: CUT_OFF, ..join(dev_nonce, u32::from(dev_nonce) * 16 + 2) },
-        after: device.last_epoch,
+        after: device.sessions.last_epoch(),
         registered_at: device.created_at,
         boot: 1,
         nwk_key: sealed(9),
@@ -65,7 +65,7 @@ fn sends(log: &mut Log, session_epoch: SessionEpoch, f_cnt: u32, ago_s: i64) -> 
 }
 
 fn sessions(log: &Log) -> Vec<SessionEpoch> {
-    let all: Vec<_> = log.device().sessions().map(|session| session.epoch).collect();
+    let all: Vec<_> = log.device().sessions.iter().map(|session| session.epoch).collect();
     assert_eq!(log.state.sessions_by_addr(ADDRESS).count(), all.len());
     all
 }
@@ -78,7 +78,7 @@ fn a_join_is_taken_once_and_its_first_uplink_ends_the_session_before() {
     let local = answered(log.device(), 2);
     assert_eq!([commit(&mut log, &local), commit(&mut log, &local)], [1, 0]);
     assert_eq!((sessions(&log), next_nonce(&log)), (vec![old, local.epoch()], 48));
-    assert_eq!(log.device().unused_session().unwrap().epoch, local.epoch());
+    assert_eq!(log.device().sessions.unused().unwrap().epoch, local.epoch());
     assert!(sends(&mut log, local.epoch(), 0, 60));
     assert_eq!(sessions(&log), [local.epoch()]);
     assert_eq!(log.session().n_f_cnt_down.range.unwrap().lo, 1_024);
@@ -134,7 +134,7 @@ fn a_second_answer_to_one_request_has_an_event_only_if_the_device_took_it() {
         joins_in(&log.propose(accept(frame)).1)
     });
     assert_eq!(events, [1, 0]);
-    assert_eq!((log.session().epoch, log.device().unused_session()), (local.epoch(), None));
+    assert_eq!((log.session().epoch, log.device().sessions.unused()), (local.epoch(), None));
 }
 
 #[test]

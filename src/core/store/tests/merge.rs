@@ -43,7 +43,7 @@ fn rejoin(log: &mut Log, dev_nonce: u16) -> SessionEpoch {
     let (dev_addr, received_at) = (DevAddr::from_u32(dev_nonce.into()), wall(log.now));
     let request = AcceptJoin { dev_addr, received_at, ..join(dev_nonce, next) };
     log.propose(Command::AcceptJoin(Box::new(request)));
-    log.device().pending_session.as_ref().unwrap().epoch
+    log.device().sessions.pending().unwrap().epoch
 }
 
 #[test]
@@ -88,8 +88,8 @@ fn a_device_that_joined_the_other_cluster_keeps_its_session_and_its_nonces() {
         }
         old.done(devices_of(&new));
         assert_eq!(old.device().keys, new.device().keys);
-        assert_eq!(old.device().pending_session.is_none(), has_spoken);
-        let session_epoch = old.device().last_epoch;
+        assert_eq!(old.device().sessions.pending().is_none(), has_spoken);
+        let session_epoch = old.device().sessions.last_epoch();
         old.done(devices_of(&new));
         assert!(is_accepted(&mut old, AcceptUplink { session_epoch, ..uplink(1) }));
         assert_eq!(old.session().dev_addr, DevAddr::from_u32(7));
@@ -104,7 +104,7 @@ fn a_session_that_this_cluster_has_ended_or_replaced_stays_so() {
     let mut deactivated = old.clone();
     deactivated.done(Command::Deactivate(DEVICE));
     deactivated.done(devices_of(&new));
-    assert_eq!(deactivated.device().session, None);
+    assert_eq!(deactivated.device().sessions.current(), None);
     deactivated.done(activate(ADDRESS, 0));
     assert_eq!(deactivated.session().n_f_cnt_down.next, new.session().n_f_cnt_down.next);
 
@@ -129,7 +129,7 @@ fn an_unused_session_ends_if_the_device_has_spoken_in_a_later_one_of_the_other_c
         assert!(is_accepted(&mut new, AcceptUplink { session_epoch, received_at, ..uplink(0) }));
         old.done(devices_of(&new));
         assert_eq!(old.session().dev_addr, DevAddr::from_u32(7));
-        assert_eq!(old.device().pending_session.is_some(), stays);
+        assert_eq!(old.device().sessions.pending().is_some(), stays);
     }
 }
 

@@ -226,7 +226,7 @@ impl Log {
     }
 
     fn session(&self) -> &DeviceSession {
-        self.device().session.as_ref().unwrap()
+        self.device().sessions.current().unwrap()
     }
 }
 
@@ -316,29 +316,7 @@ fn device(dev_eui: DevEui) -> Device {
         is_disabled: false,
         variables: BTreeMap::new(),
         tags: BTreeMap::new(),
-        keys: None,
-        session: None,
-        pending_session: None,
-        last_epoch: SessionEpoch(0),
-        queue: vec![],
-        status: None,
-        last_seen_at: None,
-        last_reply: None,
-        earlier_replies: None,
-        last_owner: None,
-        last_join_eui: None,
-        heard_by: None,
-        ended_sessions: None,
-        replaced_sessions: None,
-        local_joins: None,
-        local_queues: None,
-        values: None,
-        created_at: WallTime::UNIX_EPOCH,
-        updated_at: WallTime::UNIX_EPOCH,
-        codec_failures: None,
-        recent_uplinks: None,
-        outside_nonces: None,
-        relay_devices: None,
+        ..Default::default()
     }
 }
 

@@ -280,7 +280,7 @@ impl Seen {
     /// keys.
     fn range(&mut self, dev_eui: DevEui, state: &State, range: Option<mac::FCntRange>) {
         let Some(range) = range else { return };
-        let session = state.device(dev_eui).unwrap().session.as_ref().unwrap();
+        let session = state.device(dev_eui).unwrap().sessions.current().unwrap();
         let keys = if session.abp { SessionEpoch(0) } else { session.epoch };
         for number in range.lo..range.hi {
             let whose = (range.owner, range.owner_epoch);
@@ -346,7 +346,7 @@ impl Seen {
 
 /// Checks that the indexes and counts match the objects in the state.
 fn assert_consistent(state: &State) {
-    let sessions = state.devices().flat_map(|one| one.current_and_pending()).count();
+    let sessions = state.devices().flat_map(|one| one.sessions.current_and_pending()).count();
     let found: usize = (0..2).map(|n| state.sessions_by_addr(DevAddr::from_u32(n)).count()).sum();
     assert_eq!(sessions, found);
     let devices = u64::try_from(state.device_count()).unwrap();
@@ -354,8 +354,8 @@ fn assert_consistent(state: &State) {
     let places = state.client_sessions().flat_map(|one| one.queue.values());
     assert!(places.into_iter().all(|place| state.is_there(place.pointer)));
     for device in state.devices() {
-        for session in device.current_and_pending() {
-            assert!(session.epoch <= device.last_epoch);
+        for session in device.sessions.current_and_pending() {
+            assert!(session.epoch <= device.sessions.last_epoch());
             for counter in [session.n_f_cnt_down, session.a_f_cnt_down] {
                 assert!(counter.range.is_none_or(|range| range.hi == counter.next));
             }

@@ -182,7 +182,7 @@ impl Replay {
     fn uplink(&mut self, number: u8) {
         let (dev_eui, mac) = (dev_eui(number), mac_profile_of(number));
         let device = self.log.state.device(dev_eui).unwrap();
-        let session = device.pending_session.as_deref().or(device.session.as_ref());
+        let session = device.sessions.pending().or(device.sessions.current());
         let Some(session) = session.cloned() else { return self.activate(number) };
         let region = mac.region_table().unwrap();
         let channels: Vec<_> = region.uplink_channels().take(16).collect();

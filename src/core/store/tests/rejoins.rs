@@ -40,7 +40,7 @@ fn type_1_waits_for_an_uplink_or_an_hour_before_it_replaces_a_new_session() {
     rejoin(&mut log, Rejoin::Type0(old), 1).unwrap();
     log.pass(10);
     assert_eq!(rejoin(&mut log, Rejoin::Type1, 1), Err(JoinReply::SessionPending));
-    assert_eq!(log.device().pending_session.as_ref().unwrap().epoch, SessionEpoch(2));
+    assert_eq!(log.device().sessions.pending().unwrap().epoch, SessionEpoch(2));
     log.propose(accept(AcceptUplink { session_epoch: old, ..uplink(20) }));
     log.pass(10);
     rejoin(&mut log, Rejoin::Type1, 2).unwrap();
@@ -67,7 +67,7 @@ fn a_late_rejoin_request_leaves_the_session_of_a_newer_join() {
     let newer = AcceptJoin { mac_version: MacVersion::V1_1_0, ..join(7, next) };
     log.propose(Command::AcceptJoin(Box::new(newer)));
     rejoin(&mut log, Rejoin::Type2(SessionEpoch(1)), 1).unwrap();
-    assert_eq!(log.device().pending_session.as_ref().unwrap().epoch, SessionEpoch(3));
+    assert_eq!(log.device().sessions.pending().unwrap().epoch, SessionEpoch(3));
     log.propose(accept(AcceptUplink { session_epoch: SessionEpoch(2), ..uplink(0) }));
     assert_eq!(log.session().epoch, SessionEpoch(2));
 }
@@ -99,5 +99,5 @@ fn each_rj_count_is_accepted_once_and_gives_an_event_of_its_own() {
     // The device may already have the keys of the pending session.
     let force = mac::ForceRejoin::default();
     log.done(Command::ForceRejoin(DEVICE, force));
-    assert_eq!(log.device().pending_session.as_ref().unwrap().rejoin().force, Some(force));
+    assert_eq!(log.device().sessions.pending().unwrap().rejoin().force, Some(force));
 }

@@ -172,7 +172,7 @@ fn after_a_long_time_devices_join_again_and_personalised_ones_only_send() {
     assert!(!old.session().abp);
     let (mut new, summary) = renewed(&old, renewal());
     assert_eq!((summary.ended, summary.muted), (1, 0));
-    assert_eq!(new.device().session, None);
+    assert_eq!(new.device().sessions.current(), None);
     let frame = AcceptUplink { session_epoch: SessionEpoch(2), ..uplink(1) };
     assert_eq!(new.propose(accept(frame)).0, Reply::Uplink(UplinkReply::Gone));
     Ledger::default().join(&mut new, 2);

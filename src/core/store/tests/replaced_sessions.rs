@@ -3,7 +3,6 @@
 use mac::UplinkReply;
 
 use super::*;
-use crate::model::REPLACED_MAX;
 
 /// Returns a log whose device has had so many join-requests, and no uplink.
 fn with_joins(count: u16) -> Log {
@@ -33,8 +32,8 @@ fn speaks(log: &mut Log, session: u32, f_cnt: u32, late: bool) -> bool {
 }
 
 fn sessions(log: &Log) -> Vec<u32> {
-    let indexed = log.state.sessions_by_addr(ADDRESS).map(|(_, _, session)| session.epoch.0);
-    let all: Vec<_> = log.device().sessions().map(|session| session.epoch.0).collect();
+    let indexed = log.state.sessions_by_addr(ADDRESS).map(|(_, session)| session.epoch.0);
+    let all: Vec<_> = log.device().sessions.iter().map(|session| session.epoch.0).collect();
     assert_eq!(indexed.collect::<Vec<_>>(), all);
     all
 }
@@ -62,7 +61,7 @@ fn a_buffered_uplink_of_a_replaced_session_counts_once_and_leaves_the_newer_sess
 #[test]
 fn replaced_sessions_are_limited_and_end_with_the_activation() {
     let mut log = with_joins(20);
-    assert_eq!(sessions(&log).len(), 1 + REPLACED_MAX);
+    assert_eq!(sessions(&log).len(), 8);
     assert!(!speaks(&mut log, 12, 0, false));
     assert!(speaks(&mut log, 13, 0, false));
     log.done(Command::Deactivate(DEVICE));

@@ -121,7 +121,10 @@ fn moved_devices_keep_their_sessions_and_queues() {
     log.done(Command::PutDeviceProfile(create(profile(id(21), None, "global"))));
     let before = log.device().clone();
     log.done(move_both(Some(id(20)), Some(id(21))));
-    assert_eq!((&log.device().session, &log.device().queue), (&before.session, &before.queue));
+    assert_eq!(
+        (log.device().sessions.current(), &log.device().queue),
+        (before.sessions.current(), &before.queue)
+    );
     assert!(log.device().updated_at > before.updated_at);
     assert_eq!([APPLICATION, id(20)].map(|id| log.state.application_device_count(id)), [0, 2]);
     assert_eq!([PROFILE, id(21)].map(|id| log.state.profile_device_count(id)), [0, 2]);

@@ -173,7 +173,7 @@ fn activating_anew_with_the_same_keys_never_lowers_the_downlink_counter() {
     world.device(EUI, "abp");
     world.ok(activation(500));
     world.ok(activation(0));
-    let session = world.state.device(EUI.parse().unwrap()).unwrap().session.as_ref().unwrap();
+    let session = world.state.device(EUI.parse().unwrap()).unwrap().sessions.current().unwrap();
     assert_eq!(session.n_f_cnt_down.next, 500);
 }
 
@@ -240,7 +240,7 @@ fn an_import_brings_the_session_in_as_the_other_server_left_it() {
     world.ok(ops::ImportDevice(Box::new(import.clone())));
     let device = world.state.device(EUI.parse().unwrap()).unwrap();
     assert!(device.is_disabled && device.skip_f_cnt_check);
-    let session = device.session.as_ref().unwrap();
+    let session = device.sessions.current().unwrap();
     assert_eq!(session.uplink.last, Some(7));
     assert_eq!((session.n_f_cnt_down.next, session.rx1_delay_s, session.abp), (5, 3, false));
     assert!(session.status_requested_at.is_some());

@@ -56,7 +56,7 @@ impl Fixture {
     /// Commits an uplink that reports a battery level.
     pub(super) fn uplink(&mut self, number: u8, battery: u8) {
         let dev_eui = eui(number).parse().unwrap();
-        let session_epoch = self.state.device(dev_eui).unwrap().last_epoch;
+        let session_epoch = self.state.device(dev_eui).unwrap().sessions.last_epoch();
         self.commit(Command::AcceptUplink(Box::new(mac::AcceptUplink {
             dev_eui,
             session_epoch,

@@ -70,12 +70,12 @@ fn all_are_written_or_none_and_a_second_time_changes_nothing() {
     assert_eq!(world.index, before + 1, "one entry of the Raft log");
     let keys = world.ok(ops::GetDeviceKeys("70b3d57ed0000002".into()));
     assert_eq!(keys["deviceKeys"]["nwkKey"], KEY);
-    let epoch = world.state.device(EUI.parse().unwrap()).unwrap().last_epoch;
+    let epoch = world.state.device(EUI.parse().unwrap()).unwrap().sessions.last_epoch();
     let before = world.index;
     let again = world.ok(devices(KEY));
     assert_eq!(again["unchanged"], 3, "{again}");
     assert_eq!(world.index, before);
-    assert_eq!(world.state.device(EUI.parse().unwrap()).unwrap().last_epoch, epoch);
+    assert_eq!(world.state.device(EUI.parse().unwrap()).unwrap().sessions.last_epoch(), epoch);
 }
 
 #[test]

@@ -33,7 +33,7 @@ fn world(fields: &Value) -> Fixture {
 }
 
 fn session(world: &Fixture) -> &DeviceSession {
-    world.state.device(EUI.parse().unwrap()).unwrap().session.as_ref().unwrap()
+    world.state.device(EUI.parse().unwrap()).unwrap().sessions.current().unwrap()
 }
 
 #[test]

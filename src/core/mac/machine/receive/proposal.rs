@@ -87,12 +87,11 @@ impl Mac {
         let heard = match dated {
             Dated::Arrival => None,
             Dated::Gateway(heard) => Some(heard.min(then.wall)),
-            Dated::Claim => self.clocks.claimed(
-                then,
-                devices,
-                rx.gateway,
-                told_times(rx.gps_time, rx.gateway_time),
-            ),
+            Dated::Claim => {
+                let told = told_times(rx.gps_time, rx.gateway_time);
+                let claimed = self.clocks.claimed(then, devices, rx.gateway, told);
+                claimed.or_else(|| Some(time_by_counter(devices, &uplink)?.min(then.wall)))
+            }
         };
         let received_at = match heard {
             Some(heard) => self.gateway_times.next(heard, uplink.dev_eui),
@@ -210,4 +209,15 @@ impl Mac {
             is_barred: false,
         }
     }
+}
+
+/// Returns the latest time that keeps an overtaken uplink in the order of the counters. With its
+/// arrival, an old reading would pass for the newest.
+fn time_by_counter(devices: &impl Devices, uplink: &VerifiedUplink) -> Option<WallTime> {
+    // The cluster tells the uplinks of a device that may restart apart by their arrivals.
+    let view = devices.current_session(uplink.dev_eui).filter(|_| !uplink.may_reset)?;
+    let newest = Some(view.session).filter(|one| one.epoch == uplink.epoch)?.uplink;
+    let behind = newest.last?.checked_sub(uplink.f_cnt)?;
+    let micros = newest.at?.unix_micros().saturating_sub(i64::from(behind) * 1_000);
+    Some(WallTime::from_unix_micros(micros))
 }

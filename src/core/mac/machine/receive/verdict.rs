@@ -13,7 +13,7 @@ use crate::Gap;
 use crate::machine::error::UplinkError;
 use crate::machine::late::gateway_clocks::Heard;
 use crate::machine::late::late_copies::RecentFrames;
-use crate::machine::views::Devices;
+use crate::machine::views::{Devices, SessionView};
 use crate::transition::gap_of;
 
 /// How far behind the device's newest uplink a frame can be, in frames and in time, if nothing else
@@ -38,6 +38,7 @@ pub(super) enum Dated {
     Arrival,
     Gateway(WallTime),
     /// Its counter shows that it is old, so any plausible time of its gateway is the better one.
+    /// Without one, it gets a time just before the uplink that has overtaken it.
     Claim,
 }
 
@@ -126,17 +127,53 @@ impl<D: Devices> Case<'_, D> {
         if let UplinkError::FCntTooLow { .. } = error {
             let uplink = authenticate(devices, net_id, frame, rx, FCntPolicy::Any).ok()?;
             let gap = skipped_in(devices, &uplink)?;
-            let is_due = devices.gap_horizon().awaits_backlog(gap.at_s)
+            let is_awaited = devices.gap_horizon().awaits_backlog(gap.at_s);
+            let is_due = is_awaited && !self.in_ended_sessions().any(|one| self.was_had(&one))
                 || self.is_just_behind(&uplink)
                 || self.has_opened_while_waiting(gap);
             is_due.then_some(uplink)
         } else if let UplinkError::UnknownDevAddr { .. } | UplinkError::Mic { .. } = error {
-            let ended = devices.ended_sessions(frame.dev_addr);
-            let uplink = authenticate_among(devices, &ended, (frame, rx), FCntPolicy::Any).ok();
-            uplink.filter(|one| devices.lacks_uplink(one.dev_eui, one.epoch, one.f_cnt))
+            let mut all: Vec<_> = self.in_ended_sessions().collect();
+            if all.iter().any(|one| self.was_had(one)) {
+                return None;
+            }
+            all.retain(|one| self.is_lacking(&one.1) && self.is_from_before_the_end(one));
+            all.pop().map(|(_, uplink)| uplink)
         } else {
             None
         }
+    }
+
+    /// Returns the frame as an uplink of each ended session that verifies it, oldest first. An
+    /// operator can give a device the same keys several times.
+    fn in_ended_sessions(&self) -> impl Iterator<Item = (SessionView<'_>, VerifiedUplink)> {
+        let (devices, reception) = (self.devices, (self.frame, self.received.rx));
+        devices.ended_sessions(self.frame.dev_addr).into_iter().filter_map(move |view| {
+            let uplink = authenticate_among(devices, &[view], reception, FCntPolicy::Any).ok()?;
+            Some((view, uplink))
+        })
+    }
+
+    fn is_lacking(&self, uplink: &VerifiedUplink) -> bool {
+        self.devices.lacks_uplink(uplink.dev_eui, uplink.epoch, uplink.f_cnt)
+    }
+
+    /// Returns whether the log has had the frame in an ended session. One that was heard after that
+    /// session's last uplink only shares a counter with it.
+    fn was_had(&self, (view, uplink): &(SessionView<'_>, VerifiedUplink)) -> bool {
+        let is_newer = matches!(self.received.heard, Heard::LongAgo(heard)
+            if view.session.abp && view.session.uplink.at < Some(heard));
+        !self.is_lacking(uplink) && !is_newer
+    }
+
+    /// A new activation, or a rejoin of LoRaWAN 1.1, is there to retire keys. So they only verify
+    /// what is known to be old.
+    fn is_from_before_the_end(&self, (view, uplink): &(SessionView<'_>, VerifiedUplink)) -> bool {
+        let is_retired = view.session.abp || view.session.mac_version.is_1_1();
+        !is_retired
+            || Some(uplink.f_cnt) < view.session.uplink.last
+            || matches!(self.received.heard, Heard::LongAgo(_))
+            || matches!(self.received.arrival, Arrival::Waited(_))
     }
 
     fn behind(&self, uplink: VerifiedUplink) -> Verdict {

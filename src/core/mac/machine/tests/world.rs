@@ -37,6 +37,7 @@ pub(super) const HORIZON: GapHorizon = GapHorizon {
     late_max_s: 86_400,
     may_repeat: false,
     has_local_joins: true,
+    keeps_backlogs: true,
 };
 /// The simulated wall-clock time at the start of each test, in seconds since the Unix epoch.
 const WALL_ORIGIN_SECS: i64 = 1_790_000_000;

@@ -79,7 +79,7 @@ pub(crate) fn handle_local_join(cx: &mut Context, now: Now, id: (DevEui, Session
 }
 
 fn wake(cx: &mut Context, now: Instant, dev_eui: DevEui, since: Option<WallTime>) {
-    for session in cx.state.device(dev_eui).into_iter().flat_map(|device| device.sessions()) {
+    for session in cx.state.device(dev_eui).into_iter().flat_map(|device| device.sessions.iter()) {
         cx.inbox.wake(now, news_of(dev_eui, session, since));
     }
 }

@@ -89,7 +89,7 @@ fn has_path(cx: &Context, now: Instant, gateway: GatewayEui) -> bool {
 
 fn is_to_claim(cx: &Context, now: Now, device: &Device) -> bool {
     let view = state_view(now, &cx.state, &cx.vault, &cx.gateways, &cx.peers, &cx.local_sessions);
-    let has_just_joined = device.pending_session.is_some()
+    let has_just_joined = device.sessions.pending().is_some()
         && device.last_seen_at.is_some_and(|at| now.wall.since(at) < LEFT_AFTER_JOIN);
     let is_nearest = || match device.heard_by.iter().flatten().next() {
         _ if has_just_joined => false,
@@ -97,7 +97,7 @@ fn is_to_claim(cx: &Context, now: Now, device: &Device) -> bool {
         None => view.owner(device.dev_eui) == Owner::Local,
     };
     cx.state.has_local_downlinks(device.dev_eui)
-        && device.current_and_pending().any(|one| {
+        && device.sessions.current_and_pending().any(|one| {
             with_ranges_ahead(one, cx.node) != [one.n_f_cnt_down, one.a_f_cnt_down]
                 && one.n_f_cnt_down.range.map_or_else(is_nearest, |range| range.owner == cx.node)
         })

@@ -98,17 +98,20 @@ impl State {
             ranges.into_iter().flatten().any(|range| range.owner == node)
         };
         let holders =
-            self.devices.values().filter(|device| device.current_and_pending().any(holds));
+            self.devices.values().filter(|device| device.sessions.current_and_pending().any(holds));
         let holders: Vec<_> = holders.map(|device| device.dev_eui).collect();
         let reclaims = planted_bugs::planted(Bug::TwoAllocators)
             && self.member(node).is_some_and(|one| one.status == crate::MemberStatus::Down);
         for dev_eui in holders {
             self.change_device(dev_eui, |device| {
-                if let Some(session) = device.session.as_mut().filter(|_| reclaims) {
+                if let Some(session) = device.sessions.current_mut().filter(|_| reclaims) {
                     let counter = &mut session.n_f_cnt_down;
                     counter.next = counter.range.map_or(counter.next, |range| range.lo);
                 }
-                device.current_and_pending_mut().for_each(|session| void_ranges(session, node));
+                device
+                    .sessions
+                    .current_and_pending_mut()
+                    .for_each(|session| void_ranges(session, node));
             });
         }
     }

@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use lorawan::{DevAddr, DevEui};
 use mac::transition::{fill_gap, install, note_gap, raise_next};
-use mac::{DeviceSession, DownlinkCounter, MacVersion, SessionEpoch, UplinkCounter};
+use mac::{DeviceSession, DownlinkCounter, MacVersion, UplinkCounter};
 
 use crate::apply::registry::device::drop_in_flight;
 use crate::apply::{Applied, ApplyResult, Change};
 use crate::legacy::OldRule;
 use crate::limits::MERGE_ITEMS_MAX;
-use crate::model::{Device, DeviceKeys, EndedSession, GapHorizon, ItemState, QueueItem};
+use crate::model::{Device, DeviceKeys, GapHorizon, ItemState, QueueItem};
 use crate::state::RetiredFCnts;
 use crate::{Event, EventRecord, MergedDevice, Refusal, Reply, State, UpEvent};
 
@@ -69,22 +69,22 @@ impl State {
         let Some(ours) = self.devices.get(&dev_eui).cloned() else { return };
         // A session that this cluster has ended stays ended, and so does one from another root key.
         let is_new = |one: &&DeviceSession| {
-            !ours.current_and_pending().any(|known| is_same(known, one))
+            !ours.sessions.current_and_pending().any(|known| is_same(known, one))
                 && !self.retired.contains_key(&(dev_eui, one.dev_addr))
                 && (has_same_root || one.abp)
         };
         let spoke_at = |session: &DeviceSession| session.uplink.at;
         let current = theirs.session.as_ref().filter(is_new);
         let current =
-            current.filter(|one| spoke_at(one) > ours.session.as_ref().and_then(spoke_at));
+            current.filter(|one| spoke_at(one) > ours.sessions.current().and_then(spoke_at));
         let pending = theirs.pending_session.as_ref().filter(is_new);
         let pending = pending.filter(|_| theirs.last_seen_at > ours.last_seen_at);
         // An operator's activation that the device has not used yet is kept. The device's next
         // uplink then decides between the two sessions.
-        let is_unused = ours.session.as_ref().is_some_and(|session| spoke_at(session).is_none());
+        let is_unused = ours.sessions.current().is_some_and(|session| spoke_at(session).is_none());
         let (current, pending) = match current {
             Some(_) if is_unused => {
-                (None, pending.or(current.filter(|_| ours.pending_session.is_none())))
+                (None, pending.or(current.filter(|_| ours.sessions.pending().is_none())))
             }
             Some(_) | None => (current, pending),
         };
@@ -99,18 +99,19 @@ impl State {
             let is_theirs = |one: &DeviceSession| {
                 theirs.session.iter().chain(&theirs.pending_session).any(|it| is_same(one, it))
             };
-            let replaced = ours.replaced_sessions.iter().flatten();
+            let replaced = ours.sessions.replaced().iter();
             let ended: Vec<_> = replaced
                 .filter(|one| current.is_some() || is_theirs(one))
                 .map(|one| one.epoch)
                 .collect();
-            device.end_replaced(|epoch| ended.contains(&epoch), Some(horizon));
-            let outlived = device.pending_session.take_if(|one| ends_pending && !is_theirs(one));
-            let outlived = outlived.map(|one| EndedSession::of(&one, horizon));
-            device.remember_ended(outlived, Some(horizon));
+            device.sessions.end_replaced(|epoch| ended.contains(&epoch), Some(horizon));
+            device.sessions.forget_keys(|one| ended.contains(&one.epoch));
+            if ends_pending && device.sessions.pending().is_some_and(|one| !is_theirs(one)) {
+                device.sessions.merge_pending(None, horizon);
+            }
             for one in theirs.session.iter().chain(&theirs.pending_session) {
                 let may_reset = device.skip_f_cnt_check;
-                let mut known = device.current_and_pending_mut();
+                let mut known = device.sessions.current_and_pending_mut();
                 if let Some(known) = known.find(|known| is_same(known, one)) {
                     catch_up(known, one, may_reset, horizon);
                 }
@@ -119,18 +120,10 @@ impl State {
                 device.saw(at, now);
             }
             if let Some(session) = current.map(|one| device.adopt(one, horizon)) {
-                let ended = device.session.replace(session);
-                device.remember_ended(
-                    ended.map(|one| EndedSession::of(&one, horizon)),
-                    Some(horizon),
-                );
+                device.sessions.merge_current(session, horizon);
             }
             if let Some(session) = pending.map(|one| device.adopt(one, horizon)) {
-                let ended = device.pending_session.replace(Box::new(session));
-                device.remember_ended(
-                    ended.map(|one| EndedSession::of(&one, horizon)),
-                    Some(horizon),
-                );
+                device.sessions.merge_pending(Some(session), horizon);
             }
             current.map(|_| drop_in_flight(device, false))
         });
@@ -147,7 +140,8 @@ impl State {
     fn merge_f_cnts(&mut self, dev_eui: DevEui, dev_addr: DevAddr, theirs: RetiredFCnts) {
         let is_live = self.change_device(dev_eui, |device| {
             let mut is_live = false;
-            for session in device.sessions_mut().filter(|session| session.dev_addr == dev_addr) {
+            for session in device.sessions.iter_mut().filter(|session| session.dev_addr == dev_addr)
+            {
                 raise(&mut session.n_f_cnt_down, theirs.n_next, theirs.n_epoch);
                 raise(&mut session.a_f_cnt_down, theirs.a_next, theirs.a_epoch);
                 is_live = true;
@@ -257,28 +251,30 @@ impl Device {
     /// Returns another cluster's session as this device's next one. Its downlink frame counters
     /// are raised afterwards, with those of every other DevAddr.
     fn adopt(&mut self, theirs: &DeviceSession, horizon: GapHorizon) -> DeviceSession {
-        self.last_epoch = SessionEpoch(self.last_epoch.0.saturating_add(1));
+        let epoch = self.sessions.draw_epoch();
         let session = DeviceSession {
             uplink: UplinkCounter { ticks: None, ..theirs.uplink },
             n_f_cnt_down: DownlinkCounter::default(),
             a_f_cnt_down: DownlinkCounter::default(),
             ..theirs.clone()
         };
-        let earlier = self.current_and_pending().chain(self.candidates());
-        let session = install(session, self.last_epoch, earlier);
+        let earlier = self.sessions.current_and_pending().chain(self.sessions.candidates());
+        let session = install(session, epoch, earlier);
         if theirs.epoch.is_local() && horizon.has_local_joins {
-            self.note_merged_join(theirs, horizon);
+            self.sessions.note_merged_join(theirs, horizon);
         }
         session
     }
 
     /// Keeps a buffered copy of a merged uplink from becoming a second event.
     fn mark_accepted(&mut self, up: &UpEvent, horizon: GapHorizon) {
-        let mut live = self.session.iter_mut().chain(self.pending_session.as_deref_mut());
-        let mut ended = self.ended_sessions.iter_mut().flatten();
-        if let Some(session) = live.find(|one| one.dev_addr == up.dev_addr) {
+        let live = self.sessions.current_and_pending_mut().find(|one| one.dev_addr == up.dev_addr);
+        if let Some(session) = live {
             fill_gap(&mut session.gaps, up.f_cnt, horizon.settled);
-        } else if let Some(session) = ended.rfind(|one| one.dev_addr == up.dev_addr) {
+            return;
+        }
+        let mut ended = self.sessions.ended_mut().iter_mut();
+        if let Some(session) = ended.rfind(|one| one.dev_addr == up.dev_addr) {
             session.accept(up.f_cnt, horizon);
         }
     }

@@ -193,11 +193,10 @@ impl State {
         let join_nonces = self.join_nonces_to_skip(elapsed);
         let joined = self.change_device(dev_eui, |device| {
             if end_sessions {
-                (device.pending_session, device.replaced_sessions) = (None, None);
-                device.end_candidates(|_| true, None);
+                device.sessions.drop_unused();
             }
             device.skip_f_cnts(expected, elapsed, join_nonces, end_sessions);
-            device.session.as_ref().is_some_and(|session| !session.abp)
+            device.sessions.current().is_some_and(|session| !session.abp)
         });
         if end_sessions && joined == Some(true) {
             // The device has a session, so deactivating it cannot fail.
@@ -206,7 +205,7 @@ impl State {
         }
         let Some(device) = self.device(dev_eui) else { return };
         renewed.queued += device.queue.len();
-        match &device.session {
+        match device.sessions.current() {
             Some(_) if end_sessions => renewed.muted += 1,
             Some(session) if is_far(session) => renewed.far.push(dev_eui),
             Some(_) | None => {}
@@ -272,7 +271,7 @@ impl Device {
         if let Some(keys) = &mut self.keys {
             keys.next_join_nonce = later(keys.next_join_nonce, join_nonces);
         }
-        for session in self.sessions_mut() {
+        for session in self.sessions.iter_mut() {
             let mute = mutes && session.abp;
             let by = if mute { u32::MAX } else { f_cnts_to_skip(session, expected, elapsed) };
             skip(&mut session.n_f_cnt_down, by);

@@ -50,7 +50,7 @@ impl Device {
     /// timer would then fire late: the next DevStatusReq would be delayed, or a confirmed downlink
     /// would take too long to time out.
     fn waits_since_after(&self, now: WallTime) -> bool {
-        let sessions = self.current_and_pending();
+        let sessions = self.sessions.current_and_pending();
         let mut requested = sessions.filter_map(|session| session.status_requested_at);
         let is_late = |state: ItemState| match state {
             ItemState::AwaitsAck { since, .. } => since > now,
@@ -62,7 +62,7 @@ impl Device {
     /// Clamps the start times of the device's timers to `now`, so that none lies in the future
     /// after the clock has been rewound.
     fn wait_since(&mut self, now: WallTime) {
-        for session in self.current_and_pending_mut() {
+        for session in self.sessions.current_and_pending_mut() {
             session.status_requested_at = session.status_requested_at.map(|at| at.min(now));
         }
         for item in &mut self.queue {

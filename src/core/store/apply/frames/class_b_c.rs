@@ -19,7 +19,7 @@ impl State {
         applied: &mut Applied,
     ) -> bool {
         let Some(device) = self.device(proposal.dev_eui) else { return false };
-        let Some(session) = &device.session else { return false };
+        let Some(session) = device.sessions.current() else { return false };
         match transition::class_b_c_step(session, profile, &device.queue_view(), self.core.ticks) {
             ClassBCStep::Send => session.uplink.last == Some(proposal.uplink_f_cnt),
             ClassBCStep::TimeOut(item_id) => {

@@ -75,7 +75,7 @@ impl State {
         let Some(profile) = self.device_profiles.get(&device.device_profile_id).cloned() else {
             return gone;
         };
-        let fits = device.session.as_ref().is_some_and(|one| one.epoch == proposal.session_epoch);
+        let fits = device.sessions.current().is_some_and(|one| one.epoch == proposal.session_epoch);
         if device.is_disabled || !fits {
             return gone;
         }
@@ -86,7 +86,7 @@ impl State {
         let has_ranges_ahead = self.has_local_downlinks(proposal.dev_eui);
         let planned = self.change_device(proposal.dev_eui, |device| {
             let queue: Vec<_> = device.queue.iter().map(item_view).collect();
-            let session = device.session.as_mut()?;
+            let session = device.sessions.current_mut()?;
             let was_single = has_single_f_cnt_ranges(session);
             let plan = transition::plan(session, &profile.mac, &queue, proposal, now);
             let (reply, f_cnt) = transition::assign(session, &plan, proposal, now);
@@ -257,7 +257,7 @@ fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, f_cnt: Option<u32>, now: clock:
 /// another kind, or if an item was chosen for another uplink since, which must not be overtaken.
 /// The same holds for a newer item that a node has sent without a quorum.
 fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
-    let is_latest = device.session.as_ref().is_some_and(|session| {
+    let is_latest = device.sessions.current().is_some_and(|session| {
         // Several class C downlinks follow one uplink.
         let is_last =
             session.class_b_c().is_none_or(|one| one.f_cnt_down == Some(record.f_cnt_down));
@@ -279,7 +279,7 @@ fn note_missed_slot(device: &mut Device, record: &RecordTxAck) -> bool {
         record.status,
         Some(TxStatus::GpsUnlocked | TxStatus::TooLate | TxStatus::TooEarly)
     );
-    let session = device.session.as_mut().filter(|one| one.class() == mac::DeviceClass::B);
+    let session = device.sessions.current_mut().filter(|one| one.class() == mac::DeviceClass::B);
     is_mistimed
         && record.downlink_id != 0
         && session.is_some_and(|one| transition::note_gps_lost(one, record.gateway))
@@ -292,7 +292,7 @@ fn note_missed_slot(device: &mut Device, record: &RecordTxAck) -> bool {
 /// still acknowledge it.
 fn settle(device: &mut Device, record: &RecordTxAck) -> TxAckOutcome {
     let mut outcome = TxAckOutcome { sent: false, failed: None, queue_changed: false };
-    if let Some(session) = &mut device.session {
+    if let Some(session) = device.sessions.current_mut() {
         let counter = |session: &mac::DeviceSession| match record.a_counter {
             true => session.a_f_cnt_down.reported,
             false => session.n_f_cnt_down.reported,
@@ -309,7 +309,7 @@ fn settle(device: &mut Device, record: &RecordTxAck) -> TxAckOutcome {
                 ItemState::AwaitsAck { f_cnt_down, .. } => f_cnt_down == record.f_cnt_down,
             }
     };
-    let current = device.session.as_ref().is_some_and(|one| one.epoch == record.session_epoch);
+    let current = device.sessions.current().is_some_and(|one| one.epoch == record.session_epoch);
     let Some(at) = device.queue.iter().position(in_hand).filter(|_| current) else {
         return outcome;
     };
@@ -320,7 +320,7 @@ fn settle(device: &mut Device, record: &RecordTxAck) -> TxAckOutcome {
         return outcome;
     }
     // Only a class B or C downlink has no delay. Its timeout repeats it, or reports it as lost.
-    let is_class_b_c = device.session.as_ref().is_some_and(|one| one.class_b_c().is_some());
+    let is_class_b_c = device.sessions.current().is_some_and(|one| one.class_b_c().is_some());
     if !confirmed || refused && !(is_class_b_c && record.delay_s == 0) {
         let item = device.queue.remove(at);
         outcome.queue_changed = true;
@@ -343,7 +343,7 @@ fn discard_details(
         ],
         DiscardReason::Expired | DiscardReason::NotEncrypted => Vec::new(),
         DiscardReason::WrongFCnt => {
-            let session = device.sessions().find(|one| one.epoch == proposal.session_epoch);
+            let session = device.sessions.get(proposal.session_epoch);
             let next = session.map_or(0, |one| match one.mac_version.is_1_1() {
                 true => one.a_f_cnt_down.reported,
                 false => one.n_f_cnt_down.reported,

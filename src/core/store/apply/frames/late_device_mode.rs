@@ -32,7 +32,7 @@ impl State {
             if newest.is_some_and(|(session, newest)| session == epoch && newest > f_cnt) {
                 return;
             }
-            let session = device.sessions_mut().find(|one| one.epoch == epoch);
+            let session = device.sessions.iter_mut().find(|one| one.epoch == epoch);
             let Some(session) = session.filter(|one| one.mac_version.is_1_1()) else { return };
             let mode = |one: &DeviceSession| one.link.as_ref().and_then(|link| link.device_mode);
             let before = mode(session);

@@ -5,7 +5,7 @@
 //! after newer uplinks from the same device. An out-of-order uplink produces an event, but changes
 //! neither the device's MAC state nor its downlink frame counters.
 
-use lorawan::{DevAddr, DevEui};
+use lorawan::DevAddr;
 use mac::{AcceptUplink, DeviceSession, NodeId, UplinkReply};
 use planted_bugs::Bug;
 
@@ -14,7 +14,10 @@ use crate::apply::ApplyResult;
 use crate::legacy::OldRule;
 use crate::limits::{CLEANED_GRACE_MICROS, LATE_DEFAULT_S};
 use crate::model::{Device, GapHorizon};
-use crate::{Member, MemberStatus, Refusal, Reply, State};
+use crate::{Feature, Member, MemberStatus, Refusal, Reply, State};
+
+/// Without [`Feature::Backlogs`], this takes the place of [`LATE_DEFAULT_S`].
+const OLD_LATE_DEFAULT_S: u32 = 86_400;
 
 impl State {
     /// Returns for how long the cluster waits for an uplink that has left a gap in its device's
@@ -27,6 +30,7 @@ impl State {
             late_max_s: self.late_max_s(),
             may_repeat: false,
             has_local_joins: !self.is_under(OldRule::NoLocalJoins),
+            keeps_backlogs: self.supports(Feature::Backlogs),
         }
     }
 
@@ -38,7 +42,9 @@ impl State {
     /// Returns for how many seconds a gateway may bring an uplink that newer ones have overtaken.
     pub fn late_max_s(&self) -> u32 {
         let chosen = self.core.settings.as_ref().and_then(|settings| settings.late_max_s);
-        if self.is_under(OldRule::NoGatewayBacklogs) { 0 } else { chosen.unwrap_or(LATE_DEFAULT_S) }
+        let default =
+            if self.supports(Feature::Backlogs) { LATE_DEFAULT_S } else { OLD_LATE_DEFAULT_S };
+        if self.is_under(OldRule::NoGatewayBacklogs) { 0 } else { chosen.unwrap_or(default) }
     }
 
     /// Finds the ended sessions with this address whose uplinks a gateway may still bring.
@@ -46,25 +52,23 @@ impl State {
         &self,
         dev_addr: DevAddr,
     ) -> impl Iterator<Item = (&Device, &DeviceSession)> {
-        let keys = self.index.ended_addresses.range((dev_addr, DevEui::default())..);
-        let keys = keys.take_while(move |(address, _)| *address == dev_addr);
-        keys.filter_map(|(_, dev_eui)| self.device(*dev_eui)).flat_map(move |device| {
-            let ended = device.kept_sessions().filter(move |one| one.dev_addr == dev_addr);
+        self.devices_at(dev_addr).flat_map(move |device| {
+            let ended = device.sessions.ended().iter().filter(move |one| one.dev_addr == dev_addr);
             ended.filter_map(move |one| Some((device, one.awaited(self.gap_horizon())?)))
         })
     }
 
-    /// Each member notifies the cluster when it has no uncommitted uplinks left. The member's
-    /// report includes the index of the last log entry that it has applied. This function takes the
-    /// last log index that each member reported, and returns the minimum. A member can be removed,
-    /// or be marked as `Cleaned` after a long absence. Such a member might still come back and
-    /// deliver the uplinks that it buffered. The cluster waits a week for those uplinks, so this
-    /// function keeps using the absent member's last report for a week.
+    /// Returns the index up to which no member can have an uplink that the log lacks. Each member
+    /// reports its last applied index when its inbox is empty. One that was cleaned or removed can
+    /// still come back with its inbox, so its report counts for as long as a gateway's backlog is
+    /// awaited, and at least for a week.
     fn settled(&self) -> u64 {
+        let late_max_s = if self.supports(Feature::Backlogs) { self.late_max_s() } else { 0 };
+        let grace = CLEANED_GRACE_MICROS.max(u64::from(late_max_s) * 1_000_000);
         let counts = |member: &Member| match member.cleaned_at {
             // Its successor has taken over its report.
             Some(_) if member.is_in_memory() && !member.is_live() => false,
-            Some(at) => self.core.ticks.saturating_sub(at) <= CLEANED_GRACE_MICROS,
+            Some(at) => self.core.ticks.saturating_sub(at) <= grace,
             None => member.is_live(),
         };
         let waited_for = self.members().filter(|(_, member)| counts(member));
@@ -101,9 +105,8 @@ impl State {
 /// * Returns a copy of the uplink, relabelled with the device's current session. Returns `None` if
 ///   the uplink can be processed unchanged.
 pub(super) fn after_reset(device: &Device, uplink: &AcceptUplink) -> Option<AcceptUplink> {
-    let session = device.session.as_ref().filter(|session| session.abp)?;
-    let ended = device.ended_sessions.as_ref()?;
-    let named = ended.iter().find(|one| one.epoch == uplink.session_epoch)?;
+    let session = device.sessions.current().filter(|session| session.abp)?;
+    let named = device.sessions.get_ended(uplink.session_epoch)?;
     let continues = uplink.late && uplink.f_cnt_reset && named.dev_addr == session.dev_addr;
     let session_epoch = session.epoch;
     continues.then(|| AcceptUplink { session_epoch, f_cnt_reset: false, ..uplink.clone() })
@@ -120,8 +123,7 @@ pub(super) fn accept_behind(
     horizon: GapHorizon,
 ) -> Option<(UplinkReply, Option<Accepted>)> {
     let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
-    let live = device.sessions_mut().find(|session| session.epoch == session_epoch);
-    let (is_new, last, dev_addr) = match live {
+    let (is_new, last, dev_addr) = match device.sessions.get_mut(session_epoch) {
         Some(session) => {
             let last = session.uplink.last.filter(|last| f_cnt <= *last)?;
             let is_last = f_cnt == last && session.uplink.digest == Some(digest);
@@ -135,7 +137,7 @@ pub(super) fn accept_behind(
             (is_new, last, session.dev_addr)
         }
         None => {
-            let mut ended = device.ended_sessions.iter_mut().flatten();
+            let mut ended = device.sessions.ended_mut().iter_mut();
             let session = ended.find(|one| one.epoch == session_epoch)?;
             let is_new = session.accept(f_cnt, horizon);
             (is_new, session.last.unwrap_or(f_cnt), session.dev_addr)

@@ -1,5 +1,5 @@
 //! Commits a join that a node has answered without a quorum, and the uplinks that show whether the
-//! device has its session. `model/local_joins.rs` explains the order of such sessions.
+//! device has its session. `model/sessions/` explains the order of such sessions.
 //!
 //! The join-accept has left, so the log cannot refuse the join for its nonces. Any node that has
 //! a copy may propose it, any number of times.
@@ -22,7 +22,8 @@ impl State {
     /// Returns the device of a local join, unless that was deleted or has the join already.
     pub fn device_awaiting(&self, local: &LocalJoin) -> Option<&Device> {
         self.device(local.join.dev_eui).filter(|device| {
-            device.created_at == local.registered_at && !device.has_local_join(local.epoch())
+            device.created_at == local.registered_at
+                && !device.sessions.has_local_join(local.epoch())
         })
     }
 
@@ -60,8 +61,8 @@ impl State {
         }
         let horizon = self.horizon_if_gaps();
         self.change_device(local.join.dev_eui, |device| {
-            device.note_local_join(local);
-            device.keep_candidate(session, horizon);
+            device.sessions.note_local_join(local);
+            device.sessions.keep_candidate(session, horizon);
         });
         applied.changes.push(Change::Device(local.join.dev_eui));
     }
@@ -84,7 +85,7 @@ impl State {
                 keys.use_nonce(profile.mac.mac_version, join_eui, dev_nonce);
             }
             if device.last_seen_at <= Some(received_at) {
-                device.session.iter_mut().for_each(forget_gateways);
+                device.sessions.current_mut().into_iter().for_each(forget_gateways);
             }
             if profile.flush_queue_on_activate {
                 device.queue.retain(|item| {
@@ -101,7 +102,10 @@ impl State {
 
     fn end_for_old_key(&mut self, local: &LocalJoin, applied: &mut Applied) {
         let (dev_eui, horizon) = (local.join.dev_eui, self.horizon_if_gaps());
-        self.change_device(dev_eui, |one| one.end_candidates(|it| it == local.epoch(), horizon));
+        self.change_device(dev_eui, |device| {
+            device.sessions.end_candidates(|epoch| epoch == local.epoch(), horizon);
+            device.sessions.forget_keys(|ended| ended.epoch == local.epoch());
+        });
         let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
         let mut events = EventWriter::of(self, applied, &device);
         events.log(LogLevel::Warning, LogCode::Unknown, Notice::JoinedWithOldKey, Tags::new());
@@ -115,14 +119,16 @@ impl State {
                 one.epoch == uplink.session_epoch && one.uplink.last == Some(uplink.f_cnt)
             };
             device.last_seen_at > Some(uplink.received_at)
-                && device.unused_session().is_some()
-                && device.session.as_ref().is_some_and(is_newest)
+                && device.sessions.unused().is_some()
+                && device.sessions.current().is_some_and(is_newest)
         };
         if uplink.late
             && !self.is_under(OldRule::NoLocalJoins)
             && self.device(uplink.dev_eui).is_some_and(has_left)
         {
-            self.change_device(uplink.dev_eui, |one| one.session.as_mut().map(forget_gateways));
+            self.change_device(uplink.dev_eui, |one| {
+                one.sessions.current_mut().map(forget_gateways)
+            });
         }
     }
 
@@ -146,7 +152,8 @@ impl State {
         applied: &mut Applied,
     ) {
         if epoch.is_local()
-            && let Some(Some(time)) = self.change_device(dev_eui, |one| one.take_unannounced(epoch))
+            && let Some(Some(time)) =
+                self.change_device(dev_eui, |one| one.sessions.take_unannounced(epoch))
             && let Some(device) = self.devices.get(&dev_eui).cloned()
         {
             let mut events = EventWriter::of(self, applied, &device);
@@ -170,7 +177,7 @@ pub(super) fn accept_of_candidate(
     time: &FrameTime,
 ) -> Option<(UplinkReply, Option<Accepted>)> {
     let (epoch, horizon) = (uplink.session_epoch, time.horizon?);
-    let last = device.candidates().iter().find(|one| one.epoch == epoch)?.uplink.last;
+    let last = device.sessions.candidates().iter().find(|one| one.epoch == epoch)?.uplink.last;
     if uplink.late
         && let Some(result) = accept_behind(device, uplink, horizon)
     {
@@ -178,20 +185,21 @@ pub(super) fn accept_of_candidate(
     }
     let is_outdated = uplink.late
         && device.last_seen_at > Some(uplink.received_at)
-        && device.session.as_ref().is_some_and(|current| !device.precedes(current.epoch, epoch));
+        && device
+            .sessions
+            .current()
+            .is_some_and(|current| !device.sessions.precedes(current.epoch, epoch));
     if is_outdated && last < Some(uplink.f_cnt) {
-        let session = device.sessions_mut().find(|one| one.epoch == epoch)?;
+        let session = device.sessions.get_mut(epoch)?;
         note_gap(&mut session.gaps, last, uplink.f_cnt, horizon);
         (session.uplink.last, session.uplink.digest) = (Some(uplink.f_cnt), Some(uplink.digest));
         let reply = UplinkReply::Accepted { session_epoch: epoch, range: None };
         return Some((reply, Some(Accepted::event_only(epoch, session.dev_addr, 0))));
     }
-    let candidate = device.take_candidate(epoch)?;
-    let pending = device.pending_session.replace(Box::new(candidate));
     let result = accept(device, profile, uplink, time);
-    match core::mem::replace(&mut device.pending_session, pending) {
-        Some(refused) => device.keep_candidate(*refused, time.horizon),
-        None => device.pass_over_pending(epoch, horizon),
+    match device.sessions.take_candidate(epoch) {
+        Some(refused) => device.sessions.keep_candidate(refused, time.horizon),
+        None => device.sessions.pass_over_pending(epoch, horizon),
     }
     Some(result)
 }

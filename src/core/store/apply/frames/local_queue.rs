@@ -72,7 +72,7 @@ impl State {
             } else if !enter_queue(&mut device, item) {
                 write_outcome(&mut events, item);
             } else if let (Some(sent), Some(session), Some(profile)) =
-                (item.attempts.last(), &mut device.session, &profile)
+                (item.attempts.last(), device.sessions.current_mut(), &profile)
             {
                 let frame = (&item.content, Some(sent.f_cnt_down));
                 transition::note_assigned(session, &profile.mac, frame, ticks);
@@ -143,7 +143,7 @@ fn note_attempts(device: &mut Device, events: &mut EventWriter<'_>, item: &Local
         if let Some(report) = report {
             write_sent(events, report, Id(item.content.item_id));
         }
-        let session = device.sessions_mut().find(|one| one.epoch == attempt.epoch);
+        let session = device.sessions.iter_mut().find(|one| one.epoch == attempt.epoch);
         let Some(session) = session else { continue };
         let counter = match session.mac_version.is_1_1() {
             true => &mut session.a_f_cnt_down,
@@ -175,7 +175,7 @@ fn enter_queue(device: &mut Device, local: &LocalItem) -> bool {
         // An application that has given both sides the same id gets one downlink.
         return has_room || is_known;
     }
-    let epoch = device.session.as_ref().map(|session| session.epoch);
+    let epoch = device.sessions.current().map(|session| session.epoch);
     let goes_on = local.state == LocalState::InFlight
         && item.confirmed
         && has_room

@@ -33,7 +33,7 @@ impl State {
             return;
         }
         self.change_device(dev_eui, |device| {
-            for session in device.current_and_pending_mut() {
+            for session in device.sessions.current_and_pending_mut() {
                 let holder = session.n_f_cnt_down.range.map(|range| range.owner);
                 if let Some(node) = holder.or(claimant) {
                     [session.n_f_cnt_down, session.a_f_cnt_down] = with_ranges_ahead(session, node);

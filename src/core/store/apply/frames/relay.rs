@@ -22,7 +22,7 @@ impl State {
         let commands = UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok);
         let reports: Vec<NewEndDevice> = commands.filter_map(report).collect();
         self.change_device(uplink.dev_eui, |relay| {
-            let Some(session) = &mut relay.session else { return };
+            let Some(session) = relay.sessions.current_mut() else { return };
             // A report that comes late says nothing about the list as it is now.
             let is_newest = session.uplink.last == Some(uplink.f_cnt);
             mac::transition::follow_relay(

@@ -26,15 +26,14 @@ pub(super) fn apply_unchecked(
         return (refusal, None);
     }
     let mut recent = device.recent_uplinks.take().unwrap_or_default();
-    let epoch_before = device.session.as_ref().map(|session| session.epoch);
-    let f_cnt_before = device.session.as_ref().and_then(|session| session.uplink.last);
-    let activates = epoch_before != Some(uplink.session_epoch)
-        && device.sessions().any(|session| session.epoch == uplink.session_epoch);
+    let epoch_before = device.sessions.current().map(|session| session.epoch);
+    let f_cnt_before = device.sessions.current().and_then(|session| session.uplink.last);
+    let activates = device.sessions.awaits_uplink(uplink.session_epoch);
     let (reply, accepted) =
         if uplink.late && !activates && !planted_bugs::planted(Bug::ReusedFCntRefused) {
             accept_late(device, &recent, profile, uplink, time, horizon)
         } else {
-            if let Some(session) = &mut device.session
+            if let Some(session) = device.sessions.current_mut()
                 && is_same_bytes_anew(session, &recent, uplink, time)
             {
                 session.uplink.digest = None;
@@ -44,7 +43,7 @@ pub(super) fn apply_unchecked(
     if accepted.is_some() {
         recent.note_uplink(uplink, time.heard_at, horizon);
     }
-    if let Some((before, session)) = epoch_before.zip(device.session.as_ref())
+    if let Some((before, session)) = epoch_before.zip(device.sessions.current())
         && before != session.epoch
         && !activates
     {
@@ -57,7 +56,7 @@ pub(super) fn apply_unchecked(
 
 /// Refuses a copy of an accepted uplink, unless it is one of the last and may still get an answer.
 fn refuse_copy(device: &Device, uplink: &AcceptUplink, time: &FrameTime) -> Option<UplinkReply> {
-    let session = device.session.as_ref()?;
+    let session = device.sessions.current()?;
     // The first uplink after an activation is new, also if an earlier session had the same keys.
     if session.uplink.at.is_none() && session.epoch == uplink.session_epoch {
         return None;
@@ -105,7 +104,7 @@ fn accept_late(
     let goes_on = |session: &&mut DeviceSession| {
         session.epoch == session_epoch && session.dev_addr == dev_addr
     };
-    if is_newest && let Some(session) = device.session.as_mut().filter(goes_on) {
+    if is_newest && let Some(session) = device.sessions.current_mut().filter(goes_on) {
         // It is no retransmission, also if it has the bytes of the last uplink.
         session.uplink.digest = None;
         // The time for its own retransmissions has begun at its reception.
@@ -119,23 +118,22 @@ fn accept_late(
         return (reply, Some(accepted));
     }
     // An epoch of its own gives the event an ID that no uplink with the same bytes has.
-    let session_epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
-    device.last_epoch = session_epoch;
+    let session_epoch = device.sessions.draw_epoch();
     let reply = UplinkReply::Accepted { session_epoch, range: None };
     (reply, Some(Accepted::event_only(session_epoch, dev_addr, 0)))
 }
 
 /// Returns the address of the current session, or of an ended one, that has this epoch.
 fn address_of(device: &Device, epoch: SessionEpoch) -> Option<DevAddr> {
-    let current = device.session.iter().map(|one| (one.epoch, one.dev_addr));
-    let ended = device.ended_sessions.iter().flatten().map(|one| (one.epoch, one.dev_addr));
+    let current = device.sessions.current().into_iter().map(|one| (one.epoch, one.dev_addr));
+    let ended = device.sessions.ended().iter().map(|one| (one.epoch, one.dev_addr));
     current.chain(ended).find_map(|(known, dev_addr)| (known == epoch).then_some(dev_addr))
 }
 
 /// Returns whether the session that has verified the uplink has skipped its counter.
 fn was_skipped(device: &Device, uplink: &AcceptUplink) -> bool {
-    let current = device.session.iter().map(|one| (one.epoch, &one.gaps));
-    let ended = device.ended_sessions.iter().flatten().map(|one| (one.epoch, &one.gaps));
+    let current = device.sessions.current().into_iter().map(|one| (one.epoch, &one.gaps));
+    let ended = device.sessions.ended().iter().map(|one| (one.epoch, &one.gaps));
     current.chain(ended).any(|(epoch, gaps)| {
         epoch == uplink.session_epoch && gap_of(gaps.as_deref(), uplink.f_cnt).is_some()
     })

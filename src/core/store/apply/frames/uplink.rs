@@ -91,8 +91,9 @@ impl State {
         // The first uplink after an OTAA join ends the device's old session. If the old session is
         // an ABP session, save its downlink frame counters. An operator might later restore the old
         // ABP keys. The device's downlink frame counters must then continue where they left off.
-        let personalised = device.session.as_ref().is_some_and(|session| session.abp);
-        if personalised && (device.pending_session.is_some() || !device.candidates().is_empty()) {
+        let sessions = &device.sessions;
+        let personalised = sessions.current().is_some_and(|session| session.abp);
+        if personalised && (sessions.pending().is_some() || !sessions.candidates().is_empty()) {
             self.retire_sessions(uplink.dev_eui);
         }
         let heard_at = is_unchecked.then(|| self.heard_at(&uplink.receptions)).flatten();
@@ -271,17 +272,11 @@ pub(super) fn apply_uplink(
     if let Some(result) = accept_of_candidate(device, profile, uplink, time) {
         return result;
     }
-    if let Some(replaced) = device.take_replaced(uplink.session_epoch) {
-        // The pending session stays pending: this uplink may be older than its join-request.
-        let pending = device.pending_session.replace(Box::new(replaced));
-        let result = accept(device, profile, uplink, time);
-        if let Some(still_unused) = core::mem::replace(&mut device.pending_session, pending) {
-            device.keep_replaced(*still_unused, time.horizon);
-        }
-        return result;
+    if device.sessions.replaced().iter().any(|one| one.epoch == uplink.session_epoch) {
+        return accept(device, profile, uplink, time);
     }
     if let Some(horizon) = time.horizon {
-        device.drop_kept_sessions(|ended| ended.awaited(horizon).is_some());
+        device.sessions.forget_keys(|ended| ended.awaited(horizon).is_none());
     }
     let renamed = late_uplink::after_reset(device, uplink);
     let uplink = renamed.as_ref().unwrap_or(uplink);
@@ -300,11 +295,10 @@ pub(crate) fn accept(
     time: &FrameTime,
 ) -> (UplinkReply, Option<Accepted>) {
     let FrameTime { now, ticks, horizon, .. } = *time;
-    let spoke = |session: &mac::DeviceSession| session.epoch == uplink.session_epoch;
-    let is_current = device.session.as_ref().is_some_and(spoke);
-    let activates = !is_current && device.pending_session.as_deref().is_some_and(spoke);
+    let sessions = &mut device.sessions;
+    let activates = sessions.awaits_uplink(uplink.session_epoch);
     let slot =
-        if activates { device.pending_session.as_deref_mut() } else { device.session.as_mut() };
+        if activates { sessions.get_mut(uplink.session_epoch) } else { sessions.current_mut() };
     let Some(session) = slot else { return (UplinkReply::Gone, None) };
     // A range that was claimed before the first uplink gives way to a node that hears the device.
     let is_misplaced = session.traffic.is_none() && uplink.received_by.is_some();
@@ -312,8 +306,7 @@ pub(crate) fn accept(
         transition::void_ranges(session, uplink.owner);
     }
     let epoch_before = session.epoch;
-    // An operator can activate a device again with the keys that it had before.
-    let may_repeat = !activates && session.uplink.at.is_none() && device.last_seen_at.is_some();
+    let is_reactivated = !activates && session.uplink.at.is_none() && device.last_seen_at.is_some();
     let (previous, skip) = (PreviousUplink::of(session), device.skip_f_cnt_check);
     let skipped = skipped_before(session, uplink.f_cnt);
     let before = horizon.filter(|_| skip).map(|horizon| EndedSession::of(session, horizon));
@@ -329,13 +322,18 @@ pub(crate) fn accept(
     let reply = transition::accept_uplink(session, skip, owner, counted, now, eager_ranges);
     let UplinkReply::Accepted { range, .. } = reply else { return (reply, None) };
     session.uplink.ticks = ticks;
-    // An epoch number identifies each session of a device. A frame counter reset starts a new
-    // session, which needs a number that the device has not used before.
-    let was_reset = session.epoch != epoch_before;
+    let (was_reset, dev_addr) = (session.epoch != epoch_before, session.dev_addr);
+    session.epoch = epoch_before;
+    if activates {
+        sessions.hear(epoch_before, horizon);
+    }
+    // A reset of the frame counter begins a session, with an epoch that the device has never had.
+    let session_epoch = if was_reset { sessions.draw_epoch() } else { epoch_before };
+    let may_repeat = is_reactivated
+        && !horizon.is_some_and(|now| now.keeps_backlogs && sessions.keep_keys_of(dev_addr, now));
+    let Some(session) = sessions.current_mut() else { return (UplinkReply::Gone, None) };
     if was_reset {
-        device.last_epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
-        session.epoch = device.last_epoch;
-        session.gaps = None;
+        (session.epoch, session.gaps) = (session_epoch, None);
     } else if let Some(horizon) = horizon {
         let horizon = GapHorizon { may_repeat, ..horizon };
         transition::note_gap(&mut session.gaps, previous.f_cnt, uplink.f_cnt, horizon);
@@ -343,17 +341,16 @@ pub(crate) fn accept(
     let ignores_mask =
         ticks.is_some() && transition::note_lost_channels(session, &profile.mac, uplink, was_reset);
 
-    let (session_epoch, dev_addr) = (session.epoch, session.dev_addr);
     let became_single_f_cnt = !was_single && has_single_f_cnt_ranges(session);
     let has_restarted = was_reset && !is_overtaken;
     let history = History { previous, has_restarted, activates, ignores_mask };
     let (outcome, warnings) = follow_link(session, &profile.mac, uplink, history, time);
     let items_before = device.queue.len();
     let mut settled = if activates {
-        device.activate_pending(epoch_before, horizon);
         let flushes = profile.flush_queue_on_activate && time.is_under(OldRule::FlushAtFirstUplink);
         // The latest join has removed the ciphertext for earlier sessions.
-        let is_own_key = device.is_end_to_end_encrypted() && epoch_before == device.last_epoch;
+        let is_own_key =
+            device.is_end_to_end_encrypted() && epoch_before == device.sessions.last_epoch();
         end_items(device, |item| !flushes && (is_own_key || item.encrypted_f_cnt.is_none()))
     } else {
         let queue: Vec<_> = device.queue.iter().map(item_view).collect();
@@ -366,8 +363,8 @@ pub(crate) fn accept(
     }
     device.saw(uplink.received_at, now);
     device.last_owner = Some(uplink.owner);
-    if was_reset {
-        device.remember_ended(before, horizon);
+    if was_reset && let Some((before, horizon)) = before.zip(horizon) {
+        device.sessions.remember(before, horizon);
     }
     let accepted = Accepted {
         session_epoch,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lorawan::{DevEui, JoinNonce};
 use mac::transition::{Confirmation, ItemOutcome};
-use mac::{DeviceSession, Sealed, SessionEpoch, transition};
+use mac::{DeviceSession, Sealed, transition};
 
 use crate::apply::event_writer::EventWriter;
 use crate::apply::{Applied, ApplyResult, Change, check_put};
@@ -12,7 +12,7 @@ use crate::events::history_registry::Registered;
 use crate::index::IndexedFields;
 use crate::legacy::OldRule;
 use crate::limits::RETIRED_MAX;
-use crate::model::{Device, DeviceKeys, ItemState, QueueItem};
+use crate::model::{Device, DeviceKeys, ItemState, QueueItem, Sessions};
 use crate::state::RetiredFCnts;
 use crate::{Event, Id, Put, Refusal, Reply, State};
 
@@ -90,14 +90,13 @@ impl State {
                 self.check_device_limit(tenant, 0)?;
                 self.draw_serial(Registered::Device(dev_eui));
                 let floor = self.core.join_nonce_floor.max(FIRST_JOIN_NONCE);
-                let mut born = blank(value, self.core.epoch_floor);
-                born.created_at = now;
-                born.updated_at = now;
-                born.keys = value.keys.clone().map(|keys| {
+                let keys = value.keys.clone().map(|keys| {
                     let next_join_nonce = keys.next_join_nonce.max(floor);
                     DeviceKeys { next_join_nonce, ..keys }
                 });
-                born
+                let sessions = Sessions::after(self.core.epoch_floor);
+                let born = Device { dev_eui, keys, sessions, ..Device::default() };
+                Device { created_at: now, updated_at: now, ..keep_runtime_state(value, born) }
             }
         };
         self.set_device(device);
@@ -232,15 +231,10 @@ impl State {
             retired.map(|one| if has_1_1 { one.for_version(given.mac_version) } else { one });
         let (horizon, queue) = (self.horizon_if_gaps(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
-            device.remember_sessions(horizon);
-            let epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
-            let earlier = [device.session.take(), device.pending_session.take().map(|one| *one)];
-            let mut session = transition::install(given.clone(), epoch, earlier.iter().flatten());
+            let session = device.sessions.activate(given.clone(), horizon);
             if let Some(retired) = retired {
-                retired.raise(&mut session);
+                retired.raise(session);
             }
-            device.last_epoch = epoch;
-            device.session = Some(session);
             drop_in_flight(device, flush)
         });
         self.log_dropped_items(dev_eui, &queue, applied);
@@ -252,15 +246,13 @@ impl State {
 
     pub(crate) fn deactivate(&mut self, dev_eui: DevEui, applied: &mut Applied) -> ApplyResult {
         let device = self.need_device(dev_eui)?;
-        if device.sessions().next().is_none() {
+        if device.sessions.is_empty() {
             return Err(Refusal::NotFound(format!("activation of device {dev_eui}")));
         }
         self.retire_sessions(dev_eui);
         let (horizon, queue) = (self.horizon_if_gaps(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
-            device.remember_sessions(horizon);
-            device.session = None;
-            device.pending_session = None;
+            device.sessions.deactivate(horizon);
             drop_in_flight(device, false)
         });
         self.log_dropped_items(dev_eui, &queue, applied);
@@ -296,8 +288,8 @@ impl State {
     /// exist for ABP sessions, imported sessions and exported sessions.
     pub(crate) fn retire_sessions(&mut self, dev_eui: DevEui) {
         let Some(device) = self.devices.get(&dev_eui).cloned() else { return };
-        let used = device.candidates().iter().filter(|one| one.uplink.last.is_some());
-        for session in device.session.iter().chain(used) {
+        let used = device.sessions.candidates().iter().filter(|one| one.uplink.last.is_some());
+        for session in device.sessions.current().into_iter().chain(used) {
             let is_1_1 = (session.mac_version.is_1_1() && !self.is_under(OldRule::NoLoRaWan1_1))
                 .then_some(true);
             self.retire(
@@ -377,7 +369,7 @@ impl State {
         self.index.device_changed(dev_eui, Some(IndexedFields::of(&device)), None);
         self.index.device_named(Some(&device), None);
         self.retire_serial(Registered::Device(dev_eui), applied);
-        self.core.epoch_floor = self.core.epoch_floor.max(device.last_epoch);
+        self.core.epoch_floor = self.core.epoch_floor.max(device.sessions.last_epoch());
         if let Some(keys) = &device.keys {
             let next = keys.next_join_nonce;
             self.core.join_nonce_floor = self.core.join_nonce_floor.max(next);
@@ -400,34 +392,6 @@ fn keep_runtime_state(value: &Device, old: Device) -> Device {
         variables: value.variables.clone(),
         tags: value.tags.clone(),
         ..old
-    }
-}
-
-/// Returns a copy of the given device without its keys, sessions, downlink queue, status and
-/// history.
-fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
-    Device {
-        keys: None,
-        session: None,
-        pending_session: None,
-        last_epoch,
-        queue: Vec::new(),
-        status: None,
-        last_seen_at: None,
-        last_reply: None,
-        earlier_replies: None,
-        last_owner: None,
-        last_join_eui: None,
-        heard_by: None,
-        ended_sessions: None,
-        recent_uplinks: None,
-        replaced_sessions: None,
-        local_joins: None,
-        local_queues: None,
-        outside_nonces: None,
-        relay_devices: None,
-        values: None,
-        ..value.clone()
     }
 }
 

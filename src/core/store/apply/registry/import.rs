@@ -57,8 +57,8 @@ impl ImportGuard {
     /// Returns a value that changes with each join, activation, uplink and queued downlink.
     pub fn of(device: &Device) -> Self {
         Self {
-            last_epoch: device.last_epoch,
-            last_f_cnt_up: device.session.as_ref().and_then(|session| session.uplink.last),
+            last_epoch: device.sessions.last_epoch(),
+            last_f_cnt_up: device.sessions.current().and_then(|session| session.uplink.last),
             last_item: device.queue.last().map(|item| item.id),
         }
     }

@@ -72,7 +72,7 @@ impl Replay {
 
     fn newest_session(&self, number: u8) -> DeviceSession {
         let device = self.log.state.device(dev_eui(number)).unwrap();
-        device.pending_session.as_deref().or(device.session.as_ref()).cloned().unwrap()
+        device.sessions.pending().or(device.sessions.current()).cloned().unwrap()
     }
 
     fn put_radio_profile(&mut self, number: u8) {

@@ -124,7 +124,7 @@ async fn set_cluster_settings(
 fn read_late_max(text: &str) -> Result<u32, String> {
     let seconds = if text.trim() == "0" { 0 } else { user_text::duration(text)?.as_secs() };
     let seconds = u32::try_from(seconds).ok().filter(|it| *it <= store::limits::LATE_MAX_S);
-    seconds.ok_or_else(|| "at most 7d".to_owned())
+    seconds.ok_or_else(|| "at most 365d".to_owned())
 }
 
 /// Returns `current` with the bounds that `settings` names.

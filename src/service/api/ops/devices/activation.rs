@@ -158,7 +158,7 @@ impl RequestContext {
     pub(crate) fn seal_session(&self, device: &Device, keys: &SessionKeys) -> Sealed {
         let aad = aad_session(device.dev_eui);
         let secret = zeroize::Zeroizing::new(keys.to_bytes());
-        let known = device.current_and_pending();
+        let known = device.sessions.current_and_pending();
         for session in known {
             let opened = self.vault.open(&aad, &session.keys);
             if opened.is_some_and(|opened| *opened == *secret) {
@@ -201,10 +201,10 @@ impl RequestContext {
 /// queue its first downlink. But a pending session from an old join-request does not count while
 /// the device goes on in the other one.
 pub(crate) fn newest_session(device: &Device) -> Option<&DeviceSession> {
-    let in_use = device.session.as_ref().filter(|session| {
+    let in_use = device.sessions.current().filter(|session| {
         !session.mac_version.dev_nonce_rises() && session.uplink.at > device.last_seen_at
     });
-    in_use.or(device.unused_session()).or(device.session.as_ref())
+    in_use.or(device.sessions.unused()).or(device.sessions.current())
 }
 
 /// Returns the version of a session that names none. A 1.1 device with one network key has fallen

@@ -133,7 +133,7 @@ fn is_in(device: &Device, source: Option<Id>) -> Result<bool, String> {
 
 /// A device that has joined counts as activated before its first uplink, too.
 pub(crate) fn is_activated(device: &Device) -> bool {
-    device.sessions().next().is_some()
+    !device.sessions.is_empty()
 }
 
 /// Checks that `device` can keep its session with the profile `new`. The channels and receive

@@ -67,7 +67,7 @@ pub(super) fn ping_slots(session: &DeviceSession, profile: &MacProfile) -> Optio
 
 pub(super) fn queue_status(device: &Device, profile: &MacProfile) -> String {
     let Some(first) = device.queue.first() else { return String::new() };
-    let what = match (&device.session, first.state) {
+    let what = match (device.sessions.current(), first.state) {
         _ if device.is_disabled => "the device to be enabled".into(),
         (None, _) => "the first uplink of a session".into(),
         (_, ItemState::Assigned) => "a gateway to send it".into(),

@@ -59,7 +59,7 @@ async fn get_device(cx: RequestContext, id: String) -> ApiResult<wire::DeviceDet
         updated_at: Some(one.updated_at),
         last_seen_at: cx.state.last_seen_at(one),
         device_status: one.status.map(status_to_wire),
-        class_enabled: class_name(one.session.as_ref(), profile),
+        class_enabled: class_name(one.sessions.current(), profile),
     })
 }
 
@@ -127,29 +127,7 @@ impl RequestContext {
             is_disabled: one.is_disabled,
             variables: one.variables,
             tags: one.tags,
-            keys: None,
-            session: None,
-            pending_session: None,
-            last_epoch: mac::SessionEpoch::default(),
-            queue: Vec::new(),
-            status: None,
-            last_seen_at: None,
-            last_reply: None,
-            earlier_replies: None,
-            last_owner: None,
-            last_join_eui: None,
-            heard_by: None,
-            ended_sessions: None,
-            replaced_sessions: None,
-            local_joins: None,
-            local_queues: None,
-            values: None,
-            created_at: WallTime::UNIX_EPOCH,
-            updated_at: WallTime::UNIX_EPOCH,
-            codec_failures: None,
-            recent_uplinks: None,
-            outside_nonces: None,
-            relay_devices: None,
+            ..Default::default()
         })
     }
 }

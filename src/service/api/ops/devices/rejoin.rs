@@ -32,7 +32,7 @@ async fn force_rejoin(cx: RequestContext, call: ForceRejoin) -> ApiResult<Empty>
     if ![0, 2].contains(&rejoin_type) {
         return Err(ApiError::invalid("rejoinType", format!("0 or 2, not {rejoin_type}")));
     }
-    let session = device.session.as_ref().filter(|one| one.mac_version.is_1_1());
+    let session = device.sessions.current().filter(|one| one.mac_version.is_1_1());
     let session = session.ok_or_else(|| {
         ApiError::Conflict(format!("device {dev_eui} has no session of LoRaWAN 1.1"))
     })?;

@@ -78,7 +78,7 @@ async fn list_relay_devices(
 ) -> ApiResult<List<wire::RelayDeviceListItem>> {
     let (state, (relay, _)) = (&cx.state, cx.device(&relay)?);
     // A relay that has joined anew has lost its lists.
-    let session = relay.session.as_ref().filter(|_| relay.unused_session().is_none());
+    let session = relay.sessions.current().filter(|_| relay.sessions.unused().is_none());
     let item = |(index, added_at, one): (u8, _, &Device)| wire::RelayDeviceListItem {
         dev_eui: one.dev_eui.to_string(),
         created_at: Some(added_at),

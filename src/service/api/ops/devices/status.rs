@@ -120,8 +120,8 @@ async fn get_device_state(cx: RequestContext, id: String) -> ApiResult<wire::Dev
         has_join_server: state.may_join_outside(one),
         is_relay: state.is_relay(one),
         dev_nonces: counted(nonces.map(|used| used.nonces.len()).sum()),
-        session: one.session.as_ref().map(|session| mac_state(state, session, mac)),
-        pending_session: one.unused_session().map(|session| mac_state(state, session, mac)),
+        session: one.sessions.current().map(|session| mac_state(state, session, mac)),
+        pending_session: one.sessions.unused().map(|session| mac_state(state, session, mac)),
         queue_status: mac.map(|profile| queue_status(one, profile)).unwrap_or_default(),
         can_change: rights.devices,
     })
@@ -144,7 +144,7 @@ fn summary_of(
 ) -> wire::DeviceSummary {
     let application = state.application(one.application_id);
     let profile = state.device_profile(one.device_profile_id);
-    let session = one.session.as_ref().or(one.unused_session());
+    let session = one.sessions.current().or(one.sessions.unused());
     wire::DeviceSummary {
         dev_eui: one.dev_eui.to_string(),
         name: one.name.clone(),

@@ -525,7 +525,7 @@ fn same_queue(ours: &[QueueItem], given: &[QueueItem]) -> bool {
 /// Returns the device's session that has the address and keys of `given`. Comparing the encrypted
 /// keys is enough, because unchanged keys keep their ciphertext (see `seal_session`).
 fn same_session<'a>(device: &'a Device, given: &DeviceSession) -> Option<&'a DeviceSession> {
-    let mut sessions = device.current_and_pending();
+    let mut sessions = device.sessions.current_and_pending();
     sessions.find(|ours| ours.keys == given.keys && ours.dev_addr == given.dev_addr)
 }
 

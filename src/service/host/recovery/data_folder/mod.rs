@@ -183,7 +183,7 @@ pub(crate) async fn check_keys(
 fn decrypts(state: &State, data_key: &[u8; 32]) -> bool {
     let sealed = |device: &Device| {
         let root = device.keys.as_ref().map(|keys| (aad_root(device.dev_eui), &keys.nwk_key));
-        let session = device.session.as_ref();
+        let session = device.sessions.current();
         let session = session.map(|session| (aad_session(device.dev_eui), &session.keys));
         let (aad, sealed) = root.or(session)?;
         Some(Vault::new(sealed.key_id, data_key).open(&aad, sealed).is_some())

@@ -106,7 +106,7 @@ impl Resealer<'_> {
             (keys.app_key, keys.gen_app_key) = (None, None);
         }
         for session in device.session.iter_mut().chain(&mut device.pending_session) {
-            let all = known.into_iter().flat_map(store::model::Device::current_and_pending);
+            let all = known.into_iter().flat_map(|one| one.sessions.current_and_pending());
             let same = all.filter(|one| one.dev_addr == session.dev_addr).map(|one| &one.keys);
             session.keys = self.reseal(&aad_session(dev_eui), &session.keys, same)?;
         }

@@ -106,7 +106,7 @@ impl Replay {
         fork.log.now += 100;
         fork.begin_session(number);
         (0..10).for_each(|_| fork.step_frames(number));
-        let last = fork.log.state.device(dev_eui(number)).unwrap().session.as_ref();
+        let last = fork.log.state.device(dev_eui(number)).unwrap().sessions.current();
         let events = last.map(|last| (last.epoch, last.uplink.last.map_or(0, |f_cnt| f_cnt + 1)));
         let events = events.map_or_else(Vec::new, |(session_epoch, f_cnt)| {
             let frame = AcceptUplink { dev_eui: dev_eui(number), session_epoch, ..uplink(f_cnt) };

@@ -78,7 +78,7 @@ impl Replay {
         let nwk_key = sealed(self.pick(&[9, 9, 9, 9, 5]));
         let other_key = self.one_in(2).then(|| sealed(9));
         let device = self.log.state.device(dev_eui(number)).unwrap();
-        let (after, registered_at) = (device.last_epoch, device.created_at);
+        let (after, registered_at) = (device.sessions.last_epoch(), device.created_at);
         let boot = self.log.state.member(CUT_OFF).map_or(0, |member| member.boot);
         let local =
             LocalJoin { join, after, registered_at, boot, nwk_key, other_key, a_range: None };
@@ -90,8 +90,8 @@ impl Replay {
     /// Mostly the newest session of the device, and otherwise any.
     fn any_session(&mut self, number: u8) -> Option<DeviceSession> {
         let device = self.log.state.device(dev_eui(number)).unwrap();
-        let newest = device.unused_session().or(device.session.as_ref()).cloned();
-        let sessions: Vec<_> = device.sessions().cloned().collect();
+        let newest = device.sessions.unused().or(device.sessions.current()).cloned();
+        let sessions: Vec<_> = device.sessions.iter().cloned().collect();
         sessions.get(usize::from(self.draw(16))).cloned().or(newest)
     }
 
@@ -216,7 +216,7 @@ impl Replay {
 
     fn any_downlink(&mut self, number: u8, class_b_c: bool) {
         let device = self.log.state.device(dev_eui(number)).unwrap();
-        let Some(session) = device.session.clone() else { return };
+        let Some(session) = device.sessions.current().cloned() else { return };
         let plan = PlanDownlink {
             dev_eui: dev_eui(number),
             owner: self.pick(&[NODE, NODE, NODE, CUT_OFF]),

@@ -1,9 +1,8 @@
 //! Joins that a node has answered without a quorum, and the order of their sessions.
 //!
 //! If both sides of a partition have answered joins of a device, no clock can say which session the
-//! device has. So sessions are only partly ordered: one *precedes* another if the node that began
-//! the other knew of it. An uplink ends the sessions that precede its own. All others stay
-//! *candidates*, whose uplinks are still accepted, and the one that was heard last gets downlinks.
+//! device has. So an uplink in one leaves the others as *candidates*, whose uplinks are still
+//! accepted.
 
 use clock::WallTime;
 use mac::transition::{activate_join, raise_next};
@@ -11,7 +10,7 @@ use mac::{AcceptJoin, DeviceSession, FCntRange, MacProfile, NodeId, Sealed, Sess
 use minicbor::{Decode, Encode};
 use planted_bugs::Bug;
 
-use super::{Device, EndedSession, GapHorizon};
+use super::{EndedSession, GapHorizon, Sessions};
 
 /// Twice the joins that one node can answer for a device in one partition.
 const CANDIDATES_MAX: usize = 256;
@@ -24,10 +23,10 @@ pub struct LocalJoin {
     /// The join, with a JoinNonce from the lane of its `owner`.
     #[n(0)]
     pub join: AcceptJoin,
-    /// The device's [`Device::last_epoch`].
+    /// The device's [`Sessions::last_epoch`].
     #[n(1)]
     pub after: SessionEpoch,
-    /// The device's [`Device::created_at`], which tells it from a later one with the same DevEUI.
+    /// The device's `created_at`, which tells it from a later one with the same DevEUI.
     #[n(2)]
     pub registered_at: WallTime,
     /// The owner's [`crate::Member::boot`]. A later one voids its frame counters.
@@ -69,7 +68,7 @@ impl LocalJoin {
 
 /// What a device keeps of its local joins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct LocalJoins {
+pub(super) struct LocalJoins {
     /// In the order of their JoinNonces.
     #[n(0)]
     committed: Vec<CommittedJoin>,
@@ -87,7 +86,7 @@ struct CommittedJoin {
     /// See [`LocalJoin::after`].
     #[n(2)]
     after: SessionEpoch,
-    /// The value of [`Device::last_epoch`] that the commit has used up.
+    /// The value of [`Sessions::last_epoch`] that the commit has used up.
     #[n(3)]
     position: SessionEpoch,
     /// The time of the join-request, until the `join` event is written.
@@ -95,33 +94,33 @@ struct CommittedJoin {
     unannounced: Option<WallTime>,
 }
 
-impl Device {
+impl Sessions {
     /// Returns whether the log has the local join that began this session.
     pub fn has_local_join(&self, epoch: SessionEpoch) -> bool {
-        let is_forgotten = self.local_joins.as_ref().is_some_and(|local| {
+        let is_forgotten = self.local.as_ref().is_some_and(|local| {
             local.committed.len() >= COMMITTED_MAX && epoch < local.committed[0].epoch
         });
         is_forgotten || self.committed_join(epoch).is_some()
     }
 
     fn committed_join(&self, epoch: SessionEpoch) -> Option<&CommittedJoin> {
-        let all = &self.local_joins.as_ref()?.committed;
+        let all = &self.local.as_ref()?.committed;
         all.get(all.binary_search_by_key(&epoch, |one| one.epoch).ok()?)
     }
 
     pub(crate) fn note_local_join(&mut self, local: &LocalJoin) {
-        self.last_epoch = SessionEpoch(self.last_epoch.0.saturating_add(1));
+        let position = self.draw_epoch();
         self.note_committed(CommittedJoin {
             epoch: local.epoch(),
             owner: local.join.owner,
             after: local.after,
-            position: self.last_epoch,
+            position,
             unannounced: Some(local.join.received_at),
         });
     }
 
     fn note_committed(&mut self, join: CommittedJoin) {
-        let all = &mut self.local_joins.get_or_insert_default().committed;
+        let all = &mut self.local.get_or_insert_default().committed;
         all.push(join);
         all.sort_by_key(|one| one.epoch);
         all.drain(..all.len().saturating_sub(COMMITTED_MAX));
@@ -129,7 +128,7 @@ impl Device {
 
     /// Returns the time of a local join, only once.
     pub(crate) fn take_unannounced(&mut self, epoch: SessionEpoch) -> Option<WallTime> {
-        let mut all = self.local_joins.as_mut()?.committed.iter_mut();
+        let mut all = self.local.as_mut()?.committed.iter_mut();
         all.rfind(|one| one.epoch == epoch)?.unannounced.take()
     }
 
@@ -146,7 +145,7 @@ impl Device {
     }
 
     pub(crate) fn candidates(&self) -> &[DeviceSession] {
-        self.local_joins.as_ref().map_or(&[], |local| &local.candidates)
+        self.local.as_ref().map_or(&[], |local| &local.candidates)
     }
 
     /// Adds a candidate. Beyond the limit, the oldest one without an uplink ends.
@@ -155,15 +154,15 @@ impl Device {
         for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
             raise_next(counter, counter.next);
         }
-        let all = &mut self.local_joins.get_or_insert_default().candidates;
+        let all = &mut self.local.get_or_insert_default().candidates;
         let ended = (all.len() >= CANDIDATES_MAX)
             .then(|| all.remove(all.iter().position(|one| one.uplink.last.is_none()).unwrap_or(0)));
         all.push(session);
-        self.remember_ended(ended.zip(now).map(|(one, now)| EndedSession::of(&one, now)), now);
+        ended.into_iter().for_each(|one| self.end(one, now));
     }
 
     pub(crate) fn take_candidate(&mut self, epoch: SessionEpoch) -> Option<DeviceSession> {
-        let all = &mut self.local_joins.as_mut()?.candidates;
+        let all = &mut self.local.as_mut()?.candidates;
         Some(all.remove(all.iter().position(|one| one.epoch == epoch)?))
     }
 
@@ -173,30 +172,20 @@ impl Device {
         ends: impl Fn(SessionEpoch) -> bool,
         horizon: Option<GapHorizon>,
     ) {
-        let Some(local) = &mut self.local_joins else { return };
+        let Some(local) = &mut self.local else { return };
         let ended: Vec<_> = local.candidates.extract_if(.., |one| ends(one.epoch)).collect();
         local.candidates.shrink_to_fit();
-        for session in ended {
-            self.remember_ended(horizon.map(|now| EndedSession::of(&session, now)), horizon);
-        }
+        ended.into_iter().for_each(|one| self.end(one, horizon));
     }
 
     /// Ends the pending session, or makes it a candidate, when the candidate `used` has an uplink.
     pub(crate) fn pass_over_pending(&mut self, used: SessionEpoch, horizon: GapHorizon) {
-        let Some(pending) = self.pending_session.take() else { return };
+        let Some(pending) = self.pending.take() else { return };
         if self.precedes(pending.epoch, used) {
-            self.remember_ended(Some(EndedSession::of(&pending, horizon)), Some(horizon));
+            self.end(*pending, Some(horizon));
         } else {
             self.keep_candidate(*pending, Some(horizon));
         }
-    }
-
-    /// Returns the session of the latest join-accept, if the device has not used it yet.
-    pub fn unused_session(&self) -> Option<&DeviceSession> {
-        let known = self.pending_session.as_deref().or(self.session.as_ref());
-        let is_newer =
-            |one: &&DeviceSession| known.is_none_or(|known| self.precedes(known.epoch, one.epoch));
-        self.candidates().iter().rfind(is_newer).or(self.pending_session.as_deref())
     }
 
     /// Notes that a merge has brought the session of a local join, which goes on under another
@@ -209,22 +198,6 @@ impl Device {
         }
         self.take_candidate(epoch);
         let ended = EndedSession { gaps: None, ..EndedSession::of(session, horizon) };
-        self.remember_ended(Some(ended), Some(horizon));
-    }
-
-    /// Makes the pending session, which had this epoch, the current one. Ends those before it.
-    pub(crate) fn activate_pending(&mut self, epoch: SessionEpoch, horizon: Option<GapHorizon>) {
-        let pending = self.pending_session.take().map(|session| *session);
-        if let Some(old) = core::mem::replace(&mut self.session, pending) {
-            if (old.epoch.is_local() || epoch.is_local()) && !self.precedes(old.epoch, epoch) {
-                self.keep_candidate(old, horizon);
-            } else {
-                self.remember_ended(horizon.map(|now| EndedSession::after_join(old, now)), horizon);
-            }
-        }
-        let all = self.sessions().map(|one| one.epoch);
-        let earlier: Vec<_> = all.filter(|other| self.precedes(*other, epoch)).collect();
-        self.end_replaced(|other| earlier.contains(&other), horizon);
-        self.end_candidates(|other| earlier.contains(&other), horizon);
+        self.remember(ended, horizon);
     }
 }
