@@ -136,6 +136,8 @@ fn a_codec_that_fails_is_an_alert_and_is_mended_afterwards() {
     let path = format!("/api/devices/{}/metrics?aggregation=DAY", traffic::dev_eui(0));
     let means = node.call("GET", &path, "").1["metrics"]["level"]["datasets"][0]["data"].take();
     assert!(means.as_array().unwrap().iter().any(|mean| mean.as_f64() >= Some(10.0)), "{means}");
+    let latest = node.json(&["device", "values", &traffic::dev_eui(0).to_string()]).to_string();
+    assert!(latest.contains("level") && latest.contains("30"), "{latest}");
     let again = node.json(&[&redecode[..], &[&since, "--integration", "hook"]].concat());
     assert_eq!(again["changed"], 0);
     let levels: Vec<_> = taken(&hook, 5).iter().map(|up| up["object"]["level"].as_u64()).collect();

@@ -21,10 +21,12 @@ pub enum Feature {
     Excursions,
     /// Backlogs are awaited for longer, and in every session: see [`crate::model::Sessions`].
     Backlogs,
+    /// [`Command::CorrectValues`].
+    Corrections,
 }
 
 impl Feature {
-    const ALL: &[Self] = &[Self::Codes, Self::Excursions, Self::Backlogs];
+    const ALL: &[Self] = &[Self::Codes, Self::Excursions, Self::Backlogs, Self::Corrections];
 
     /// What `tern cluster upgrade status` lists while the feature is switched off.
     const fn description(self) -> &'static str {
@@ -32,6 +34,7 @@ impl Feature {
             Self::Codes => "codes in place of texts in stored events and replies",
             Self::Excursions => "thresholds for readings that come late",
             Self::Backlogs => "backlogs of more than a day, and across any join or activation",
+            Self::Corrections => "new latest values after `tern codec redecode`",
         }
     }
 
@@ -63,6 +66,9 @@ impl State {
     /// Returns whether every member would read `command`, and apply it alike. A node must not
     /// propose it otherwise.
     pub fn may_propose(&self, command: &Command) -> bool {
+        if matches!(command, Command::CorrectValues(_)) {
+            return self.supports(Feature::Corrections);
+        }
         let is_needed_to_rise = matches!(
             command,
             Command::Bootstrap { .. }

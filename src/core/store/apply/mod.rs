@@ -297,6 +297,7 @@ impl State {
             }
             C::AcceptUplink(uplink) => Ok(self.accept_uplink(request, uplink, applied)),
             C::FinishDecodes(answers) => self.finish_decodes(answers, applied),
+            C::CorrectValues(all) => self.correct_values(all),
             C::ReportGateway(id, report) => self.report_gateway(*id, report),
             C::AcceptJoin(join) => Ok(self.accept_join(request, join, applied)),
             C::AcceptLocalJoin(local) => self.accept_local_join(local, applied),

@@ -188,6 +188,7 @@ impl State {
             | C::PlanDownlink(_)
             | C::RecordTxAck(_)
             | C::FinishDecodes(_)
+            | C::CorrectValues(_)
             | C::ReportGateway(..)
             | C::OpenClientSession { .. }
             | C::CloseClientSession { .. }

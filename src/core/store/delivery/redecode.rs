@@ -8,7 +8,7 @@ use lorawan::DevEui;
 use minicbor::{Decode, Encode};
 
 use crate::integrations::Progress;
-use crate::model::Device;
+use crate::model::{Device, LatestValue};
 use crate::{Event, EventRecord, Id, Refusal, State};
 
 /// Whose uplinks are meant.
@@ -26,6 +26,31 @@ impl CodecSubject {
     /// Returns whether a device is meant.
     pub fn has(self, device: &Device) -> bool {
         self == Self::Profile(device.device_profile_id) || self == Self::Device(device.dev_eui)
+    }
+}
+
+/// What a mended codec makes of an uplink in the history.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Correction {
+    /// The device.
+    #[n(0)]
+    pub dev_eui: DevEui,
+    /// The time of the uplink, to the millisecond.
+    #[n(1)]
+    pub at: WallTime,
+    /// Its FPort.
+    #[n(2)]
+    pub f_port: u8,
+    /// The decoded object as JSON.
+    #[n(3)]
+    pub object: String,
+}
+
+impl Correction {
+    /// Returns whether the uplink has brought this value.
+    pub fn has_brought(&self, value: &LatestValue) -> bool {
+        value.f_port == self.f_port
+            && value.at.unix_micros() / 1_000 == self.at.unix_micros() / 1_000
     }
 }
 

@@ -9,6 +9,7 @@ use minicbor::{Decode, Encode};
 
 use super::excursion::{Excursion, Sample};
 use super::{Number, Threshold};
+use crate::redecode::Correction;
 
 /// Maximum number of values of one device.
 pub const VALUES_MAX: usize = 64;
@@ -167,6 +168,11 @@ impl LatestValues {
             Some(((*threshold).clone(), crossed.or(before)?))
         };
         self.crossings = thresholds.iter().zip(before).filter_map(after).collect();
+    }
+
+    /// Removes the values that an uplink has brought, and returns its exact time.
+    pub(crate) fn take_back(&mut self, uplink: &Correction) -> Option<WallTime> {
+        self.values.extract_if(.., |value| uplink.has_brought(value)).last().map(|value| value.at)
     }
 
     fn merge(&mut self, Reading { values, at, f_port, is_late, codec_at }: Reading) {

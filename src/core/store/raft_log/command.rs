@@ -610,4 +610,7 @@ pub enum Command {
     /// See [`crate::State::rise`].
     #[n(141)]
     RaiseWithoutOldMembers(#[n(0)] u32),
+    /// Replace the latest values that a wrong codec has made.
+    #[n(142)]
+    CorrectValues(#[n(0)] Vec<crate::redecode::Correction>),
 }

@@ -123,6 +123,7 @@ impl Command {
                 (if command.makes_room() { Maintenance } else { Write }, Single)
             }
             Self::FinishDecodes(answers) => (Write, Items(answers.len())),
+            Self::CorrectValues(all) => (Write, Items(all.len())),
             Self::Audit(command) => match command.as_ref() {
                 AuditCommand::Add(records) => (Write, Items(records.len())),
                 AuditCommand::Trim(_)

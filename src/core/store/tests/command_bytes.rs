@@ -204,6 +204,12 @@ pub(super) fn samples() -> Vec<Command> {
         Command::RemoveRelayDevice(DevEui::from_be_bytes([1; 8]), DevEui::from_be_bytes([2; 8])),
         crate::roaming::RoamingCommand::Delete(lorawan::NetId::from_be_bytes([1, 2, 3])).into(),
         Command::RaiseWithoutOldMembers(11),
+        Command::CorrectValues(vec![crate::redecode::Correction {
+            dev_eui: DevEui::from_be_bytes([1; 8]),
+            at: WallTime::from_unix_micros(2),
+            f_port: 3,
+            object: "{}".into(),
+        }]),
     ]
 }
 
@@ -467,6 +473,8 @@ const BYTES: &[&str] = &[
     "82188c8182018143010203",
     // RaiseWithoutOldMembers
     "82188d810b",
+    // CorrectValues
+    "82188e8181844801010101010101010203627b7d",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

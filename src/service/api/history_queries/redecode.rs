@@ -3,14 +3,16 @@
 //! A row whose numbers change is stored with a higher version, so the sums of its hour, day and
 //! month follow. One script runs at a time, so that live uplinks do not wait behind a page.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use clock::{Duration, WallTime};
 use codec::{Report, Task};
 use eventual_store::{Key, Query, Row};
 use history::{Entry, FrameFilter, FrameKind, FrameQuery, FrameResult, Owner, Record, tables};
 use integration::payload_codec::{self, Step};
-use store::redecode::CodecSubject;
+use lorawan::DevEui;
+use store::redecode::{CodecSubject, Correction};
+use store::{Command, Feature};
 
 use super::Gaps;
 use super::frames::{READS_MAX, key_text, parse_key};
@@ -20,6 +22,8 @@ use crate::wire::RedecodeReport;
 
 /// Number of uplinks that one call reads.
 const PAGE: usize = 1_000;
+/// Number of decoded objects in one log entry.
+const CORRECTIONS_MAX: usize = 64;
 /// A call begins no script after so long.
 const TIME_MAX: Duration = Duration::from_secs(5);
 /// How long a script waits when all workers are busy.
@@ -60,11 +64,14 @@ impl RequestContext {
         let oldest = query.span.from;
         let Page { mut rows, unread, gaps } = self.read_uplinks(query).await?;
         let mut report = RedecodeReport::default();
-        let mut changed = Vec::new();
+        let (mut changed, mut latest) = (Vec::new(), Latest::default());
         while let Some(row) = rows.pop_front() {
             let Some(step) = self.begin_decoding(subject, &row) else { continue };
             let is_script = matches!(step, Step::Script(_));
-            let decoded = self.run_patiently(step).await?;
+            let decoded = self.run_patiently(step).await?.into_json();
+            if let Ok(object) = &decoded {
+                latest.note(state, &row, object);
+            }
             changed.extend(note(&mut report, state, &row, decoded));
             if is_script && self.elapsed().await? >= TIME_MAX {
                 break;
@@ -72,6 +79,9 @@ impl RequestContext {
         }
         if !changed.is_empty() {
             self.history()?.put(tables::FRAMES, changed).await?;
+        }
+        for some in latest.corrections.chunks(CORRECTIONS_MAX) {
+            self.commit([Command::CorrectValues(some.to_vec())]).await?;
         }
         let next = rows.front().map(|row| row.key).or(unread).filter(|key| *key >= oldest);
         let cursor = next.map(key_text).unwrap_or_default();
@@ -138,17 +148,49 @@ struct Page {
     gaps: Gaps,
 }
 
+/// The decoded uplinks that change the latest values of their devices.
+#[derive(Default)]
+struct Latest {
+    corrections: Vec<Correction>,
+    /// The keys that newer uplinks have had.
+    keys: BTreeSet<(DevEui, String)>,
+}
+
+impl Latest {
+    /// Call this for the newest uplink first.
+    fn note(&mut self, state: &store::State, row: &Row, object: &str) -> Option<()> {
+        let record = Record::from_row(row).filter(|_| state.supports(Feature::Corrections))?;
+        let (Owner::Device(dev_eui, _), Entry::Frame(frame)) = (record.owner, &record.entry) else {
+            return None;
+        };
+        let uplink = Correction {
+            dev_eui,
+            at: record.time,
+            f_port: frame.f_port?,
+            object: object.to_owned(),
+        };
+        let known = state.device(dev_eui)?.values.as_deref();
+        let mut is_needed =
+            known.is_some_and(|all| all.all().iter().any(|it| uplink.has_brought(it)));
+        for (key, _) in codec::values(object) {
+            let is_newer = known.and_then(|all| all.get(&key)).is_none_or(|old| old.at < uplink.at);
+            is_needed |= self.keys.insert((dev_eui, key)) && is_newer;
+        }
+        is_needed.then(|| self.corrections.push(uplink))
+    }
+}
+
 /// Counts a decoded uplink, and returns its new row if its numbers have changed.
 fn note(
     counts: &mut RedecodeReport,
     state: &store::State,
     row: &Row,
-    decoded: Report,
+    decoded: Result<String, String>,
 ) -> Option<Row> {
     let Owner::Device(dev_eui, _) = Record::from_row(row)?.owner else { return None };
     let graphed = state.graphed_keys(dev_eui).unwrap_or_default();
     let with_numbers = |json: String| history::with_numbers(row, codec::numbers(&json, &graphed));
-    match decoded.into_json().map(with_numbers) {
+    match decoded.map(with_numbers) {
         Ok(Some(new)) => {
             counts.changed += 1;
             return Some(new);

@@ -2,9 +2,14 @@
 
 use std::sync::Arc;
 
+use clock::WallTime;
+use lorawan::DevEui;
+
+use crate::apply::ApplyResult;
 use crate::legacy::OldRule;
 use crate::model::{Device, Reading, Threshold};
-use crate::{Event, EventRecord, Feature, State};
+use crate::redecode::Correction;
+use crate::{Event, EventRecord, Feature, Reply, State};
 
 impl State {
     /// Returns the thresholds that hold for a device.
@@ -16,7 +21,7 @@ impl State {
 
     /// Returns the keys with a measurement or a threshold, if the device has more values than the
     /// history keeps.
-    pub fn graphed_keys(&self, dev_eui: lorawan::DevEui) -> Option<Vec<String>> {
+    pub fn graphed_keys(&self, dev_eui: DevEui) -> Option<Vec<String>> {
         let device = self.device(dev_eui)?;
         let all =
             Some(device.values.as_deref()?.all()).filter(|it| it.len() > codec::NUMBERS_MAX)?;
@@ -36,19 +41,38 @@ impl State {
         if self.is_under(OldRule::NoLatestValues) || self.device_serial(dev_eui) != Some(serial) {
             return None;
         }
+        self.take_values(dev_eui, (record.time, up.late), up.f_port, object)
+    }
+
+    pub(crate) fn correct_values(&mut self, all: &[Correction]) -> ApplyResult {
+        for one in all {
+            let take_back = |device: &mut Device| device.values.as_mut()?.take_back(one);
+            let at = self.change_device(one.dev_eui, take_back).flatten().unwrap_or(one.at);
+            self.take_values(one.dev_eui, (at, true), Some(one.f_port), &one.object);
+        }
+        Ok(Reply::Done)
+    }
+
+    fn take_values(
+        &mut self,
+        dev_eui: DevEui,
+        (at, is_late): (WallTime, bool),
+        f_port: Option<u8>,
+        object: &str,
+    ) -> Option<()> {
         let now = self.supports(Feature::Excursions).then(|| self.time());
         let device = Arc::make_mut(self.devices.get_mut(&dev_eui)?);
         let profile = self.device_profiles.get(&device.device_profile_id)?;
-        if profile.is_package_port(up.f_port) {
+        if profile.is_package_port(f_port) {
             return None;
         }
         let all = self.applications.get(&device.application_id)?.thresholds.iter().flatten();
         let thresholds: Vec<_> = all.filter(|one| one.covers(dev_eui)).collect();
         let reading = Reading {
             values: codec::values(object),
-            at: record.time,
-            f_port: up.f_port.unwrap_or(0),
-            is_late: up.late,
+            at,
+            f_port: f_port.unwrap_or(0),
+            is_late,
             codec_at: profile.updated_at.max(device.updated_at),
         };
         let is_named = |key: &str| profile.measurement(key).is_some();

@@ -59,7 +59,7 @@ async fn try_codec(cx: RequestContext, trial: Box<CodecTrial>) -> ApiResult<Code
 }
 
 /// Decode a part of the history's uplinks anew, with the codecs that their devices have now.
-#[endpoint(PerObject, FreshRead, POST "/api/v1/codecs/redecode" {
+#[endpoint(PerObject, Write, POST "/api/v1/codecs/redecode" {
     summary: "Decode the uplinks in the history anew. Repeat it with `cursor`.",
     body: schema::<wire::Redecode>,
     example: r#"{"deviceProfileId": "room-sensor", "since": "2026-11-20T12:00:00Z"}"#,
