@@ -62,6 +62,11 @@ impl BufferedUplinks {
         disks.map(|(node, _)| node.clone()).collect()
     }
 
+    /// Finds an uplink in a node's buffer.
+    pub(super) fn get(&self, node: &str, name: &FrameId) -> Option<&UplinkId> {
+        self.by_node.get(node)?.get(name)
+    }
+
     /// Returns an arbitrary uplink from the node's on-disk buffer, or `None` if the buffer is
     /// empty.
     pub(super) fn first_of(&self, node: &str) -> Option<&UplinkId> {

@@ -3,16 +3,18 @@
 //!
 //! A node that is isolated by a network partition buffers its uplinks on disk. After the simulation
 //! has stopped injecting faults, the cluster must accept or reject each of them within 30 s. That
-//! is checked for the nodes of the core, while the other faults stay.
+//! is checked for the nodes of the core, while the other faults stay. It also holds for an uplink
+//! that has moved from a full buffer into the inbox.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mac::FrameId;
+use store::Command;
 
 use super::buffered::BufferedUplinks;
 use super::{Cases, Invariant, Rule, Violation, violation};
-use crate::oracle::{Fact, FrameStep, Observation};
+use crate::oracle::{Fact, FrameStep, Observation, RaftStep, UplinkId};
 
 /// The time limit for accepting or rejecting an uplink that is buffered on disk. The limit applies
 /// only after the simulation has stopped injecting faults.
@@ -32,6 +34,10 @@ pub struct BufferedUplinksCommit {
     /// `DECIDED_WITHIN`). Each entry also holds the time at which the node finally deleted the
     /// uplink.
     tardy: BTreeMap<String, (FrameId, Duration)>,
+    /// The uplinks that were proposed in a log.
+    logged: BTreeSet<UplinkId>,
+    /// The other uplinks that have left their last buffer, with the node whose inbox has them.
+    moved: BTreeMap<UplinkId, String>,
     cases: Cases,
 }
 
@@ -44,10 +50,46 @@ impl BufferedUplinksCommit {
         }
     }
 
+    fn follow_moves(&mut self, fact: &Fact) {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
+        match fact {
+            Fact::Logged { proposals, .. } => {
+                for proposal in proposals {
+                    if let Command::AcceptUplink(one) = &proposal.command {
+                        let (device, f_cnt, payload) = (one.dev_eui, one.f_cnt, one.data.clone());
+                        let uplink = UplinkId { device, f_cnt, payload };
+                        self.moved.remove(&uplink);
+                        self.logged.insert(uplink);
+                    }
+                }
+            }
+            Fact::Frame { node, step: FrameStep::Forgotten(name) } => {
+                if let Some(uplink) = self.buffered.get(node, name)
+                    && !self.logged.contains(uplink)
+                    && !self.buffered.is_accepted(uplink)
+                    && !self.buffered.is_spoilt(uplink)
+                    && self.buffered.disks_of(uplink).len() == 1
+                {
+                    self.moved.insert(uplink.clone(), node.clone());
+                }
+            }
+            Fact::Frame { node, step: FrameStep::Lost }
+            | Fact::Raft { node, step: RaftStep::Wiped } => {
+                self.moved.retain(|_, keeper| keeper != node);
+            }
+            _ => {}
+        }
+    }
+
+    fn first_at(&self, node: &str) -> Option<&UplinkId> {
+        let moved = || Some(self.moved.iter().find(|(_, keeper)| *keeper == node)?.0);
+        self.buffered.first_of(node).or_else(moved)
+    }
+
     fn rested(&self, core: &[String]) -> Vec<String> {
         let calm = self.calm.unwrap_or_default().as_secs_f64();
         let waits = core.iter().filter_map(|node| {
-            let uplink = self.buffered.first_of(node)?;
+            let uplink = self.first_at(node)?;
             Some(format!("{uplink:?} still waits at {node}, calm since {calm:.6}s"))
         });
         let tardy = self.tardy.iter().filter(|(node, _)| core.contains(node));
@@ -69,6 +111,7 @@ impl Invariant for BufferedUplinksCommit {
     }
 
     fn observe(&mut self, seen: &Observation) -> Vec<Violation> {
+        self.follow_moves(&seen.fact);
         self.buffered.observe(&seen.fact);
         let mut wrong = Vec::new();
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
@@ -87,18 +130,15 @@ impl Invariant for BufferedUplinksCommit {
     }
 
     fn waiting(&self, core: &[String]) -> Option<String> {
-        let node = core.iter().find(|node| self.buffered.first_of(node).is_some())?;
+        let node = core.iter().find(|node| self.first_at(node).is_some())?;
         Some(format!("uplinks still wait for the log at {node}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use super::super::fixtures::{self, buffered, judge, reading};
+    use super::super::fixtures::{self, buffered, judge, reading, taken};
     use super::*;
-    use crate::oracle::RaftStep;
 
     fn rested() -> Fact {
         Fact::Rested { core: vec!["n1".to_owned()] }
@@ -118,12 +158,17 @@ mod tests {
         let step = FrameStep::Found(BTreeSet::new());
         let lost = Fact::Frame { node: "n1".to_owned(), step };
         assert_eq!(found([keeps.clone(), lost, Fact::Calm, rested()]), 0, "a power cut lost it");
+        assert_eq!(found([keeps.clone(), forgets.clone(), rested()]), 1, "no log has it");
+        let accepted = || taken(&reading(1, "21.5"));
         let decided = |seconds| {
-            let begin = [keeps.clone(), Fact::Calm].into_iter().chain(wait(seconds));
+            let begin = [accepted(), keeps.clone(), Fact::Calm].into_iter().chain(wait(seconds));
             found(begin.chain([forgets.clone(), rested()]))
         };
         assert_eq!((decided(29), decided(30)), (0, 1));
-        let busy = [Fact::Calm].into_iter().chain(wait(40)).chain([keeps.clone(), forgets.clone()]);
+        let busy = [accepted(), Fact::Calm]
+            .into_iter()
+            .chain(wait(40))
+            .chain([keeps.clone(), forgets.clone()]);
         assert_eq!(found(busy.chain([rested()])), 0, "it waited only for a moment");
         let [elsewhere, _] = buffered("n2", reading(1, "21.5"));
         assert_eq!(found([elsewhere, Fact::Calm, rested()]), 0, "n2 need not work");
