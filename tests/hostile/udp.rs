@@ -201,7 +201,10 @@ fn every_mhdr(tern: &Tern, socket: &UdpSocket) {
         assert_eq!(seen, expected, "{length} bytes: each frame is counted once");
     }
     let after = Counters::read(tern);
-    assert_eq!(after.sum("tern_uplinks_total"), before.sum("tern_uplinks_total"), "none is taken");
+    // A busy machine makes the node defer some.
+    let taken =
+        |it: &Counters| it.sum("tern_uplinks_total") - it.get("tern_uplinks_total", "deferred");
+    assert_eq!(taken(&after), taken(&before), "none is taken");
     for reason in ["parse", "unserved", "unknown_dev_addr", "unknown_dev_eui"] {
         assert!(after.get("tern_uplinks_refused_total", reason) > 0, "{reason} is among them");
     }

@@ -66,9 +66,10 @@ fn millis(duration: Duration) -> u64 {
 }
 
 /// Returns the metric that counts gateway datagrams, summed over all listening sockets.
-pub(crate) fn datagrams(gateways: &Gateways) -> Metric {
+pub(crate) fn datagrams(gateways: &Gateways, unread: u64) -> Metric {
     let sample = |(kind, sum): (&str, u64)| ([kind.to_owned()], sum);
-    catalog::GATEWAY_DATAGRAMS.export(gateways.stats().into_iter().map(sample))
+    catalog::GATEWAY_DATAGRAMS
+        .export(gateways.stats().into_iter().chain([("overloaded", unread)]).map(sample))
 }
 
 #[cfg(test)]
@@ -97,7 +98,7 @@ mod tests {
         take(0, 1, b"?");
         take(1, 3, &push);
         take(1, 7, &TxReply::OK.encode(head));
-        let family = datagrams(&gateways);
+        let family = datagrams(&gateways, 0);
         let value = |kind: &str| {
             let wanted = vec![("reason", kind.to_owned())];
             family.samples.iter().find(|(labels, _)| *labels == wanted).map(|(_, value)| *value)

@@ -108,6 +108,10 @@ impl Devices for StateView<'_> {
         ended.is_some_and(|one| one.lacks(f_cnt))
     }
 
+    fn last_seen_at(&self, dev_eui: DevEui) -> Option<clock::WallTime> {
+        self.state.device(dev_eui)?.last_seen_at
+    }
+
     fn f_cnt_before_reset(&self, dev_eui: DevEui) -> Option<u32> {
         self.state.device(dev_eui)?.recent_uplinks.as_ref()?.f_cnt_before_reset()
     }

@@ -352,7 +352,8 @@ impl Stage {
 
     /// Returns whether the answer to the frame waits for the commit of this proposal.
     pub(super) fn awaits(&self, proposal: RequestId) -> bool {
-        matches!(self, Self::Committing { request, .. } | Self::Buffered { request, .. } if *request == proposal)
+        matches!(self, Self::Committing { request, .. } | Self::Buffered { request, .. }
+            if *request == proposal)
     }
 
     pub(super) const fn reason(&self) -> &'static str {

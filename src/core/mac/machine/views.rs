@@ -118,6 +118,12 @@ pub trait Devices {
         Vec::new()
     }
 
+    /// Returns the time of the device's newest frame in the log.
+    fn last_seen_at(&self, dev_eui: DevEui) -> Option<clock::WallTime> {
+        let _ = dev_eui;
+        None
+    }
+
     /// Returns whether the log has never had this uplink of an ended session.
     fn lacks_uplink(&self, dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32) -> bool {
         let _ = (dev_eui, epoch, f_cnt);

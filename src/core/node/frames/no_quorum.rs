@@ -85,8 +85,8 @@ impl QuorumLoss {
         info.kept = kept(cx);
         if info.kept.dropped > 0 {
             info.advice.push(format!(
-                "{} frames were lost since the start of this node, because its inbox was full: free \
-                 some disk space, or raise storage.hold",
+                "{} frames were lost since the start of this node, because its inbox was full: \
+                 free some disk space, or raise storage.hold",
                 info.kept.dropped
             ));
         }

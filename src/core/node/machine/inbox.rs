@@ -37,6 +37,7 @@ impl Node {
 
     /// Counts datagrams of unregistered gateways, or without frames, that were left unread.
     pub fn count_unread(&mut self, datagrams: u64, frames: u64) {
+        self.unread_datagrams += datagrams;
         self.cx.metrics.gateway_refused.add("overloaded", datagrams);
         self.cx.metrics.uplinks_refused.add("overloaded", frames);
     }
@@ -59,8 +60,16 @@ impl Node {
         if is_of_use {
             self.cx.gateways.count_waiting(listener);
             let content = Content::Datagram { listener, from, bytes: bytes.clone(), frames };
-            if self.keep_for_turn(now, &Entry { arrived, content }).is_none() {
-                self.hand_in_datagram(now, (arrived, Duration::MAX), (listener, from), bytes);
+            match self.keep_for_turn(now, &Entry { arrived, content }) {
+                Some(_) => {}
+                // To read them would take the turns of the other gateways.
+                None if self.load == Load::Deferring => {
+                    self.cx.metrics.uplinks_refused.add("overloaded", frames as u64);
+                    self.cx.metrics.drops.add(now, DropReason::UplinkBufferFull, frames as u64, "");
+                }
+                None => {
+                    self.hand_in_datagram(now, (arrived, Duration::MAX), (listener, from), bytes)
+                }
             }
         }
         is_of_use

@@ -82,6 +82,7 @@ pub struct Node {
     /// When the inbox has something to do.
     inbox_at: Option<Instant>,
     load: Load,
+    unread_datagrams: u64,
     unregistered_frames: u64,
     held: HeldDecoder,
     join_servers: JoinServerCalls,
@@ -181,6 +182,7 @@ impl Node {
             receipts: Receipts::default(),
             inbox_at: None,
             load: Load::Normal,
+            unread_datagrams: 0,
             unregistered_frames: 0,
             held: HeldDecoder::default(),
             join_servers: JoinServerCalls::default(),

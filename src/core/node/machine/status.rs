@@ -96,7 +96,7 @@ impl Node {
         metrics.push(catalog::RECORDS.export(self.records.counts.samples()));
         metrics.push(self.join_servers.metric());
         metrics.extend(self.roaming.metrics());
-        metrics.push(status::datagrams(&self.cx.gateways));
+        metrics.push(status::datagrams(&self.cx.gateways, self.unread_datagrams));
         metrics.extend(gauges::export(&self.cx, now));
         metrics.extend(self.alerts.metrics(&self.cx.state));
         metrics.extend(crate::fuota::metrics::export(&self.cx.state));

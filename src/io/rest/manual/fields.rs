@@ -42,6 +42,10 @@ impl Types {
                 }
             }
         }
+        // The history's structs have the names of others.
+        let mut stored = Self::default();
+        stored.add(include_str!("../../../core/history/frame.rs"));
+        types.enums.extend(stored.enums.extract_if(.., |name, _| name.starts_with("Frame")));
         types.unfold();
         assert!(types.objects.len() > 40 && types.enums.len() > 4);
         types

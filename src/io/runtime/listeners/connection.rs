@@ -127,7 +127,8 @@ impl Stream for TcpConnection {
             }
             Layers::WebSocket(socket) => {
                 let (writer, messages) = (*socket).split();
-                let reader = Box::new(Messages { messages, rest: Bytes::new(), has_lines });
+                let reader =
+                    Box::new(Messages { messages, rest: Bytes::new(), has_lines, end: None });
                 (Layers::WebSocket(reader), Layers::WebSocket(Box::new(writer)))
             }
         };
@@ -153,10 +154,32 @@ struct Messages {
     /// The unread bytes of the most recent WebSocket message.
     rest: Bytes,
     has_lines: bool,
+    /// The end of the connection, until the bytes before it are read.
+    end: Option<io::Result<usize>>,
 }
 
 impl Messages {
+    /// Takes all messages that have come. With one for each turn of the node's loop, a busy node
+    /// would leave a station's frames in TCP.
     fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut BytesMut,
+        limit: usize,
+    ) -> Poll<io::Result<usize>> {
+        let mut total = 0;
+        while self.end.is_none() && total < limit {
+            match self.poll_message(context, buffer, limit - total) {
+                Poll::Ready(Ok(bytes @ 1..)) => total += bytes,
+                Poll::Ready(end) => self.end = Some(end),
+                Poll::Pending if total == 0 => return Poll::Pending,
+                Poll::Pending => break,
+            }
+        }
+        Poll::Ready(self.end.take_if(|_| total == 0).unwrap_or(Ok(total)))
+    }
+
+    fn poll_message(
         &mut self,
         context: &mut Context<'_>,
         buffer: &mut BytesMut,

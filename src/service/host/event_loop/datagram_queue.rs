@@ -3,7 +3,7 @@
 //! | state | begins when | order | goes to the inbox |
 //! |---|---|---|---|
 //! | normal | the queue is empty | arrival | nothing |
-//! | backlog | many have waited 50 ms | gateways in turn; urgent ones first | what has waited 200 ms |
+//! | backlog | many have waited 50 ms | gateways in turn; urgent ones first | all after 200 ms |
 //! | overload | one has gone to the inbox | newest first | also unconfirmed uplinks after 50 ms |
 //!
 //! Each gateway is in overload by itself: one that sends little never has to wait that long.

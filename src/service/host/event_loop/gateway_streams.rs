@@ -124,9 +124,8 @@ mod tests {
         assert!(gateways.deferred.is_empty());
         gateways.note_paced(Instant::from_millis(100));
         for (queue, expected) in [(&mut gateways.deferred, busy), (&mut gateways.reads, quiet)] {
-            assert!(
-                matches!(queue.pop(), Some((Input::StreamBytes { stream, .. }, _)) if stream == expected)
-            );
+            let Some((Input::StreamBytes { stream, .. }, _)) = queue.pop() else { panic!() };
+            assert_eq!(stream, expected);
             assert!(queue.is_empty());
         }
         assert!(gateways.has_backlog(Instant::from_millis(399)));

@@ -1,6 +1,6 @@
 //! Builds the proposal of a data uplink, live or late, and gives the reading its time.
 
-use clock::{Now, WallTime};
+use clock::{Duration, Now, WallTime};
 use lorawan::{CrcStatus, DataFrame, Uplink};
 use rand_chacha::rand_core::Rng as _;
 
@@ -216,8 +216,12 @@ impl Mac {
 fn time_by_counter(devices: &impl Devices, uplink: &VerifiedUplink) -> Option<WallTime> {
     // The cluster tells the uplinks of a device that may restart apart by their arrivals.
     let view = devices.current_session(uplink.dev_eui).filter(|_| !uplink.may_reset)?;
-    let newest = Some(view.session).filter(|one| one.epoch == uplink.epoch)?.uplink;
-    let behind = newest.last?.checked_sub(uplink.f_cnt)?;
-    let micros = newest.at?.unix_micros().saturating_sub(i64::from(behind) * 1_000);
-    Some(WallTime::from_unix_micros(micros))
+    let last = view.session.uplink.at.and(view.session.uplink.last)?;
+    let behind_ms = match view.session.epoch == uplink.epoch {
+        true => last.checked_sub(uplink.f_cnt)?,
+        // Those of an ended session get the milliseconds from there on, in the order of arrival.
+        false => 1_000,
+    };
+    let newest = devices.last_seen_at(uplink.dev_eui)?;
+    Some(newest.saturating_sub(Duration::from_millis(behind_ms.into())))
 }
