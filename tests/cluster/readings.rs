@@ -172,7 +172,7 @@ fn a_codec_that_fails_anew_does_not_bring_the_first_values_back() {
 #[test]
 fn a_backlog_that_is_too_old_is_an_alert() {
     let node = single();
-    (1..=70_001).step_by(10_000).for_each(|f_cnt| send(&node, 1, f_cnt));
+    (1..=80_001).step_by(10_000).for_each(|f_cnt| send(&node, 1, f_cnt));
     let mut datagram = traffic::push(GATEWAY.parse().unwrap(), 1, 5, traffic::data(0, 5, false));
     let mut report: Value = serde_json::from_slice(&datagram.split_off(12)).unwrap();
     report["rxpk"][0]["time"] = "2024-05-01T12:00:00.000000Z".into();
