@@ -19,7 +19,7 @@ const BACKLOG_AFTER: Duration = Duration::from_millis(50);
 const BACKLOG_ENDS_AFTER: Duration = Duration::from_millis(300);
 /// A connection is behind when it has had no break for so long. The pacer can add as much again.
 const BEHIND_AFTER: Duration = Duration::from_millis(100);
-/// The next read of a connection comes sooner than this if its bytes have waited in TCP.
+/// A connection has had a break if its reader has found it empty, and it was quiet for so long.
 const BREAK_MIN: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy)]
@@ -73,8 +73,16 @@ impl<T> GatewayStreams<T> {
         matches!(input, Input::StreamBytes { stream, .. } if self.connections.contains_key(stream))
     }
 
-    pub(crate) fn push(&mut self, now: Instant, input: Input, guard: Option<T>) {
+    /// * `was_awaited`: whether the reader has found the connection empty before this read. Time
+    ///   alone does not show that, because a busy loop comes late to every read.
+    pub(crate) fn push(
+        &mut self,
+        now: Instant,
+        (input, was_awaited): (Input, bool),
+        guard: Option<T>,
+    ) {
         if let Input::StreamBytes { stream, .. } = &input
+            && was_awaited
             && let Some(connection) = self.connections.get_mut(stream)
             && now.since(connection.handled_at) >= BREAK_MIN
         {
@@ -118,8 +126,8 @@ mod tests {
         assert!(gateways.takes(&read(busy)));
         assert!(!gateways.takes(&Input::StreamDrained { stream: busy, bytes: 1 }));
 
-        gateways.push(Instant::ZERO, read(busy), None);
-        gateways.push(Instant::from_millis(60), read(quiet), None);
+        gateways.push(Instant::from_millis(60), (read(busy), false), None);
+        gateways.push(Instant::from_millis(60), (read(quiet), true), None);
         gateways.note_paced(Instant::from_millis(99));
         assert!(gateways.deferred.is_empty());
         gateways.note_paced(Instant::from_millis(100));

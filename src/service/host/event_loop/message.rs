@@ -131,9 +131,15 @@ pub(crate) enum Event {
     Datagram(Datagram),
     /// The kernel has dropped so many more datagrams of a gateway socket.
     KernelDrops(u64),
-    /// An input from an MQTT connection. The main loop drops the sender when it has handled the
-    /// input.
-    Stream(Input, Option<OnceTx<()>>),
+    /// An input from an MQTT connection, other than its bytes.
+    Stream(Input),
+    /// The bytes of a connection. The main loop drops `guard` when it has handled them.
+    StreamRead {
+        input: Input,
+        /// Whether the reader has had to wait for them, so that nothing older is left in TCP.
+        was_awaited: bool,
+        guard: OnceTx<()>,
+    },
     /// The node has accepted a new MQTT connection.
     StreamOpened {
         /// Id of the new MQTT connection.

@@ -8,6 +8,7 @@
 //! the bytes that the socket has accepted. The writer task sends all queued bytes in a single call.
 //! When the connection limit is reached, new MQTT connections are closed immediately.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -104,15 +105,22 @@ impl Connections {
                 let changed = Runtime::select2(ended.changed(), paused.changed()).await;
                 let Select2::Second(Ok(())) = changed else { break };
             }
-            let read = Runtime::select2(ended.changed(), reader.read(&mut buffer, READ_MAX));
-            let Select2::Second(Ok(1..)) = read.await else { break };
+            let mut was_awaited = false;
+            let read = poll_fn(|context| {
+                let polled = reader.poll_read(context, &mut buffer, READ_MAX);
+                was_awaited |= polled.is_pending();
+                polled
+            });
+            let Select2::Second(Ok(1..)) = Runtime::select2(ended.changed(), read).await else {
+                break;
+            };
             let bytes = core::mem::take(&mut buffer).freeze();
             let (guard, next) = once::<()>();
             if let Some(last) = handled.replace(next) {
                 let _ = last.await;
             }
-            let event = Event::Stream(Input::StreamBytes { stream, bytes }, Some(guard));
-            if self.events.send(event).await.is_err() {
+            let input = Input::StreamBytes { stream, bytes };
+            if self.events.send(Event::StreamRead { input, was_awaited, guard }).await.is_err() {
                 break;
             }
         }
@@ -122,7 +130,7 @@ impl Connections {
         self.open.fetch_sub(1, Ordering::Relaxed);
         // When the event loop receives `StreamClosed`, it drops its channel to the writer task. The
         // writer task then exits.
-        let _ = self.events.send(Event::Stream(Input::StreamClosed { stream }, None)).await;
+        let _ = self.events.send(Event::Stream(Input::StreamClosed { stream })).await;
     }
 
     async fn write(
@@ -175,7 +183,7 @@ impl Connections {
                 }
             };
             let bytes = together.len();
-            let drained = Event::Stream(Input::StreamDrained { stream, bytes }, None);
+            let drained = Event::Stream(Input::StreamDrained { stream, bytes });
             if !written || self.events.send(drained).await.is_err() {
                 return false;
             }

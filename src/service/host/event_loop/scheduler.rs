@@ -44,6 +44,9 @@ const APPLY_TIME: Duration = Duration::from_millis(2);
 const LOCALS_TIME: Duration = Duration::from_millis(5);
 /// How long one iteration of the event loop can spend on inputs from MQTT clients.
 const STREAMS_TIME: Duration = Duration::from_millis(2);
+/// The same for reading gateways' connections into the inbox. That is a small part of a frame's
+/// work, and must keep up with all that they send.
+const DEFERRED_TIME: Duration = Duration::from_millis(20);
 /// After an iteration that took so long, other tasks run even if inputs are waiting.
 const YIELD_AFTER: Duration = Duration::from_millis(1);
 /// A datagram that has waited so long in its socket has missed RX2, at the default RX1 delay.
@@ -144,7 +147,7 @@ impl EventLoop {
             return false;
         }
         self.take_events();
-        self.take_streams(|it| &mut it.streams);
+        self.take_streams(STREAMS_TIME, |it| &mut it.streams);
         self.take_calls();
         true
     }
@@ -181,7 +184,7 @@ impl EventLoop {
         if self.world.now().instant.since(*looked) >= APPLY_TIME {
             self.do_what_is_due();
             self.take_events();
-            self.take_streams(|it| &mut it.streams);
+            self.take_streams(STREAMS_TIME, |it| &mut it.streams);
             *looked = self.world.now().instant;
         }
     }
@@ -282,7 +285,7 @@ impl EventLoop {
                 self.node.handle(now, deferred(now.instant, datagram));
             }
             self.do_effects();
-            self.take_streams(|it| &mut it.gateway_streams.deferred);
+            self.take_streams(DEFERRED_TIME, |it| &mut it.gateway_streams.deferred);
         }
         if let (datagrams @ 1.., frames) = self.datagrams.take_dropped() {
             self.node.count_unread(datagrams, frames);
@@ -301,7 +304,7 @@ impl EventLoop {
             return;
         }
         self.streams_are_next = false;
-        self.take_streams(|it| &mut it.gateway_streams.reads);
+        self.take_streams(STREAMS_TIME, |it| &mut it.gateway_streams.reads);
         let now = self.world.now().instant;
         self.gateway_streams.end_turn(now);
         self.pacer.note_spent(now, now.since(begun), self.gateway_streams.has_backlog(now));
@@ -355,7 +358,11 @@ impl EventLoop {
         );
     }
 
-    fn take_streams(&mut self, queue: impl Fn(&mut Self) -> &mut StreamInputs<OnceTx<()>>) {
+    fn take_streams(
+        &mut self,
+        time_max: Duration,
+        queue: impl Fn(&mut Self) -> &mut StreamInputs<OnceTx<()>>,
+    ) {
         let begun = self.world.now().instant;
         let mut last = begun;
         for _ in 0..INPUTS_PER_TURN {
@@ -374,7 +381,7 @@ impl EventLoop {
                 queue(self).put_back(rest, now.since(last));
             }
             last = now;
-            if now.since(begun) >= STREAMS_TIME {
+            if now.since(begun) >= time_max {
                 break;
             }
         }
@@ -384,10 +391,15 @@ impl EventLoop {
         match event {
             Event::Datagram(datagram) => self.datagrams.push(datagram),
             Event::KernelDrops(count) => self.node.count_kernel_drops(self.world.now(), count),
-            Event::Stream(input, guard) if self.gateway_streams.takes(&input) => {
-                self.gateway_streams.push(self.world.now().instant, input, guard);
+            Event::StreamRead { input, was_awaited, guard } => {
+                if self.gateway_streams.takes(&input) {
+                    let now = self.world.now().instant;
+                    self.gateway_streams.push(now, (input, was_awaited), Some(guard));
+                } else {
+                    self.streams.push(input, Some(guard));
+                }
             }
-            Event::Stream(input, guard) => self.streams.push(input, guard),
+            Event::Stream(input) => self.streams.push(input, None),
             Event::StreamOpened { stream, origin, control } => {
                 self.controls.insert(stream, control);
                 self.handle(Input::StreamOpened { stream, origin });
