@@ -42,12 +42,6 @@ fn known_fault_a_command_waits_for_the_end_of_a_multicast_session() {
 }
 
 #[test]
-#[ignore = "known fault: with skipFCntCheck, a wrong clock doubles the events of a partition"]
-fn known_fault_a_wrong_clock_doubles_no_event() {
-    passes(include_str!("wrong_clock.toml"));
-}
-
-#[test]
 #[ignore = "known fault: a voter whose disk is set back can make the cluster lose committed data"]
 fn known_fault_no_committed_entry_is_lost_after_a_disk_is_set_back() {
     passes(include_str!("voter_set_back.toml"));

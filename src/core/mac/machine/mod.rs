@@ -173,6 +173,8 @@ pub struct Mac {
     recent: RecentFrames,
     clocks: GatewayClocks,
     arrival_times: EventTimes,
+    /// A reading of the other members' clocks, while that of this node is wrong.
+    right_time: Option<Now>,
     gateway_times: EventTimes,
     repeats: Repeats,
     mic_budget: MicBudget,
@@ -218,6 +220,7 @@ impl Mac {
             recent: RecentFrames::new(salt),
             clocks: GatewayClocks::default(),
             arrival_times: EventTimes::new(salt),
+            right_time: None,
             gateway_times: EventTimes::new(salt),
             repeats: Repeats::default(),
             mic_budget: MicBudget::default(),

@@ -312,6 +312,11 @@ impl Node {
         self.cx.mac.set_clocks_differ(differ);
     }
 
+    /// See [`mac::Mac::correct_clock`].
+    pub const fn correct_clock(&mut self, right_time: Option<Now>) {
+        self.cx.mac.correct_clock(right_time);
+    }
+
     /// Returns the number of frames that this node has taken up and not yet forgotten.
     pub fn frames_in_progress(&self) -> usize {
         self.cx.mac.frames_in_progress()

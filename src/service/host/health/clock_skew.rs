@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use clock::{Duration, WallTime};
+use clock::{Duration, Now, WallTime};
 use cluster::clock_skew::{ClockComparison, SetBackTimer, SkewWarnings, is_clock_right, seconds};
 use reports::MemberInfo;
 use store::{Command, Reply, RequestId};
@@ -29,7 +29,7 @@ pub(crate) async fn watch(world: Arc<dyn World>, peers: Peers, context: Arc<Memb
     let (mut reported, mut set_back) = (SkewWarnings::default(), SetBackTimer::default());
     loop {
         Runtime::sleep(CHECK_INTERVAL).await;
-        let clocks = peers.clocks();
+        let (now, clocks) = (world.now(), peers.clocks());
         let compared = ClockComparison::new(me, &clocks);
         for (id, is_wrong) in reported.update(&compared) {
             if is_wrong {
@@ -39,8 +39,19 @@ pub(crate) async fn watch(world: Arc<dyn World>, peers: Peers, context: Arc<Memb
             }
         }
         let differ = !reported.is_empty();
+        let own_error = compared.wrong().find(|(id, _)| *id == me).map(|(_, ahead)| ahead);
+        let right_time = own_error.map(|ahead| {
+            let wall = WallTime::from_unix_micros(now.wall.unix_micros().saturating_sub(ahead));
+            Now { wall, ..now }
+        });
+        // After a power cut, the first machine that learns the time is alone with it.
+        let right_time = right_time.filter(|right| right.wall >= mac::CLOCK_SET_AFTER);
         let looked = context.with_node(move |node, _| {
             node.set_clocks_differ(differ);
+            // Across a partition, the last verdict of a majority stands.
+            if compared.is_right {
+                node.correct_clock(right_time);
+            }
             node.state().now()
         });
         let Some(state_time) = looked.await else { return };

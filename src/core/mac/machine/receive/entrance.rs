@@ -58,6 +58,8 @@ pub(super) struct Received<'a> {
     /// See [`Arrival::time`].
     pub(super) then: Now,
     pub(super) waited: Duration,
+    /// The wall time of `then`, by the other members' clocks if this node's is wrong.
+    pub(super) arrived: WallTime,
     pub(super) heard: Heard,
 }
 
@@ -136,7 +138,16 @@ impl Mac {
     ) -> Received<'a> {
         let then = arrival.time(now);
         let heard = self.clocks.heard(then, rx, || devices.gateway_clock(rx.gateway));
-        Received { rx, arrival, then, waited: now.wall.since(then.wall), heard }
+        let waited = now.wall.since(then.wall);
+        let arrived = self.right_time.map_or(then.wall, |right| {
+            right.wall.saturating_add(now.instant.since(right.instant)).saturating_sub(waited)
+        });
+        Received { rx, arrival, then, waited, arrived, heard }
+    }
+
+    /// Dates uplinks by the time of the other members. `None` says that this node's is right.
+    pub const fn correct_clock(&mut self, right_time: Option<Now>) {
+        self.right_time = right_time;
     }
 
     /// Adds a reception that may be live to the flow of its frame, or opens one.

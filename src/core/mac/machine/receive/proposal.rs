@@ -83,19 +83,19 @@ impl Mac {
         uplink: VerifiedUplink,
         dated: Dated,
     ) -> AcceptUplink {
-        let Received { rx, then, .. } = *received;
+        let Received { rx, then, arrived, .. } = *received;
         let heard = match dated {
             Dated::Arrival => None,
-            Dated::Gateway(heard) => Some(heard.min(then.wall)),
+            Dated::Gateway(heard) => Some(heard.min(arrived)),
             Dated::Claim => {
                 let told = told_times(rx.gps_time, rx.gateway_time);
                 let claimed = self.clocks.claimed(then, devices, rx.gateway, told);
-                claimed.or_else(|| Some(time_by_counter(devices, &uplink)?.min(then.wall)))
+                claimed.or_else(|| Some(time_by_counter(devices, &uplink)?.min(arrived)))
             }
         };
         let received_at = match heard {
             Some(heard) => self.gateway_times.next(heard, uplink.dev_eui),
-            None => self.arrival_times.next(then.wall, uplink.dev_eui),
+            None => self.arrival_times.next(arrived, uplink.dev_eui),
         };
         let digest = self.occurrence(devices, &uplink, frame.confirmed, received_at);
         let mut accept = AcceptUplink {
