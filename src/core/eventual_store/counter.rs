@@ -21,15 +21,25 @@ const CELLS_MAX: usize = 65_536;
 /// A cell is closed when nothing was added for this long.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 
-/// Separates the numbered fields of a row from the named ones. No two numbers are so far apart.
-const NAMED_FOLLOW: u64 = 1 << 32;
+/// Separates the parts of a row: numbered fields, named ones, and the latest values of those. No
+/// two numbers are so far apart, and no name is so long.
+const NEXT_PART: u64 = 1 << 32;
+
+/// What is known of the values of one name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Named {
+    /// The bits of an `f64`.
+    sum: u64,
+    count: u64,
+    /// The second and the bits of the latest value. Sums of 0.4 have none.
+    latest: Option<(u32, u64)>,
+}
 
 /// Sums by the number of their field, and means by name. A field that is left out is 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     numbered: Vec<(u32, i64)>,
-    /// The bits of the sum, and the number of values.
-    named: BTreeMap<String, (u64, u64)>,
+    named: BTreeMap<String, Named>,
 }
 
 impl Counts {
@@ -46,25 +56,46 @@ impl Counts {
         }
     }
 
-    /// Adds the sum of some values to the mean of a name.
-    pub fn add_named(&mut self, name: &str, sum: f64, values: u64) {
-        if let Some((bits, count)) = self.named.get_mut(name) {
-            *bits = (f64::from_bits(*bits) + sum).to_bits();
-            *count = count.saturating_add(values);
+    /// Adds a value of this second to the mean of a name.
+    pub fn add_value(&mut self, name: &str, second: u32, value: f64) {
+        let bits = value.to_bits();
+        self.add_named(name, Named { sum: bits, count: 1, latest: Some((second, bits)) });
+    }
+
+    fn add_named(&mut self, name: &str, more: Named) {
+        if let Some(Named { sum, count, latest }) = self.named.get_mut(name) {
+            *sum = (f64::from_bits(*sum) + f64::from_bits(more.sum)).to_bits();
+            *count = count.saturating_add(more.count);
+            *latest = more.latest.max(*latest);
         } else if self.named.len() < Self::NAMES_MAX && name.len() <= Self::NAME_BYTES_MAX {
-            self.named.insert(name.to_owned(), (sum.to_bits(), values));
+            self.named.insert(name.to_owned(), more);
         }
     }
 
     /// Returns each name with its sum and its number of values.
     pub fn named(&self) -> impl Iterator<Item = (&str, f64, u64)> {
-        self.named.iter().map(|(name, (bits, count))| (&**name, f64::from_bits(*bits), *count))
+        self.named.iter().map(|(name, one)| (&**name, f64::from_bits(one.sum), one.count))
+    }
+
+    /// Returns the latest value of a name, with its second.
+    pub fn latest(&self, name: &str) -> Option<(u32, f64)> {
+        self.named.get(name)?.latest.map(|(second, bits)| (second, f64::from_bits(bits)))
+    }
+
+    /// Leaves out the latest values, with which 0.4 cannot read a row.
+    pub fn forget_latest(&mut self) {
+        self.named.values_mut().for_each(|one| one.latest = None);
     }
 
     /// Adds to each field what `other` has in it.
     pub fn add_all(&mut self, other: &Self) {
         self.extend(other.fields());
-        other.named().for_each(|(name, sum, values)| self.add_named(name, sum, values));
+        self.add_names(other);
+    }
+
+    /// Like [`Self::add_all`], for the named fields alone.
+    pub fn add_names(&mut self, other: &Self) {
+        other.named.iter().for_each(|(name, more)| self.add_named(name, *more));
     }
 
     /// Returns one field.
@@ -87,13 +118,21 @@ impl Counts {
             before = field;
         }
         if !self.named.is_empty() {
-            varint::put(&mut out, NAMED_FOLLOW);
+            varint::put(&mut out, NEXT_PART);
         }
-        for (name, (bits, count)) in &self.named {
+        for (name, Named { sum, count, .. }) in &self.named {
             varint::put(&mut out, name.len() as u64);
             out.extend_from_slice(name.as_bytes());
-            out.extend_from_slice(&bits.to_le_bytes());
+            out.extend_from_slice(&sum.to_le_bytes());
             varint::put(&mut out, *count);
+        }
+        if self.named.values().any(|one| one.latest.is_some()) {
+            varint::put(&mut out, NEXT_PART);
+            for (second, bits) in self.named.values().map(|one| one.latest.unwrap_or_default()) {
+                varint::put(&mut out, second.into());
+                // The low bytes of a whole number are 0.
+                varint::put(&mut out, bits.swap_bytes());
+            }
         }
         out.into()
     }
@@ -103,17 +142,27 @@ impl Counts {
         let (mut counts, mut field) = (Self::default(), 0_u32);
         while !bytes.is_empty() {
             let step = varint::take(&mut bytes)?;
-            if step == NAMED_FOLLOW {
+            if step == NEXT_PART {
                 break;
             }
             field = field.checked_add(u32::try_from(step).ok()?)?;
             counts.add(field, varint::take_signed(&mut bytes)?);
         }
         while !bytes.is_empty() {
-            let length = usize::try_from(varint::take(&mut bytes)?).ok()?;
-            let name = str::from_utf8(bytes.split_off(..length)?).ok()?;
-            let sum = f64::from_le_bytes(bytes.split_off(..8)?.try_into().ok()?);
-            counts.add_named(name, sum, varint::take(&mut bytes)?);
+            let length = varint::take(&mut bytes)?;
+            if length == NEXT_PART {
+                break;
+            }
+            let name = str::from_utf8(bytes.split_off(..usize::try_from(length).ok()?)?).ok()?;
+            let sum = u64::from_le_bytes(bytes.split_off(..8)?.try_into().ok()?);
+            counts.add_named(name, Named { sum, count: varint::take(&mut bytes)?, latest: None });
+        }
+        if !bytes.is_empty() {
+            for one in counts.named.values_mut() {
+                let second = u32::try_from(varint::take(&mut bytes)?).ok()?;
+                let bits = varint::take(&mut bytes)?.swap_bytes();
+                one.latest = (second > 0).then_some((second, bits));
+            }
         }
         Some(counts)
     }

@@ -11,6 +11,7 @@ use lorawan::{CodeRate, DevAddr, GatewayEui, Modulation, TxStatus};
 use crate::frame::{
     Answer, Attempt, Channel, Entry, Frame, FrameKind, FrameResult, Measurement, Reception, Trace,
 };
+use crate::resolution::Resolution;
 
 const KINDS: [FrameKind; 3] = [FrameKind::Uplink, FrameKind::Join, FrameKind::Other];
 const RESULTS: [FrameResult; 5] = [
@@ -123,6 +124,16 @@ impl Field for DevAddr {
 
     fn take(bytes: &mut &[u8]) -> Option<Self> {
         Some(Self::from_u32(u32::from_le_bytes(bytes.split_off(..4)?.try_into().ok()?)))
+    }
+}
+
+impl Field for Resolution {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push(*self as u8);
+    }
+
+    fn take(bytes: &mut &[u8]) -> Option<Self> {
+        Self::ALL.get(usize::from(*bytes.split_off_first()?)).copied()
     }
 }
 
@@ -247,7 +258,8 @@ pub(crate) fn encode(entry: &Entry) -> Bytes {
     let dev_addr = frame.dev_addr.filter(|_| !is_on_air);
     put_optional!(&mut out;
         frame.f_cnt, frame.f_port, frame.data, frame.channel, frame.dr, frame.receptions,
-        frame.trace, is_on_air, dev_addr, frame.lost, frame.is_problem, frame.measurements
+        frame.trace, is_on_air, dev_addr, frame.lost, frame.is_problem, frame.measurements,
+        frame.summed_in
     );
     out.into()
 }
@@ -270,6 +282,7 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Option<Entry> {
         lost: rest.field()?,
         is_problem: rest.field()?,
         measurements: rest.field()?,
+        summed_in: rest.field()?,
         f_cnt,
         f_port,
         data,

@@ -119,5 +119,5 @@ pub(crate) fn add_bounded(sum: &mut Counts, more: &Counts) {
         let other = firsts.find(|first| field >= *first && is_new());
         sum.add(other.unwrap_or(field), amount);
     }
-    more.named().for_each(|(name, total, values)| sum.add_named(name, total, values));
+    sum.add_names(more);
 }

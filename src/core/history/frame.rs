@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use clock::WallTime;
-use eventual_store::{Counts, Key, Row, Stamp};
+use eventual_store::{Counts, Key, Row, Stamp, TableId};
 use lorawan::{DevAddr, GatewayEui, Modulation, TxStatus};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::owner::Owner;
-use crate::resolution::seconds;
+use crate::resolution::{Resolution, seconds};
 use crate::{codec, field, tables};
 
 /// One row of the table of frames.
@@ -104,6 +104,9 @@ pub struct Frame {
     pub trace: Option<Trace>,
     /// The numbers that the payload codec has decoded.
     pub measurements: Vec<Measurement>,
+    /// Set if it has come after the end of its hour, whose other frames may be gone. It then has a
+    /// row of its own among these sums, and the sum of its hour's frames leaves it out.
+    pub summed_in: Option<Resolution>,
 }
 
 /// One number of a decoded object.
@@ -189,6 +192,23 @@ impl Record {
         Key { time: seconds(self.time), subject: self.owner.subject(), detail }
     }
 
+    /// Returns its row of the table of frames, and the one of [`Frame::summed_in`].
+    pub(crate) fn rows(&self, version: u64) -> impl Iterator<Item = (TableId, Row)> {
+        let (key, stamp) = (self.key(), Stamp { count: version, writer: 0 });
+        let sum = self.entry.summed_in().map(|resolution| {
+            let time = resolution.start(key.time);
+            // The detail 0 is that of the sum of the period's other rows.
+            let detail = u64::from(key.time - time + 1) << 42 | key.detail;
+            let value = Some(self.entry.counts(key.time).to_bytes());
+            (
+                tables::DEVICES.table(resolution),
+                Row { key: Key { time, detail, ..key }, stamp, value },
+            )
+        });
+        let frame = Row { key, stamp, value: Some(codec::encode(&self.entry)) };
+        core::iter::once((tables::FRAMES, frame)).chain(sum)
+    }
+
     /// Reads a row of the table of frames. Returns `None` for one of a kind that is unknown here.
     pub fn from_row(row: &Row) -> Option<Self> {
         let Key { time, subject, detail } = row.key;
@@ -203,31 +223,39 @@ impl Record {
     }
 }
 
-/// Returns the row that gives an uplink other numbers; `None` if it has these already.
-pub fn with_numbers(row: &Row, numbers: Vec<(String, f64)>) -> Option<Row> {
-    let Entry::Frame(mut frame) = codec::decode(row.value.as_ref()?)? else { return None };
+/// Returns the rows that give an uplink other numbers; `None` if it has these already.
+pub fn with_numbers(row: &Row, numbers: Vec<(String, f64)>) -> Option<Vec<(TableId, Row)>> {
+    let mut record = Record::from_row(row)?;
+    let Entry::Frame(frame) = &mut record.entry else { return None };
     let measurement = |(name, number): (String, f64)| Measurement { name, bits: number.to_bits() };
-    frame.measurements = numbers.into_iter().map(measurement).collect();
-    let value = Some(codec::encode(&Entry::Frame(frame)));
+    let new: Vec<_> = numbers.into_iter().map(measurement).collect();
+    if new == frame.measurements {
+        return None;
+    }
+    frame.measurements = new;
     // It must also win against the row with the trace, if that is still to come.
-    let stamp = Stamp { count: row.stamp.count + 2, writer: 0 };
-    (value != row.value).then_some(Row { key: row.key, stamp, value })
+    Some(record.rows(row.stamp.count + 2).collect())
 }
 
 impl Entry {
+    /// See [`Frame::summed_in`].
+    pub(crate) fn summed_in(&self) -> Option<Resolution> {
+        if let Self::Frame(frame) = self { frame.summed_in } else { None }
+    }
+
     /// The row with a trace replaces the one that was made from the event.
     pub(crate) fn version(&self) -> u64 {
         1 + u64::from(matches!(self, Self::Frame(frame) if frame.trace.is_some()))
     }
 
     /// Returns what it adds to the sums of its device.
-    pub(crate) fn counts(&self) -> Counts {
+    pub(crate) fn counts(&self, second: u32) -> Counts {
         let mut counts = Counts::default();
         match self {
             Self::Frame(frame) => {
                 counts = frame.counts(frame.receptions.first());
                 for Measurement { name, bits } in &frame.measurements {
-                    counts.add_named(name, f64::from_bits(*bits), 1);
+                    counts.add_value(name, second, f64::from_bits(*bits));
                 }
                 counts.extend((frame.lost != 0).then_some((field::LOST, frame.lost.into())));
                 let answer = frame.trace.as_ref().and_then(|trace| trace.answer.as_ref());

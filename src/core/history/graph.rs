@@ -55,7 +55,10 @@ pub struct Series {
 struct Level {
     resolution: Resolution,
     rest: Option<Span>,
+    /// The stored sums of the next finer rows.
     sums: BTreeMap<u32, Sum>,
+    /// The sums of the rows that have no finer ones: minutes, and what has come late.
+    own: BTreeMap<u32, Sum>,
 }
 
 /// A graph that is being read.
@@ -93,7 +96,7 @@ impl Graph {
                 let parent = one.coarser().filter(|_| one < resolution);
                 let from = parent.map_or(from, |parent| parent.start(recent).max(from));
                 let rest = (from <= to).then_some(Span::seconds(from, to));
-                Level { resolution: one, rest, sums: BTreeMap::new() }
+                Level { resolution: one, rest, sums: BTreeMap::new(), own: BTreeMap::new() }
             });
         Ok(Self { owner, starts, levels: levels.collect(), reads: 0, series: Series::default() })
     }
@@ -113,10 +116,13 @@ impl Graph {
 
     /// Takes the answer to [`Self::query`].
     pub fn take(&mut self, answer: Answer) {
+        let by = self.levels[0].resolution;
         let Some(level) = self.levels.iter_mut().find(|level| level.rest.is_some()) else { return };
         let table = self.owner.family().table(level.resolution);
-        for (row, sum) in answer.rows.iter().filter_map(|row| Some((row, Sum::of(table, row)?))) {
-            level.sums.entry(level.resolution.start(row.key.time)).or_default().add(&sum);
+        for row in &answer.rows {
+            let Some(sum) = Sum::of(table, row, by) else { continue };
+            let sums = if row.key.detail == 0 { &mut level.sums } else { &mut level.own };
+            sums.entry(level.resolution.start(row.key.time)).or_default().add(&sum);
         }
         level.rest = answer.rest;
         self.reads += 1;
@@ -130,13 +136,14 @@ impl Graph {
         let Self { starts, levels, mut series, .. } = self;
         series.is_incomplete |= levels.iter().any(|level| level.rest.is_some());
         let mut finer = BTreeMap::new();
-        for Level { resolution, mut sums, .. } in levels.into_iter().rev() {
+        for Level { resolution, mut sums, own, .. } in levels.into_iter().rev() {
             let mut computed = BTreeMap::<_, Sum>::new();
             for (time, sum) in &finer {
                 computed.entry(resolution.start(*time)).or_default().add(sum);
             }
             computed.retain(|time, sum| sums.get(time).is_none_or(|one| one.version < sum.version));
             sums.append(&mut computed);
+            own.iter().for_each(|(time, sum)| sums.entry(*time).or_default().add(sum));
             finer = sums;
         }
         let point = |start: u32| {

@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clock::{Now, WallTime};
+use clock::{Duration, Now, WallTime};
 use eventual_store::{Counts, EventualStore, Key, TableId, WriteError};
 
 use crate::frame::{Entry, Record};
 use crate::owner::Owner;
 use crate::resolution::{Resolution, seconds};
-use crate::{codec, field, tables};
+use crate::{field, tables};
 
 /// The number of events in a stretch. It is part of the keys, and never changes.
 const STRETCH: u64 = 16_384;
@@ -28,6 +28,8 @@ pub struct Logged {
     pub tenant: [u8; 16],
     /// The owner of each reception's gateway, in their order.
     pub gateways: Vec<Owner>,
+    /// How long after its time the log has taken a late uplink.
+    pub late_by: Duration,
 }
 
 /// Reads the event log in its order.
@@ -54,7 +56,7 @@ impl Recorder {
         event: &Logged,
         is_live: bool,
     ) -> Result<(), WriteError> {
-        let Logged { sequence, record, tenant, gateways } = event;
+        let Logged { sequence, record, tenant, gateways, late_by } = event;
         if *sequence < self.next {
             return Ok(());
         }
@@ -64,18 +66,27 @@ impl Recorder {
             self.cells.clear();
             store.set_bookmark(now, store.bookmark().max(stretch * STRETCH));
         }
-        if !is_live || store.holds_subject(tables::FRAMES, record.owner.subject()) {
-            put_record(store, now, record)?;
+        let subject = record.owner.subject();
+        let is_own = |store: &EventualStore, table| !is_live || store.holds_subject(table, subject);
+        if is_own(store, tables::FRAMES) || record.entry.summed_in().is_some() {
+            for (table, row) in record.rows(record.entry.version()) {
+                if is_own(store, table) {
+                    unless_obsolete(store.put_row(now, table, row))?;
+                }
+            }
         }
         self.next = sequence + 1;
         let Entry::Frame(frame) = &record.entry else { return Ok(()) };
         let heard = gateways.iter().copied().zip(frame.receptions.iter().map(Some));
-        let time = Resolution::Minute.start(seconds(record.time));
+        let resolution = tables::finest_whole(*late_by);
+        let time = resolution.start(seconds(record.time));
+        // Beyond minutes, the detail 0 is that of the sum of the finer rows.
+        let detail = stretch + u64::from(resolution != Resolution::Minute);
         for (owner, reception) in
             heard.chain([(Owner::Tenant(*tenant), None), (Owner::Network, None)])
         {
-            let key = Key { time, subject: owner.subject(), detail: stretch };
-            let at = (owner.family().table(Resolution::Minute), key);
+            let key = Key { time, subject: owner.subject(), detail };
+            let at = (owner.family().table(resolution), key);
             let (version, totals) = self.cells.entry(at).or_default();
             *version += 1;
             field::add_bounded(totals, &frame.counts(reception));
@@ -115,9 +126,8 @@ pub(crate) const fn unless_obsolete(result: Result<(), WriteError>) -> Result<()
 /// The latter must be the record of its event with the trace added, because it takes that record's
 /// place in the sums.
 pub fn put_record(store: &mut EventualStore, now: Now, record: &Record) -> Result<(), WriteError> {
-    let Record { entry, .. } = record;
-    let at = (tables::FRAMES, record.key());
-    unless_obsolete(store.put(now, at, entry.version(), codec::encode(entry)))
+    let mut rows = record.rows(record.entry.version());
+    rows.try_for_each(|(table, row)| unless_obsolete(store.put_row(now, table, row)))
 }
 
 /// Adds what only this node has seen to a minute of a gateway, a node or a tenant. The sums of a

@@ -39,10 +39,14 @@ pub(crate) struct Sum {
 impl Sum {
     /// Returns what a row adds. One of a kind that is unknown here adds nothing, not even its
     /// version, so the sum of a member that knows it wins.
-    pub(crate) fn of(table: TableId, row: &Row) -> Option<Self> {
+    ///
+    /// * `by`: the periods that are summed. See [`crate::Frame::summed_in`].
+    pub(crate) fn of(table: TableId, row: &Row, by: Resolution) -> Option<Self> {
         let value = row.value.as_ref()?;
         let counts = if table == FRAMES {
-            codec::decode(value)?.counts()
+            let entry = codec::decode(value)?;
+            (by == Resolution::Minute || entry.summed_in().is_none())
+                .then(|| entry.counts(row.key.time))?
         } else {
             Counts::from_bytes(value)?
         };
@@ -85,6 +89,8 @@ pub struct RollUps {
     step_at: Instant,
     /// When the current pass has found its first job.
     working_since: Option<Instant>,
+    /// Whether all members can read sums with their [latest values](Counts::latest).
+    pub keeps_latest: bool,
 }
 
 /// Implements [`eventual_store::Rules::sources`].
@@ -111,7 +117,14 @@ impl RollUps {
                 sources.extend((0..partitions).map(source));
             }
         }
-        Self { sources, waiting: VecDeque::new(), job: None, step_at: now, working_since: None }
+        Self {
+            sources,
+            waiting: VecDeque::new(),
+            job: None,
+            step_at: now,
+            working_since: None,
+            keeps_latest: false,
+        }
     }
 
     /// Returns when [`Self::handle_timeout`] is due.
@@ -130,7 +143,7 @@ impl RollUps {
         let mut budget = Budget { pages: STEP_PAGES, sums: STEP_SUMS };
         while let Some(mut job) = self.job.take().or_else(|| self.next_job(store, now)) {
             self.working_since.get_or_insert(now.instant);
-            if job.run(store, now, &mut budget).is_none() {
+            if job.run(store, now, &mut budget, self.keeps_latest).is_none() {
                 (self.job, self.step_at) = (Some(job), now.instant + STEP_PAUSE);
                 return;
             }
@@ -169,12 +182,22 @@ struct Budget {
 
 impl Job {
     /// Returns `None` if it must go on in a later step.
-    fn run(&mut self, store: &mut EventualStore, now: Now, budget: &mut Budget) -> Option<()> {
-        let Source { table, partition, target, .. } = self.source;
+    fn run(
+        &mut self,
+        store: &mut EventualStore,
+        now: Now,
+        budget: &mut Budget,
+        keeps_latest: bool,
+    ) -> Option<()> {
+        let Source { table, partition, target, resolution } = self.source;
         while let Some(span) = self.rest {
             budget.pages = budget.pages.checked_sub(1)?;
             let (rows, rest) = store.scan(now, (table, partition), span).ok()?;
-            for (row, sum) in rows.iter().filter_map(|row| Some((row, Sum::of(table, row)?))) {
+            for row in &rows {
+                let Some(mut sum) = Sum::of(table, row, resolution) else { continue };
+                if !keeps_latest {
+                    sum.counts.forget_latest();
+                }
                 // The frames that a gateway owns are no device's.
                 if table != FRAMES
                     || matches!(Owner::of(table, row.key.subject), Some(Owner::Device(..)))

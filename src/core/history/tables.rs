@@ -1,9 +1,9 @@
 //! The tables, and their bounds.
 
-use clock::Duration;
+use clock::{Duration, WallTime};
 use eventual_store::{CopyKind, Table, TableId};
 
-use crate::resolution::Resolution;
+use crate::resolution::{Resolution, seconds};
 
 /// Operators' notes on devices and gateways.
 pub const NOTES: TableId = 0;
@@ -34,6 +34,10 @@ const NAMES: [[&str; 4]; 4] = [
     ["traffic_minutes", "traffic_hours", "traffic_days", "traffic_months"],
 ];
 const GIB: u64 = 1 << 30;
+const MINUTES_AGE: Duration = days(2);
+const HOURS_AGE: Duration = days(8);
+/// A row is summed within this time.
+const SUMMED_WITHIN: Duration = Duration::from_hours(1);
 
 /// Four tables with the same sums by minute, hour, day and month.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +88,24 @@ const fn days(days: u64) -> Duration {
     Duration::from_hours(24 * days)
 }
 
+/// Returns the finest sums that can take what comes so late. They must still have the whole period
+/// around it, or the new sum of that period would lack something.
+pub(crate) fn finest_whole(late_by: Duration) -> Resolution {
+    if late_by + Duration::from_hours(1) + SUMMED_WITHIN < MINUTES_AGE {
+        Resolution::Minute
+    } else if late_by + days(1) + SUMMED_WITHIN < HOURS_AGE {
+        Resolution::Hour
+    } else {
+        Resolution::Day
+    }
+}
+
+/// Returns [`crate::Frame::summed_in`] for an uplink of `time` that the log has taken at `logged`.
+pub fn summed_in(time: WallTime, logged: WallTime) -> Option<Resolution> {
+    let is_hour_over = seconds(logged) > Resolution::Hour.end(seconds(time));
+    is_hour_over.then(|| finest_whole(logged.since(time)).max(Resolution::Hour))
+}
+
 /// Returns all tables.
 pub fn all(settings: &Settings) -> Vec<Table> {
     let notes = Table {
@@ -106,8 +128,8 @@ pub fn all(settings: &Settings) -> Vec<Table> {
                 Resolution::Minute if family == DEVICES => {
                     (300, settings.frames_age, settings.frames_bytes)
                 }
-                Resolution::Minute => (600, days(2), settings.sums_bytes),
-                Resolution::Hour => (3_600, days(8), settings.sums_bytes),
+                Resolution::Minute => (600, MINUTES_AGE, settings.sums_bytes),
+                Resolution::Hour => (3_600, HOURS_AGE, settings.sums_bytes),
                 Resolution::Day => (86_400, days(400), settings.sums_bytes),
                 Resolution::Month => (86_400, days(3_660), settings.sums_bytes),
             };

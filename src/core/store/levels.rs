@@ -23,10 +23,13 @@ pub enum Feature {
     Backlogs,
     /// [`Command::CorrectValues`].
     Corrections,
+    /// The history sums late uplinks apart, and keeps the latest reading of each period.
+    Sums,
 }
 
 impl Feature {
-    const ALL: &[Self] = &[Self::Codes, Self::Excursions, Self::Backlogs, Self::Corrections];
+    const ALL: &[Self] =
+        &[Self::Codes, Self::Excursions, Self::Backlogs, Self::Corrections, Self::Sums];
 
     /// What `tern cluster upgrade status` lists while the feature is switched off.
     const fn description(self) -> &'static str {
@@ -35,6 +38,7 @@ impl Feature {
             Self::Excursions => "thresholds for readings that come late",
             Self::Backlogs => "backlogs of more than a day, and across any join or activation",
             Self::Corrections => "new latest values after `tern codec redecode`",
+            Self::Sums => "graphs with old backlogs, and with the exact rates of counters",
         }
     }
 

@@ -97,7 +97,8 @@ impl Members {
             other.store.handle_link(self.now, member, true);
             store.handle_link(self.now, *id, true);
         }
-        let roll_ups = RollUps::new(self.now.instant, &self.tables);
+        let mut roll_ups = RollUps::new(self.now.instant, &self.tables);
+        roll_ups.keeps_latest = true;
         self.running.insert(member, Running { store, recorder, roll_ups });
     }
 

@@ -76,11 +76,18 @@ fn uplink(sequence: u64, number: u32, time: WallTime) -> Logged {
         receptions: vec![reception(1), reception(2)],
         trace: None,
         measurements: Vec::new(),
+        summed_in: None,
     };
     let id = u32::try_from(noise(sequence * 8 + 6) >> 16).unwrap();
     let time = time.saturating_add(Duration::from_millis(drawn(7, 1_000).into()));
     let record = Record { owner: device(number), time, id, entry: Entry::Frame(Box::new(frame)) };
-    Logged { sequence, record, tenant: tenant_of(number), gateways: vec![gateway(1), gateway(2)] }
+    Logged {
+        sequence,
+        record,
+        tenant: tenant_of(number),
+        gateways: vec![gateway(1), gateway(2)],
+        late_by: Duration::ZERO,
+    }
 }
 
 fn frame_of(record: &mut Record) -> &mut Frame {

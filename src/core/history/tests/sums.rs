@@ -7,6 +7,7 @@ use super::members::Members;
 use super::{device, frame_of, gateway, later, tenant_of, time, traced, uplink};
 use crate::{
     Entry, Graph, GraphError, Logged, Owner, Record, Resolution, Series, count, field, put_record,
+    tables,
 };
 
 fn total(series: &Series) -> Counts {
@@ -61,6 +62,7 @@ fn every_frame_is_there_once_and_sums_are_exact_although_one_member_is_killed_an
             );
             assert_eq!(field::RSSI_DBM.of(&sums), Some(f64::from(rssi) / 40.0));
             assert_eq!(sums.named().collect::<Vec<_>>(), [("celsius", 4_020.0, 40)]);
+            assert_eq!(sums.latest("celsius").map(|(_, value)| value), Some(198.0));
             assert_eq!(field::UPLINKS_BY_100_HZ.of(&sums).map(|(_, n)| n).sum::<i64>(), 40);
             for (owner, all) in
                 [(gateway(2), 200), (Owner::Tenant(tenant_of(1)), 80), (Owner::Network, 200)]
@@ -107,6 +109,39 @@ fn a_late_frame_corrects_its_hour_day_and_month_and_sums_outlive_their_frames() 
     assert_eq!(uplinks(&months), [2, 0]);
     assert_eq!(field::BATTERY.of(&total(&months)), Some(100.0));
     assert_eq!(field::ERRORS.of(&total(&months)).collect::<Vec<_>>(), [(6, 1)]);
+}
+
+#[test]
+fn a_late_frame_counts_once_in_its_sums_whether_or_not_the_others_are_still_there() {
+    let start = time("2027-02-01T12:00:00Z");
+    let mut members = Members::new(3, 2, start);
+    let settle = |members: &mut Members| (0..3).for_each(|_| members.run(12));
+    members.apply(uplink(1, 1, start));
+    for (count, hours) in (2..).zip([1, 3, 47, 6 * 24, 7 * 24 + 2, 20 * 24]) {
+        while members.now.wall < later(start, hours * 3_600) {
+            members.pass(Duration::from_hours(if hours > 3 { 8 } else { 1 }));
+            settle(&mut members);
+        }
+        let (now, mut event) = (members.now, uplink(count, 1, later(start, count)));
+        event.late_by = now.wall.since(event.record.time);
+        let summed_in = tables::summed_in(event.record.time, now.wall);
+        frame_of(&mut event.record).summed_in = summed_in;
+        put_record(members.store(1), now, &traced(event.record.clone())).unwrap();
+        members.apply(event);
+        members.kill(2);
+        members.start(2);
+        settle(&mut members);
+        for by in Resolution::ALL.into_iter().filter(|by| Some(*by) >= summed_in) {
+            for owner in [device(1), gateway(1), Owner::Network] {
+                let found = uplinks(&members.graph(1, owner, by, start))[0];
+                assert_eq!(found, count.cast_signed(), "{owner:?} by {by:?} after {hours} h");
+            }
+        }
+        if hours <= 3 {
+            let minutes = members.graph(1, device(1), Resolution::Minute, start);
+            assert_eq!(uplinks(&minutes)[0], count.cast_signed());
+        }
+    }
 }
 
 #[test]

@@ -31,6 +31,7 @@ impl Record {
             receptions: Vec::new(),
             trace: None,
             measurements: Vec::new(),
+            summed_in: None,
         };
         self.add_trace(&mut frame, node);
         frame

@@ -122,6 +122,9 @@ pub struct EventHistory {
     /// The keys to graph first, if the device has more values than the history keeps.
     #[n(3)]
     pub graphed: Option<Vec<String>>,
+    /// When the log has taken a late uplink.
+    #[n(4)]
+    pub logged_at: Option<WallTime>,
 }
 
 impl EventRecord {

@@ -7,14 +7,14 @@
 use std::sync::Arc;
 
 use history::{Channel, Entry, Frame, FrameKind, FrameResult, Logged, Owner, Place, Record};
-use history::{Reception, Registry};
+use history::{Reception, Registry, tables};
 use imbl::OrdMap;
 use lorawan::{DevAddr, DevEui, GatewayEui};
 use minicbor::{Decode, Encode};
 
 use crate::legacy::OldRule;
 use crate::model::{Application, Gateway};
-use crate::{Event, EventRecord, Id, State, UpEvent};
+use crate::{Event, EventRecord, Feature, Id, State, UpEvent};
 
 /// What has a serial number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -37,6 +37,8 @@ pub struct HistoryRegistry {
     application_of: OrdMap<DevEui, Id>,
     applications: OrdMap<Id, Arc<Application>>,
     gateways: OrdMap<GatewayEui, Arc<Gateway>>,
+    /// See [`history::RollUps::keeps_latest`].
+    pub keeps_latest: bool,
 }
 
 impl State {
@@ -48,6 +50,7 @@ impl State {
             application_of: self.index.application_of.clone(),
             applications: self.applications.clone(),
             gateways: self.gateways.clone(),
+            keeps_latest: self.supports(Feature::Sums),
         }
     }
 
@@ -119,6 +122,7 @@ impl HistoryRegistry {
     /// after a change that does not matter to the history.
     pub fn is_of(&self, state: &State) -> bool {
         self.last_serial == state.last_serial()
+            && self.keeps_latest == state.supports(Feature::Sums)
             && self.serials.ptr_eq(&state.serials)
             && self.application_of.ptr_eq(&state.index.application_of)
             && self.applications.ptr_eq(&state.applications)
@@ -135,6 +139,7 @@ impl HistoryRegistry {
         if facts.is_none() && self.place(owner).is_some_and(|place| place.tenant != tenant) {
             return None;
         }
+        let logged_at = facts.and_then(|one| one.logged_at).unwrap_or(event.time);
         let mut gateways = Vec::new();
         let entry = match &event.event {
             Event::Up(up) => {
@@ -143,7 +148,8 @@ impl HistoryRegistry {
                     let unknown = Owner::UnknownGateway(one.gateway);
                     serial(at).map_or(unknown, |serial| Owner::Gateway(one.gateway, serial))
                 }));
-                Entry::Frame(Box::new(uplink(up, facts)))
+                let summed_in = tables::summed_in(event.time, logged_at);
+                Entry::Frame(Box::new(Frame { summed_in, ..uplink(up, facts) }))
             }
             Event::Join { dev_addr, .. } => {
                 Entry::Frame(Box::new(accepted(FrameKind::Join, *dev_addr)))
@@ -155,7 +161,8 @@ impl HistoryRegistry {
         let [a, b, c, d, ..] = event.id.0;
         let record =
             Record { owner, time: event.time, id: u32::from_be_bytes([a, b, c, d]), entry };
-        Some(Logged { sequence: event.sequence, record, tenant, gateways })
+        let late_by = logged_at.since(event.time);
+        Some(Logged { sequence: event.sequence, record, tenant, gateways, late_by })
     }
 }
 
@@ -174,6 +181,7 @@ const fn accepted(kind: FrameKind, dev_addr: DevAddr) -> Frame {
         receptions: Vec::new(),
         trace: None,
         measurements: Vec::new(),
+        summed_in: None,
     }
 }
 

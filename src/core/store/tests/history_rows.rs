@@ -128,6 +128,20 @@ fn skipped_counters_are_lost_until_their_frames_come() {
 }
 
 #[test]
+fn only_a_late_uplink_of_an_hour_that_is_over_is_summed_apart() {
+    let mut log = Log::with_session();
+    let now = log.event_of(uplink(100)).time;
+    let mut summed_in = |f_cnt, late, hours| {
+        let received_at = now.saturating_sub(clock::Duration::from_hours(hours));
+        let event = log.event_of(AcceptUplink { late, received_at, ..uplink(f_cnt) });
+        frame_of(&log.logged(&event).unwrap()).summed_in
+    };
+    assert_eq!([summed_in(101, false, 2), summed_in(102, true, 0)], [None, None]);
+    assert_eq!(summed_in(103, true, 2), Some(history::Resolution::Hour));
+    assert_eq!(summed_in(104, true, 200), Some(history::Resolution::Day));
+}
+
+#[test]
 fn merged_events_get_the_serials_of_this_cluster() {
     let mut ours = Log::with_session();
     ours.done(Command::DeleteDevice(DEVICE));

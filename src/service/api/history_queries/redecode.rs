@@ -3,12 +3,12 @@
 //! A row whose numbers change is stored with a higher version, so the sums of its hour, day and
 //! month follow. One script runs at a time, so that live uplinks do not wait behind a page.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use clock::{Duration, WallTime};
 use codec::{Report, Task};
-use eventual_store::{Key, Query, Row};
-use history::{Entry, FrameFilter, FrameKind, FrameQuery, FrameResult, Owner, Record, tables};
+use eventual_store::{Key, Query, Row, TableId};
+use history::{Entry, FrameFilter, FrameKind, FrameQuery, FrameResult, Owner, Record};
 use integration::payload_codec::{self, Step};
 use lorawan::DevEui;
 use store::redecode::{CodecSubject, Correction};
@@ -64,7 +64,7 @@ impl RequestContext {
         let oldest = query.span.from;
         let Page { mut rows, unread, gaps } = self.read_uplinks(query).await?;
         let mut report = RedecodeReport::default();
-        let (mut changed, mut latest) = (Vec::new(), Latest::default());
+        let (mut changed, mut latest) = (BTreeMap::<_, Vec<_>>::new(), Latest::default());
         while let Some(row) = rows.pop_front() {
             let Some(step) = self.begin_decoding(subject, &row) else { continue };
             let is_script = matches!(step, Step::Script(_));
@@ -72,13 +72,16 @@ impl RequestContext {
             if let Ok(object) = &decoded {
                 latest.note(state, &row, object);
             }
-            changed.extend(note(&mut report, state, &row, decoded));
+            for (table, row) in note(&mut report, state, &row, decoded).unwrap_or_default() {
+                changed.entry(table).or_default().push(row);
+            }
             if is_script && self.elapsed().await? >= TIME_MAX {
                 break;
             }
         }
-        if !changed.is_empty() {
-            self.history()?.put(tables::FRAMES, changed).await?;
+        // The frames come last: a second try would find them unchanged, and leave their sums.
+        for (table, rows) in changed.into_iter().rev() {
+            self.history()?.put(table, rows).await?;
         }
         for some in latest.corrections.chunks(CORRECTIONS_MAX) {
             self.commit([Command::CorrectValues(some.to_vec())]).await?;
@@ -180,13 +183,13 @@ impl Latest {
     }
 }
 
-/// Counts a decoded uplink, and returns its new row if its numbers have changed.
+/// Counts a decoded uplink, and returns its new rows if its numbers have changed.
 fn note(
     counts: &mut RedecodeReport,
     state: &store::State,
     row: &Row,
     decoded: Result<String, String>,
-) -> Option<Row> {
+) -> Option<Vec<(TableId, Row)>> {
     let Owner::Device(dev_eui, _) = Record::from_row(row)?.owner else { return None };
     let graphed = state.graphed_keys(dev_eui).unwrap_or_default();
     let with_numbers = |json: String| history::with_numbers(row, codec::numbers(&json, &graphed));

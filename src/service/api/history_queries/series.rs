@@ -7,7 +7,7 @@ use eventual_store::Counts;
 use history::Owner;
 use history::field::{self, Histogram, Mean};
 
-use super::measurements::{MEANS, SUMS};
+use super::measurements;
 use crate::wire::GraphSeries;
 
 /// Maximum number of series of one histogram. The rarest keys beyond it are summed as [`OTHER`].
@@ -43,7 +43,7 @@ pub(crate) enum Line {
     Mean(&'static str, Mean, &'static str, f64),
     /// A count for each key that occurs, with the function that names a key.
     ByKey(&'static str, Histogram, fn(u32) -> String),
-    /// A mean and a sum for each number that the payload codec has decoded.
+    /// A mean, a sum and a rate for each number that the payload codec has decoded.
     Measurements,
 }
 
@@ -142,10 +142,7 @@ impl Line {
                 one(name, unit, &|counts| mean.of(counts).map(|value| value / per))
             }
             Self::ByKey(name, histogram, label) => by_key(name, histogram, label, points),
-            Self::Measurements => {
-                let means = measurements(MEANS, points, |sum, count| sum / count);
-                [means, measurements(SUMS, points, |sum, _| sum)].concat()
-            }
+            Self::Measurements => measurements::series(points),
         }
     }
 }
@@ -191,33 +188,6 @@ fn by_key(
         values: values.into_iter().map(Some).collect(),
     };
     keys.into_iter().zip(values).map(series).collect()
-}
-
-/// * `value`: of a period, from the sum and the count of its numbers.
-fn measurements(
-    series: &str,
-    points: &[(WallTime, Counts)],
-    value: fn(f64, f64) -> f64,
-) -> Vec<GraphSeries> {
-    let mut all = BTreeMap::new();
-    // The latest names go first, if a device has had too many.
-    for (period, (_, counts)) in points.iter().enumerate().rev() {
-        for (name, sum, count) in counts.named() {
-            if all.len() < Counts::NAMES_MAX || all.contains_key(name) {
-                // Twelve digits hide the error of a sum of binary fractions.
-                let value = format!("{:.11e}", value(sum, count as f64)).parse().ok();
-                all.entry(name).or_insert_with(|| vec![None; points.len()])[period] =
-                    value.filter(|value: &f64| value.is_finite());
-            }
-        }
-    }
-    let series = |(key, values): (&str, _)| GraphSeries {
-        name: series.to_owned(),
-        key: key.to_owned(),
-        unit: String::new(),
-        values,
-    };
-    all.into_iter().map(series).collect()
 }
 
 fn rounded(value: f64) -> f64 {

@@ -65,6 +65,7 @@ impl Member {
     /// Returns whether the layout is new.
     pub(crate) fn handle_basis(&mut self, now: Now, basis: &Basis) -> bool {
         self.store.set_rules(Box::new(HistoryRules(basis.registry.clone())));
+        self.roll_ups.keeps_latest = basis.registry.keeps_latest;
         let layout = basis.layout.clone();
         let is_new = layout.epoch > self.store.layout().epoch;
         if is_new && layout.members.values().any(|member| member.is_drained) {

@@ -164,12 +164,15 @@ impl State {
             Event::Ack { .. } | Event::TxAck(_) => return None,
         };
         let gateways = receptions.iter().map(|one| self.gateway_serial(one.gateway)).collect();
+        let is_late =
+            matches!(event, Event::Up(up) if up.late) && self.supports(crate::Feature::Sums);
         // No registration gets the number 0 any more, so the rows of an unknown device are erased.
         Some(EventHistory {
             serial: self.device_serial(dev_eui).unwrap_or(0),
             lost,
             gateways,
             graphed: None,
+            logged_at: is_late.then(|| self.time()),
         })
     }
 
