@@ -39,3 +39,23 @@ fn a_refusal_without_a_quorum_reaches_the_target_although_its_node_restarts() {
         (ids.len() >= 2).then_some(())
     });
 }
+
+#[test]
+#[ignore = "known fault: without a quorum, a crash loses the audit records of the last two seconds"]
+fn known_fault_a_refusal_without_a_quorum_outlasts_a_crash() {
+    let ([mut first, mut second], hook) = (cluster_of::<2>(), Webhook::start(|_| 200));
+    first.ok(&["audit", "target", &hook.url()]);
+    second.stop();
+    let login = json!({"email": "admin", "password": "not this one"}).to_string();
+    eventually("the login is refused", SOON, || {
+        (first.call("POST", "/api/internal/login", &login).0 == 401).then_some(())
+    });
+    first.kill();
+    first.spawn();
+    second.start_again();
+    eventually("the target has the record", SOON, || {
+        let endpoint = hook.endpoint();
+        let mut records = endpoint.taken.iter().flat_map(|post| post.body.as_array().unwrap());
+        records.any(|one| one["outcome"] == "refused").then_some(())
+    });
+}

@@ -46,7 +46,7 @@ fn allow_restarts(node: &Tern) {
     node.ok(&["device", "update", &traffic::dev_eui(0).to_string(), "--skip-fcnt-check", "true"]);
 }
 
-fn wall_time() -> WallTime {
+pub(super) fn wall_time() -> WallTime {
     WallTime::UNIX_EPOCH.saturating_add(SystemTime::now().duration_since(UNIX_EPOCH).unwrap())
 }
 

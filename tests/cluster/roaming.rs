@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tests::webhook::Webhook;
 use tests::{Tern, eventually, traffic};
 
+use super::backlogs::wall_time;
 use super::hotspot::{Hotspot, uplinks};
 use super::relay_device::Session;
 use super::{SOON, cluster_with, refused};
@@ -140,6 +141,36 @@ fn a_node_that_stops_first_tries_the_frame_of_a_visitor_again() {
     eventually("the first try", SOON, || (partner.endpoint().requests > 0).then_some(()));
     visited.stop();
     assert_eq!(partner.endpoint().requests, 3);
+}
+
+#[test]
+fn the_frame_of_a_visitor_outlasts_a_crash_and_keeps_its_time() {
+    let partner = Webhook::start(|_| 500);
+    let (mut visited, gateway) = visited_network(&partner.url());
+    let addresses = format!("{}/32", traffic::dev_addr(DEVICE));
+    visited.ok(&["roaming", "update", HOME, "--dev-addrs", &addresses]);
+    gateway.push(1_000_000, &traffic::data(DEVICE, 1, false));
+    eventually("the second try", SOON, || (partner.endpoint().requests > 1).then_some(()));
+    visited.kill();
+    let killed_at = wall_time();
+    partner.endpoint().rule = |_| 200;
+    visited.start_again();
+    let told: clock::WallTime = eventually("the frame", SOON, || {
+        partner.endpoint().taken.first()?.body["ULMetaData"]["RecvTime"].as_str()?.parse().ok()
+    });
+    assert!(killed_at > told);
+}
+
+#[test]
+#[ignore = "known fault: a crash loses the last five seconds of a roaming partner's usage"]
+fn known_fault_usage_outlasts_a_crash() {
+    let mut home = home_network();
+    add_partner(&home, VISITED, json!({"url": url_of(&home)}));
+    let join = request("PRStartReq", &traffic::join_request(DEVICE, 1), "01");
+    assert_eq!(post(&home, &format!("Bearer {TOKEN}"), &join).0, 200);
+    home.kill();
+    home.start_again();
+    assert_usage(&home, VISITED, [1, 1, 0, 0]);
 }
 
 fn post(node: &Tern, authorization: &str, message: &Value) -> (u16, Value) {

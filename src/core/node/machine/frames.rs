@@ -67,10 +67,9 @@ impl Node {
             true => self.keep_for_session(now, then.wall, uplink),
             false => Place::Mac,
         };
-        let visitor = (uplink, arrival == Arrival::Live && !uplink.is_stored);
-        if via.is_none() && self.roaming.take_visitor(&mut self.cx, now, visitor, error) {
+        if via.is_none() && self.roaming.take_visitor(&mut self.cx, now, (uplink, arrival), error) {
             self.cx.metrics.uplinks.count("for_partner");
-            return Received { result, place };
+            return Received { result, place: self.keep_visitor(now, then.wall, uplink) };
         }
         if via.is_none() {
             drops::count_refused_uplink(&mut self.cx, then, uplink, error);
@@ -222,7 +221,6 @@ impl Node {
     ) {
         self.cx.metrics.gateway_refused.count(refusal.reason());
         if let Refusal::Semtech(semtech::Refusal::Unregistered { frames }) = refusal {
-            self.unregistered_frames += frames as u64;
             for gateway in core::iter::repeat_n(gateway, frames).flatten() {
                 self.records.add(now, &self.cx.state, FrameTrace::unregistered(now, gateway));
             }

@@ -75,6 +75,34 @@ impl Node {
         is_of_use
     }
 
+    /// Keeps a datagram that this node refuses because it knows no gateway at all. The node may
+    /// have lost its data folder, and its cluster is about to call for it.
+    pub(super) fn keep_for_cluster(
+        &mut self,
+        now: Now,
+        arrived: WallTime,
+        (listener, from): (u8, SocketAddr),
+        bytes: &Bytes,
+    ) {
+        if self.cx.state.gateways().next().is_none()
+            && let Preview { gateway: Some(gateway), frames: frames @ 1.., .. } = Preview::of(bytes)
+            && self.gateway_kind((listener, from), gateway) == GatewayKind::Unregistered
+        {
+            let content = Content::Datagram { listener, from, bytes: bytes.clone(), frames };
+            self.cx.inbox.put(now, Wait::Cluster, &Entry { arrived, content });
+        }
+    }
+
+    /// Keeps a copy of a frame that is on its way to a partner.
+    pub(super) fn keep_visitor(&mut self, now: Now, arrived: WallTime, rx: &Uplink) -> Place {
+        // A node that stops waits for the partner, and would forward the copy at its next start.
+        if self.cx.phase != Phase::Serving {
+            return Place::Mac;
+        }
+        let entry = Entry { arrived, content: Content::Visitor(rx.clone()) };
+        self.cx.inbox.put(now, Wait::Commit, &entry).map_or(Place::Mac, Place::Inbox)
+    }
+
     /// Keeps frames until the node serves and has time. If they find no room, the caller has them
     /// verified at once, so that junk costs no reading its place.
     pub(super) fn keep_for_turn(&mut self, now: Now, entry: &Entry) -> Option<PageId> {
@@ -128,6 +156,8 @@ impl Node {
                 }
                 Content::Unread(rx) => self.hand_in_reception(now, waited, rx),
                 Content::Counted(rx) => self.verify_again(now, arrived, &rx, news.as_deref()),
+                Content::Visitor(_) if opened.is_some() => {}
+                Content::Visitor(rx) => self.hand_in_reception(now, waited, rx),
                 Content::Verified(frame) => self.cx.mac.return_overflow(now, &frame),
             }
         }

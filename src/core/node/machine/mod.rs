@@ -83,7 +83,6 @@ pub struct Node {
     inbox_at: Option<Instant>,
     load: Load,
     unread_datagrams: u64,
-    unregistered_frames: u64,
     held: HeldDecoder,
     join_servers: JoinServerCalls,
     roaming: Roaming,
@@ -183,7 +182,6 @@ impl Node {
             inbox_at: None,
             load: Load::Normal,
             unread_datagrams: 0,
-            unregistered_frames: 0,
             held: HeldDecoder::default(),
             join_servers: JoinServerCalls::default(),
             multicast: Senders::default(),
@@ -379,8 +377,11 @@ impl Node {
         }
         let arrived = now.wall.saturating_sub(waited.unwrap_or_default());
         let must_wait = waited.is_some() || !self.cx.takes_frames();
-        if must_wait && self.keep_datagram(now, arrived, (listener, from), bytes) || self.cx.halted
-        {
+        if must_wait && self.keep_datagram(now, arrived, (listener, from), bytes) {
+            return;
+        }
+        self.keep_for_cluster(now, arrived, (listener, from), bytes);
+        if self.cx.halted {
             return;
         }
         let (state, network) = (&self.cx.state, &self.settings);

@@ -27,11 +27,6 @@ const UNKNOWN_RECENT: Duration = Duration::from_secs(120);
 const UNKNOWN_REPORTED_MAX: usize = 16;
 
 impl Node {
-    /// Returns how many frames this node has refused because their gateway is not registered.
-    pub const fn unregistered_frames(&self) -> u64 {
-        self.unregistered_frames
-    }
-
     /// Returns when any node has last heard a gateway.
     pub fn gateway_path(&self, now: Now, id: GatewayEui) -> Option<GatewayPath> {
         status::gateway_path(&self.cx, now, id)

@@ -5,9 +5,9 @@
 
 use backend_interfaces::roaming::GATEWAYS_MAX;
 use bytes::Bytes;
-use clock::{Duration, Instant, Now};
+use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{DevEui, Direction, Frame, Uplink};
-use mac::{NodeId, UplinkError};
+use mac::{Arrival, NodeId, UplinkError};
 use planted_bugs::Bug;
 use store::State;
 use store::roaming::Partner;
@@ -26,6 +26,7 @@ const FRAME_BYTES: usize = 4_096;
 #[derive(Clone)]
 pub(super) struct Reception {
     pub(super) uplink: Uplink,
+    pub(super) arrived: WallTime,
     /// Whether the partner may answer through this gateway.
     pub(super) may_answer: bool,
     /// The node that has received it, unless it is this one.
@@ -91,13 +92,11 @@ fn visitor_of(state: &State, uplink: &Uplink, error: &UplinkError) -> Option<Dev
 
 impl Roaming {
     /// Takes a reception that the MAC layer has refused, if it is for a partner.
-    ///
-    /// * `is_live`: whether its receive windows are still to come.
     pub(crate) fn take_visitor(
         &mut self,
         cx: &mut Context,
         now: Now,
-        (uplink, is_live): (&Uplink, bool),
+        (uplink, arrival): (&Uplink, Arrival),
         error: &UplinkError,
     ) -> bool {
         if !cx.state.has_partners() || uplink.extras.as_ref().is_some_and(|it| it.relay.is_some()) {
@@ -109,10 +108,14 @@ impl Roaming {
             return false;
         };
         let Some(visitor) = visitor_of(&cx.state, uplink, error) else { return false };
+        let is_live = arrival == Arrival::Live && !uplink.is_stored;
         let may_answer = is_live && !tenant.private_gateways_down && uplink.tmst.is_some();
-        let collector = Some(cx.peers.rendezvous(visitor))
+        // The other copies of a frame that has waited here are long gone.
+        let collector = (arrival == Arrival::Live)
+            .then(|| cx.peers.rendezvous(visitor))
             .filter(|node| *node != cx.node && !planted_bugs::planted(Bug::RoamingFromEachNode));
-        let reception = Reception { uplink: uplink.clone(), may_answer, via: None };
+        let arrived = arrival.time(now).wall;
+        let reception = Reception { uplink: uplink.clone(), arrived, may_answer, via: None };
         self.collect(cx, now, reception, collector);
         true
     }
@@ -126,7 +129,8 @@ impl Roaming {
         (uplink, may_answer): (ForwardedUplink, bool),
     ) {
         let uplink = uplink.build(now.instant, cx.peers.transit(from));
-        self.collect(cx, now, Reception { uplink, may_answer, via: Some(from) }, None);
+        let arrived = now.wall.saturating_sub(now.instant.since(uplink.received_at));
+        self.collect(cx, now, Reception { uplink, arrived, may_answer, via: Some(from) }, None);
     }
 
     fn collect(&mut self, cx: &mut Context, now: Now, new: Reception, collector: Option<NodeId>) {

@@ -165,7 +165,7 @@ impl Roaming {
     ) {
         let Some(settings) = self.settings_of(cx, partner) else { return };
         let ticket = Ticket::draw(cx);
-        let Some(data) = self.uplink_data(cx, now, ticket, receptions) else {
+        let Some(data) = self.uplink_data(cx, ticket, receptions) else {
             let why = format!(
                 "gets no frames of gateway {}, which needs a channel plan that fits them",
                 receptions[0].uplink.gateway
@@ -189,11 +189,10 @@ impl Roaming {
     fn uplink_data(
         &self,
         cx: &Context,
-        now: Now,
         ticket: Ticket,
         receptions: &[Reception],
     ) -> Option<UplinkData> {
-        let best = &receptions.first()?.uplink;
+        let Reception { uplink: best, arrived, .. } = receptions.first()?;
         let region = match &cx.state.gateway(best.gateway)?.channel_plan {
             Some(plan) => Region::from_name(&plan.region),
             None => Region::from_name(&self.network.default_region(&cx.state)),
@@ -215,7 +214,7 @@ impl Roaming {
             dr: region.dr_of(best.modulation, Direction::Up)?,
             modulation: best.modulation,
             frequency_hz: region.channel_centre(best.frequency_hz, []),
-            received_at: Some(now.wall.saturating_sub(now.instant.since(best.received_at))),
+            received_at: Some(*arrived),
             token: ticket.to_bytes(),
             gateways: receptions.iter().map(info).collect(),
             has_bad_token: false,

@@ -16,7 +16,6 @@ use store::{Command, NodeId, RequestId, SchemaCopy, State};
 
 use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::event_loop::message::Local;
-use crate::membership::discovery::Problem;
 use crate::membership::discovery_probe::{is_apart, move_to};
 use crate::membership::schema;
 use crate::peer::Peers;
@@ -64,7 +63,7 @@ pub(crate) async fn watch(rpc: Arc<PeerRpc>, context: Arc<MemberContext>) {
     while let Some(summary) = context.with_state(move |state| summary_of(state, own)).await {
         let StateSummary { is_empty, members, dissolved_into, schema } = summary;
         if let Some(target) = dissolved_into {
-            report_refused(&rpc, &context).await;
+            context.local.push(Local::Input(node::Input::Halt { halted: true }));
             return move_to(peers, &context, target).await;
         }
         if schema::follow(&context, peers, schema).await {
@@ -101,17 +100,4 @@ async fn dissolve(peers: &Peers, context: &MemberContext, seeker: Contact, membe
     let command = Command::Dissolve { into: seeker.address, members };
     response == Ok(Response::Yes)
         && context.commit(RequestId(request), command).await == Some(store::Reply::Done)
-}
-
-/// Stops taking frames, and tells how many the empty node has had to refuse.
-async fn report_refused(rpc: &PeerRpc, context: &MemberContext) {
-    context.local.push(Local::Input(node::Input::Halt { halted: true }));
-    if let Some(frames @ 1..) = context.with_node(|node, _| node.unregistered_frames()).await {
-        let text = format!(
-            "frames that gateways sent to this node while it was an empty server of its own are \
-             lost, unless another node got them, too: {frames}"
-        );
-        tracing::error!("{text}");
-        rpc.discovery.advise(Problem::Refused, Some(text));
-    }
 }

@@ -19,6 +19,8 @@ pub(crate) enum Content {
     Unread(Uplink),
     /// A reception that the MAC layer has seen, so that it is counted and shown already.
     Counted(Uplink),
+    /// A copy of a reception that is on its way to a roaming partner.
+    Visitor(Uplink),
     /// The frame of a [`mac::Overflow`].
     Verified(Bytes),
 }
@@ -27,7 +29,7 @@ impl Content {
     pub(crate) const fn frames(&self) -> usize {
         match self {
             Self::Datagram { frames, .. } => *frames,
-            Self::Unread(_) | Self::Counted(_) | Self::Verified(_) => 1,
+            Self::Unread(_) | Self::Counted(_) | Self::Visitor(_) | Self::Verified(_) => 1,
         }
     }
 }
@@ -52,6 +54,8 @@ struct Stored {
     datagram: Option<(u8, SocketAddr, ByteVec, usize)>,
     #[n(5)]
     verified: Option<ByteVec>,
+    #[n(6)]
+    visitor: Option<ForwardedUplink>,
 }
 
 impl Entry {
@@ -65,16 +69,19 @@ impl Entry {
                 stored.rx = Some(ForwardedUplink::of(rx, rx.received_at));
                 stored.is_unread = matches!(self.content, Content::Unread(_));
             }
+            Content::Visitor(rx) => stored.visitor = Some(ForwardedUplink::of(rx, rx.received_at)),
             Content::Verified(frame) => stored.verified = Some(frame.to_vec().into()),
         }
         minicbor::to_vec(stored).expect("writing to a vector cannot fail")
     }
 
-    fn of(Stored { arrived, rx, is_unread, datagram, verified }: Stored) -> Option<Self> {
+    fn of(Stored { arrived, rx, is_unread, datagram, verified, visitor }: Stored) -> Option<Self> {
         let content = if let Some((listener, from, bytes, frames)) = datagram {
             Content::Datagram { listener, from, bytes: Vec::from(bytes).into(), frames }
         } else if let Some(frame) = verified {
             Content::Verified(Vec::from(frame).into())
+        } else if let Some(rx) = visitor {
+            Content::Visitor(rx.build(Instant::ZERO, Duration::ZERO))
         } else {
             let rx = rx?.build(Instant::ZERO, Duration::ZERO);
             if is_unread { Content::Unread(rx) } else { Content::Counted(rx) }

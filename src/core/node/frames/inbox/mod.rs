@@ -50,10 +50,12 @@ pub(crate) enum Wait {
     Turn,
     /// A session with this address, or the counter of a downlink that the frame acknowledges.
     Session(DevAddr),
-    /// Nothing: the MAC layer has the frame, and this copy is for the case of a crash.
+    /// Nothing: the frame is being handled, and this copy is for the case of a crash.
     Commit,
     /// Room in the buffer. The frame is verified.
     Buffer,
+    /// The next boot. A node that has lost its data folder then belongs to its cluster again.
+    Cluster,
 }
 
 impl Wait {
@@ -64,6 +66,7 @@ impl Wait {
             Self::Session(_) => 1,
             Self::Commit => 2,
             Self::Buffer => 3,
+            Self::Cluster => 4,
         }
     }
 }
@@ -117,7 +120,7 @@ pub(crate) struct Inbox {
     last_page: PageId,
     pages: BTreeMap<PageId, Page>,
     /// The page that takes entries, for each kind of [`Wait`].
-    open: [Option<PageId>; 4],
+    open: [Option<PageId>; 5],
     unwritten: BTreeSet<PageId>,
     /// Each page is due from some time on, or is parked until a session comes.
     due: BTreeSet<(Instant, PageId)>,
@@ -162,7 +165,8 @@ impl Inbox {
         if planted_bugs::planted(Bug::InboxNotRestored) {
             return;
         }
-        let is_counted = |entry: &Entry| matches!(entry.content, Content::Counted(_));
+        let is_counted =
+            |entry: &Entry| matches!(entry.content, Content::Counted(_) | Content::Visitor(_));
         let page = Page {
             is_verified: !key.starts_with(INBOX),
             key: key.to_vec(),
@@ -297,7 +301,7 @@ impl Inbox {
                 self.write(id);
             }
         }
-        let is_watched = is_whole && self.awaits_sessions();
+        let is_watched = is_whole && (self.awaits_sessions() || !self.parked.is_empty());
         self.whole_since = is_watched.then(|| self.whole_since.unwrap_or(now));
         while let Some((_, oldest)) = self.next_expiry().filter(|(at, _)| *at <= now) {
             self.discard(now, oldest);
@@ -375,7 +379,7 @@ impl Inbox {
         match wait {
             Wait::Turn | Wait::Buffer => self.due.insert((now.instant, id)),
             Wait::Commit => self.due.insert((now.instant + SETTLES_WITHIN, id)),
-            Wait::Session(_) => self.parked.insert(id),
+            Wait::Session(_) | Wait::Cluster => self.parked.insert(id),
         };
         self.unwritten.insert(id);
         self.open[wait.kind()] = Some(id);

@@ -178,7 +178,6 @@ impl MembershipApi {
         advice.extend(full_disks);
         advice.extend(about_sites);
         advice.extend(self.rpc.discovery.second_cluster());
-        advice.extend(self.rpc.discovery.refused());
         advice.extend(regions::advice(self.peers()));
         advice.extend(clock_skew::advice(self.peers(), own, &mut members));
         advice.extend(levels.advice(own, self.peers()));

@@ -40,8 +40,6 @@ pub(crate) enum Problem {
     Waiting,
     Balanced,
     TwoClusters,
-    /// Frames were refused before the node took its place in its cluster again.
-    Refused,
 }
 
 #[derive(Debug, Default)]
@@ -52,7 +50,7 @@ struct Shared {
     ignored: u64,
     announcement: Option<Announcement>,
     attempts: Vec<DiscoveryAttempt>,
-    advice: [Option<String>; 4],
+    advice: [Option<String>; 3],
 }
 
 /// A handle to the node discovery state of this process. All clones of the handle share the same
@@ -85,11 +83,6 @@ impl DiscoveryHandle {
             (None, true) => tracing::info!("discovery works again"),
             (Some(_), true) | (None, false) => {}
         }
-    }
-
-    /// Returns the note about frames that this process refused while it was an empty server.
-    pub(crate) fn refused(&self) -> Option<String> {
-        self.shared().advice[Problem::Refused as usize].clone()
     }
 
     /// Counts a multicast datagram that did not come from a node of this cluster.
