@@ -1,8 +1,8 @@
 //! The reads of Basics Stations and MQTT forwarders that wait for the node's loop.
 //!
-//! They share the [pacer](super::pacer) with datagrams. A connection that it holds back for long is
-//! read into the inbox, because a crash would lose what waits in TCP, and the frames would get a
-//! later time. A connection is a gateway's from its first frame on.
+//! They share the [pacer](super::pacer) with datagrams. A connection that falls behind is read into
+//! the inbox, because a crash would lose what waits in TCP, and the frames would get a later time.
+//! A connection is a gateway's from its first frame on.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ pub(crate) struct GatewayStreams<T> {
     pub(crate) deferred: StreamInputs<T>,
     connections: BTreeMap<StreamId, Connection>,
     waiting_since: Option<Instant>,
-    /// When the pacer has last held back the present backlog.
+    /// When a read of the present backlog was last held back or deferred.
     paced_at: Option<Instant>,
 }
 
@@ -100,12 +100,16 @@ impl<T> GatewayStreams<T> {
             || self.waiting_since.is_some_and(|at| now.since(at) >= BACKLOG_AFTER)
     }
 
-    /// Notes that the pacer holds the next read back, and defers those that are behind.
-    pub(crate) fn note_paced(&mut self, now: Instant) {
-        self.paced_at = Some(now);
+    /// Defers the reads that are left after their turn, and are behind.
+    ///
+    /// * `is_paced`: whether the pacer holds them back. A loop with long turns never reaches that.
+    pub(crate) fn defer(&mut self, now: Instant, is_paced: bool) {
         let is_behind =
             |stream| self.connections.get(&stream).is_some_and(|one| one.is_behind(now));
         self.reads.move_to(&mut self.deferred, is_behind);
+        if is_paced || !self.deferred.is_empty() {
+            self.paced_at = Some(now);
+        }
         self.end_turn(now);
     }
 }
@@ -128,9 +132,9 @@ mod tests {
 
         gateways.push(Instant::from_millis(60), (read(busy), false), None);
         gateways.push(Instant::from_millis(60), (read(quiet), true), None);
-        gateways.note_paced(Instant::from_millis(99));
+        gateways.defer(Instant::from_millis(99), true);
         assert!(gateways.deferred.is_empty());
-        gateways.note_paced(Instant::from_millis(100));
+        gateways.defer(Instant::from_millis(100), false);
         for (queue, expected) in [(&mut gateways.deferred, busy), (&mut gateways.reads, quiet)] {
             let Some((Input::StreamBytes { stream, .. }, _)) = queue.pop() else { panic!() };
             assert_eq!(stream, expected);

@@ -275,8 +275,8 @@ impl EventLoop {
     /// Gives the node the frames that it has no time for, which it only writes to its inbox.
     fn defer_frames(&mut self) {
         let now = self.world.now();
-        if !self.gateway_streams.reads.is_empty() && self.pacer.next_at() > now.instant {
-            self.gateway_streams.note_paced(now.instant);
+        if !self.gateway_streams.reads.is_empty() {
+            self.gateway_streams.defer(now.instant, self.pacer.next_at() > now.instant);
         }
         let datagrams = self.datagrams.take_deferred();
         if !datagrams.is_empty() || !self.gateway_streams.deferred.is_empty() {
