@@ -51,7 +51,7 @@ pub struct SessionState<M> {
     /// The packet id that was used last, or 0 if none was used yet.
     pub last_packet_id: u16,
     /// Messages in flight to the client, in the order in which they were first sent.
-    pub inflight: Vec<Inflight<M>>,
+    pub inflight: VecDeque<Inflight<M>>,
     /// Messages queued for sending, oldest first.
     pub queue: VecDeque<Queued<M>>,
     /// QoS 2 packet ids that the client has not released yet.
@@ -65,7 +65,7 @@ impl<M> Default for SessionState<M> {
     fn default() -> Self {
         Self {
             last_packet_id: 0,
-            inflight: Vec::new(),
+            inflight: VecDeque::new(),
             queue: VecDeque::new(),
             awaiting_rel: BTreeSet::new(),
             dropped: 0,
@@ -332,7 +332,7 @@ impl<M: Clone> Session<M> {
                 (delivery, Inflight { packet_id, stage: Stage::AwaitPubrec(message.clone()) })
             }
         };
-        self.state.inflight.push(stage);
+        self.state.inflight.push_back(stage);
         Some(Outgoing::Publish { message, delivery })
     }
 
@@ -388,7 +388,7 @@ impl<M: Clone> Session<M> {
     }
 
     fn remove(&mut self, at: usize) -> Stage<M> {
-        let Inflight { packet_id, stage } = self.state.inflight.remove(at);
+        let Inflight { packet_id, stage } = self.state.inflight.remove(at).expect("a position");
         self.resend.retain(|id| *id != packet_id);
         stage
     }

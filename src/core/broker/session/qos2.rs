@@ -45,8 +45,9 @@ pub(crate) fn awaits_rel(state: &State, client: &Client, packet_id: PacketId) ->
 
 /// Adds the deliveries that need a PUBREL, according to the cluster, to a session that is resumed.
 pub(crate) fn resume(session: &mut SessionState<QueuedMessage>, awaiting_comp: &[u16]) {
-    let has_id = |one: &mut Inflight<QueuedMessage>| awaiting_comp.contains(&one.packet_id.get());
-    for replaced in session.inflight.extract_if(.., has_id).collect::<Vec<_>>().into_iter().rev() {
+    let has_id = |one: &Inflight<QueuedMessage>| awaiting_comp.contains(&one.packet_id.get());
+    let (replaced, kept): (Vec<_>, Vec<_>) = session.inflight.drain(..).partition(has_id);
+    for replaced in replaced.into_iter().rev() {
         // Another node has used this packet id meanwhile, so the message needs a new one.
         if let Stage::AwaitPuback(message) = replaced.stage {
             session.queue.push_front(Queued { message, qos: Qos::AtLeastOnce });
@@ -54,7 +55,7 @@ pub(crate) fn resume(session: &mut SessionState<QueuedMessage>, awaiting_comp: &
     }
     let ids = awaiting_comp.iter().filter_map(|id| PacketId::new(*id));
     let inflight = ids.map(|packet_id| Inflight { packet_id, stage: Stage::AwaitPubcomp });
-    session.inflight.splice(..0, inflight);
+    session.inflight.extend(inflight.chain(kept));
 }
 
 impl Broker {

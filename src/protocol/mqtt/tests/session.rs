@@ -153,8 +153,8 @@ fn qos_2_from_the_client_is_new_once() {
 fn packet_ids_wrap_around_those_in_use() {
     let mut state = SessionState { last_packet_id: 65_534, ..SessionState::default() };
     let stage = Stage::AwaitPuback(0);
-    state.inflight.push(Inflight { packet_id: id(65_535), stage: stage.clone() });
-    state.inflight.push(Inflight { packet_id: id(1), stage });
+    state.inflight.push_back(Inflight { packet_id: id(65_535), stage: stage.clone() });
+    state.inflight.push_back(Inflight { packet_id: id(1), stage });
     let mut session = Session::restore(SessionLimits::default(), state.clone()).unwrap();
     session.connected(u16::MAX);
     assert_eq!(session.poll_outgoing(), sent(0, once(65_535, true)));
