@@ -88,6 +88,9 @@ fn a_script_decodes_uplinks_and_cannot_lose_one() {
         means.contains(&json!(21.5)).then_some(())
     });
     assert!(tern.ok(&["device", "history", DEVICE, "--last", "5m"]).contains("21.5"));
+    let profile = tern.json(&["device", "show", DEVICE])["device"]["deviceProfileId"].take();
+    tern.ok(&["profile", "measurement", profile.as_str().unwrap(), "celsius", "--kind", "counter"]);
+    assert!(tern.ok(&["device", "history", DEVICE, "--last", "5m"]).contains("celsius/h"));
     let (up, told) = send(&tern, &site, 2, &[0]);
     assert!(up.get("object").is_none() && told.ends_with("(line 5)"), "{told}");
     for f_port in [3, 4] {

@@ -25,7 +25,7 @@ const WRITTEN: [TableId; 2] = [tables::NOTES, tables::ACKNOWLEDGEMENTS];
 pub(crate) struct Member {
     pub(crate) store: EventualStore,
     pub(crate) catch_up: CatchUp,
-    roll_ups: RollUps,
+    pub(super) roll_ups: RollUps,
     tables: Vec<Table>,
     links: BTreeSet<u64>,
     last_call: CallId,
@@ -44,11 +44,18 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub(crate) fn new(now: Instant, store: EventualStore, tables: Vec<Table>) -> Self {
+    pub(crate) fn new(
+        now: Instant,
+        store: EventualStore,
+        tables: Vec<Table>,
+        basis: &Basis,
+    ) -> Self {
+        let mut roll_ups = RollUps::new(now, &tables);
+        roll_ups.keeps_latest = basis.registry.keeps_latest;
         Self {
             catch_up: CatchUp::new(store.bookmark()),
             store,
-            roll_ups: RollUps::new(now, &tables),
+            roll_ups,
             tables,
             links: BTreeSet::new(),
             last_call: 0,

@@ -175,7 +175,8 @@ impl Worker {
         };
         let is_on_disk = !self.files.is_in_memory();
         self.environment.stepped(HistoryStep::Opened { member: self.raft_id, is_on_disk });
-        let member = self.member.insert(Member::new(now.instant, store, self.files.tables()));
+        let member =
+            self.member.insert(Member::new(now.instant, store, self.files.tables(), basis));
         for (table, rows) in core::mem::take(&mut self.carried) {
             if let Err(error) = member.put(now, table, &rows) {
                 tracing::warn!(%error, table, "rows of the history's former file are lost");

@@ -1,5 +1,6 @@
 //! Runs `tern history`, the `history` of devices, gateways and nodes, and their `note`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::wire::{Coverage, Frame, Graph, GraphSeries, NoteDetails, PastFrames, Resolution};
@@ -156,8 +157,10 @@ pub(crate) fn graph(
         let mut shown = Vec::from_iter(plain.next());
         shown.extend(plain.filter(|series| series.values.iter().flatten().any(|sum| *sum != 0.0)));
         let mut lines = graph_table(&graph, &shown);
-        let measured: Vec<_> =
-            graph.series.iter().filter(|series| series.name == "measurements").collect();
+        // A sum or a rate comes behind the mean of its key, and takes its place.
+        let measured = graph.series.iter().filter(|series| series.name.starts_with("measurement"));
+        let by_key: BTreeMap<_, _> = measured.map(|series| (&series.key, series)).collect();
+        let measured: Vec<_> = by_key.into_values().collect();
         if !measured.is_empty() {
             lines.push(String::new());
             lines.extend(graph_table(&graph, &measured));
@@ -171,6 +174,7 @@ pub(crate) fn graph(
 fn graph_table(graph: &Graph, shown: &[&GraphSeries]) -> Vec<String> {
     let heads = shown.iter().map(|series| match series.key.as_str() {
         "" => heading(&series.name, &series.unit),
+        key if series.name == "measurementRates" => clean(&format!("{key}/h")),
         key => clean(key),
     });
     let heads: Vec<_> = ["TIME".to_owned()].into_iter().chain(heads).collect();

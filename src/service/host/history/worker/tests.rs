@@ -120,7 +120,9 @@ impl Bench {
         let (environment, medium) = (Box::new(Arc::clone(&node)), Arc::new(disk.clone()));
         let worker = Worker::new(environment, Some(medium), member, Arc::clone(&mailbox));
         let members = [(1, eventual_store::Member::default())].into();
-        let (layout, registry) = (Layout { epoch: 1, factor: 2, members }, Default::default());
+        let layout = Layout { epoch: 1, factor: 2, members };
+        let mut registry = HistoryRegistry::default();
+        registry.keeps_latest = true;
         let basis = Basis { cluster: CLUSTER, node: NODE, layout, registry, next_event: live_from };
         mailbox.set_basis(basis, true);
         let handle = HistoryHandle(Some(Arc::clone(&mailbox)));
@@ -278,4 +280,11 @@ fn a_stop_writes_what_waits_and_ends_all_calls() {
     assert_eq!(ended.now_or_never(), Some(()));
     assert_eq!(handle.put(NOTES, vec![]).now_or_never(), Some(Err(HistoryError::Closed)));
     assert_eq!(Bench::start(&disk, 0..0, 11).frames().0, 10);
+}
+
+#[test]
+fn sums_keep_their_latest_values_from_the_start_on() {
+    let mut bench = Bench::start(&TornDisk::default(), 1..1, 1);
+    bench.run(1);
+    assert!(bench.worker.member.unwrap().roll_ups.keeps_latest);
 }
