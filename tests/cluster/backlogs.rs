@@ -110,9 +110,30 @@ fn a_backlog_is_accepted_behind_the_first_uplink_after_an_activation() {
 fn overtaken_frames_without_a_time_keep_the_order_of_their_counters() {
     let node = single();
     send(&node, 1, 9);
+    send(&node, 1, 10);
     push_all(&node, &[4, 2], &Value::Null);
+    push_all(&node, &[3], &json!({"delayed": true}));
     let time = |up: &Value| serde_json::from_value::<WallTime>(up["time"].clone()).unwrap();
-    assert!(uplinks(&node, 3).iter().map(time).is_sorted());
+    assert!(uplinks(&node, 5).iter().map(time).is_sorted());
+}
+
+#[test]
+#[ignore = "known fault: a graph counts a late uplink as lost if its time is before the range"]
+fn known_fault_an_uplink_that_has_come_late_is_not_lost() {
+    let node = single();
+    send(&node, 1, 1);
+    send(&node, 1, 3);
+    push_all(&node, &[2], &json!({"delayed": true, "time": minutes_ago(120)}));
+    uplinks(&node, 3);
+    let device = traffic::dev_eui(0).to_string();
+    eventually("nothing is lost", SOON, || {
+        let graph = node.json(&["device", "history", &device, "--last", "30m"]);
+        let sum = |name: &str| -> Option<f64> {
+            let series = graph["series"].as_array()?.iter().find(|one| one["name"] == name)?;
+            series["values"].as_array()?.iter().map(Value::as_f64).sum()
+        };
+        (sum("uplinks")? > 1.0 && sum("lost")? < 1.0).then_some(())
+    });
 }
 
 /// Lets `node` buffer uplinks while `other` is down, and then starts both again.

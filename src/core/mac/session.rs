@@ -201,6 +201,9 @@ pub struct Gap {
     #[n(4)]
     #[cbor(with = "crate::cbor_default", has_nil)]
     pub had: u64,
+    /// The time of the uplink that has opened it, less a millisecond for each count of that uplink.
+    #[n(5)]
+    pub zero_at: Option<WallTime>,
 }
 
 /// A channel that a device has in addition to the region's default channels.

@@ -11,6 +11,7 @@
 //! come from a node's buffer or from a gateway's backlog. The cluster stops waiting for it when
 //! every member has reported an empty buffer, and the time for backlogs is over.
 
+use clock::{Duration, WallTime};
 use planted_bugs::Bug;
 
 use crate::Gap;
@@ -65,6 +66,11 @@ impl GapHorizon {
 }
 
 impl Gap {
+    /// Returns a time for one of its uplinks that keeps the order of the counters.
+    pub(crate) fn time_of(&self, f_cnt: u32) -> Option<WallTime> {
+        Some(self.zero_at?.saturating_add(Duration::from_millis(f_cnt.into())))
+    }
+
     fn lacks(&self, f_cnt: u32) -> bool {
         (self.from..self.to).contains(&f_cnt) && self.had.unbounded_shr(f_cnt - self.from) & 1 == 0
     }
@@ -77,7 +83,8 @@ impl Gap {
         if fits {
             let (end, start) = (self.to - self.from, next.from - self.from);
             let between = (1 << start) - (1 << end);
-            *self = Self { from: self.from, had: self.had | between | next.had << start, ..*next };
+            let had = self.had | between | next.had << start;
+            *self = Self { from: self.from, had, zero_at: self.zero_at, ..*next };
         }
         fits
     }
@@ -104,7 +111,8 @@ pub fn note_gap(gaps: &mut Option<Vec<Gap>>, last: Option<u32>, f_cnt: u32, hori
     list.retain(|gap| is_awaited(gap) && gap.to > deepest);
     let from = last.map_or(0, |last| last.saturating_add(1)).max(deepest);
     if from < f_cnt {
-        list.push(Gap { from, to: f_cnt, since: horizon.index, at_s: horizon.stamp(), had: 0 });
+        let (since, at_s) = (horizon.index, horizon.stamp());
+        list.push(Gap { from, to: f_cnt, since, at_s, had: 0, zero_at: None });
     }
     if !horizon.keeps_backlogs {
         list.drain(..list.len().saturating_sub(OLD_GAPS_MAX));
@@ -113,6 +121,13 @@ pub fn note_gap(gaps: &mut Option<Vec<Gap>>, last: Option<u32>, f_cnt: u32, hori
         list.dedup_by(|next, gap| next.from < newest && gap.take_in(next));
     }
     *gaps = Some(list).filter(|list| !list.is_empty());
+}
+
+/// Notes the time of an uplink, if it has just opened a gap.
+pub fn date_gap(gaps: &mut Option<Vec<Gap>>, f_cnt: u32, time: WallTime) {
+    if let Some(gap) = gaps.iter_mut().flatten().next_back().filter(|gap| gap.to == f_cnt) {
+        gap.zero_at = Some(time.saturating_sub(Duration::from_millis(f_cnt.into())));
+    }
 }
 
 /// Returns the gap that has this frame counter.

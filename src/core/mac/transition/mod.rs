@@ -54,7 +54,7 @@ pub use class_b_c::{
 pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use f_cnt_range::ahead::with_ranges_ahead;
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
-pub use gaps::{GapHorizon, fill_gap, gap_of, note_gap};
+pub use gaps::{GapHorizon, date_gap, fill_gap, gap_of, note_gap};
 pub use lost_answer::{holds_items_back, windows_after_rekey, with_requested_windows};
 pub use mac_answers::{DeviceStatus, MacOutcome, apply_mac_answers};
 pub(crate) use pause::is_sticky;

@@ -48,7 +48,7 @@ pub struct EventLogRange {
 #[derive(Clone, Debug)]
 pub enum AwaitedEvent {
     /// This event is the first that matches.
-    New(EventRecord),
+    New(Box<EventRecord>),
     /// The disk may have events for the caller now.
     Stored,
     /// Too many callers wait.
@@ -87,7 +87,7 @@ impl EventFeed {
     pub(crate) fn add(&mut self, record: &EventRecord) {
         self.at_the_end.answer(|(from, selection)| {
             let is_wanted = record.sequence >= *from && selection.matches(record);
-            is_wanted.then(|| AwaitedEvent::New(record.clone()))
+            is_wanted.then(|| AwaitedEvent::New(Box::new(record.clone())))
         });
     }
 

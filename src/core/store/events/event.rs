@@ -125,6 +125,9 @@ pub struct EventHistory {
     /// When the log has taken a late uplink.
     #[n(4)]
     pub logged_at: Option<WallTime>,
+    /// The [`mac::Gap::since`] of the gap that had the counter of an overtaken uplink.
+    #[n(5)]
+    pub gap: Option<u64>,
 }
 
 impl EventRecord {

@@ -17,6 +17,8 @@ pub(crate) struct Sample {
     pub(crate) number: Number,
     pub(crate) at: WallTime,
     pub(crate) is_late: bool,
+    /// See [`crate::EventHistory::gap`].
+    pub(crate) gap: Option<u64>,
     /// The time of the latest value before this reading came.
     pub(crate) latest_at: Option<WallTime>,
 }
@@ -39,6 +41,9 @@ pub struct Excursion {
     /// When a late reading has shown that it has lasted for the threshold's time.
     #[n(4)]
     learned_at: Option<WallTime>,
+    /// The gap of its overtaken readings. Those that came earlier lie between any two gaps.
+    #[n(5)]
+    gap: Option<u64>,
 }
 
 impl Excursion {
@@ -58,7 +63,7 @@ impl Excursion {
         let has_lasted = |one: &Self| one.until.since(one.since) >= threshold.duration();
         let (before, mut after) = match known {
             Some(known) if !is_out => (Some(known), known.bounded_by(sample)),
-            Some(known) if known.reaches(sample.at) => (Some(known), known.extended_to(sample.at)),
+            Some(known) if known.goes_on_with(sample) => (Some(known), known.extended_to(sample)),
             Some(known) if known.is_news(now) => return Some(known),
             Some(_) | None if is_out => (None, Self::of(sample)),
             Some(_) | None => return None,
@@ -71,8 +76,14 @@ impl Excursion {
         Some(after)
     }
 
-    const fn of(Sample { number, at, .. }: Sample) -> Self {
-        Self { since: at, until: at, number, bounds: (None, None), learned_at: None }
+    const fn of(Sample { number, at, gap, .. }: Sample) -> Self {
+        Self { since: at, until: at, number, bounds: (None, None), learned_at: None, gap }
+    }
+
+    /// Returns whether a reading that is out of range belongs to it. A gap can lie right behind it.
+    fn goes_on_with(&self, sample: Sample) -> bool {
+        let is_next = self.gap == sample.gap || self.gap.is_none() && self.until < sample.at;
+        is_next && self.reaches(sample.at)
     }
 
     /// Returns whether no known reading in range lies between it and this time.
@@ -81,8 +92,8 @@ impl Excursion {
         before.is_none_or(|before| before < at) && after.is_none_or(|after| at < after)
     }
 
-    fn extended_to(self, at: WallTime) -> Self {
-        Self { since: self.since.min(at), until: self.until.max(at), ..self }
+    fn extended_to(self, Sample { at, gap, .. }: Sample) -> Self {
+        Self { since: self.since.min(at), until: self.until.max(at), gap, ..self }
     }
 
     /// Takes a reading in range. One in its middle leaves the longer part.
@@ -116,7 +127,11 @@ mod tests {
             Threshold { key: "t".into(), dev_eui: None, above, below: None, duration_s: 600 };
         let (mut known, mut latest_at) = (None, None);
         for &(at, number, is_late) in readings {
-            let sample = Sample { number: Number::new(number), at: minute(at), is_late, latest_at };
+            // The next live reading has opened the gap of a late one.
+            let later = readings.iter().filter(|one| !one.2 && one.0 > at).map(|one| one.0);
+            let gap = later.min().filter(|_| Some(minute(at)) < latest_at).map(i64::cast_unsigned);
+            let (number, at) = (Number::new(number), minute(at));
+            let sample = Sample { number, at, is_late, gap, latest_at };
             known = Excursion::follow(known, sample, &threshold, minute(60));
             latest_at = latest_at.max(Some(sample.at));
         }
@@ -139,6 +154,18 @@ mod tests {
     fn a_later_short_one_does_not_hide_it() {
         let readings = [(0, 6.0, true), (20, -20.0, true), (30, 6.0, true), (31, -20.0, true)];
         assert_eq!(news(&readings), Some((minute(0), minute(20))));
+    }
+
+    #[test]
+    fn a_newer_reading_that_is_out_of_range_does_not_hide_it() {
+        let readings = [(60, 6.0, false), (5, 6.0, true), (20, 6.0, true), (25, -20.0, true)];
+        assert_eq!(news(&readings), Some((minute(5), minute(20))));
+    }
+
+    #[test]
+    fn late_readings_with_known_ones_between_them_are_no_excursion() {
+        let readings = [(20, -20.0, false), (60, -20.0, false), (5, 6.0, true), (45, 6.0, true)];
+        assert_eq!(news(&readings), None);
     }
 
     #[test]

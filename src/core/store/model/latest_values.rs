@@ -114,16 +114,18 @@ impl LatestValues {
     }
 
     /// Call this before [`Self::take`].
+    ///
+    /// * `gap`: see [`crate::EventHistory::gap`].
     pub(crate) fn follow_excursions(
         &mut self,
-        reading: &Reading,
+        (reading, gap): (&Reading, Option<u64>),
         thresholds: &[&Threshold],
         now: WallTime,
     ) {
         let sample = |key: &str| {
             let (_, scalar) = reading.values.iter().find(|(of, _)| of == key)?;
             let (number, latest_at) = (Number::new(scalar.number?), self.get(key).map(|it| it.at));
-            Some(Sample { number, at: reading.at, is_late: reading.is_late, latest_at })
+            Some(Sample { number, at: reading.at, is_late: reading.is_late, gap, latest_at })
         };
         let after = |threshold: &&Threshold| {
             let known = self.excursion(threshold);

@@ -267,3 +267,35 @@ fn below_its_feature_level_the_log_takes_no_late_frame() {
     assert!(log.takes(uplink(12)) && !log.takes(uplink(9)));
     assert_eq!((log.session().gaps.clone(), log.device().sessions.ended().len()), (None, 0));
 }
+
+#[test]
+fn an_overtaken_uplink_has_its_status_event() {
+    let mut log = Log::with_session();
+    log.propose(accept(uplink(8)));
+    log.propose(accept(uplink(10)));
+    let report = AcceptUplink { mac_commands: vec![6, 128, 10].into(), ..late(9) };
+    let events = log.propose(accept(report)).1.events;
+    assert_eq!(events[0].event, Event::Status { margin_db: 10, battery: 128 });
+}
+
+#[test]
+#[ignore = "known fault: the acknowledgement in an overtaken uplink is ignored"]
+fn known_fault_an_overtaken_uplink_acknowledges_its_downlink() {
+    let mut log = Log::with_session();
+    log.propose(accept(uplink(8)));
+    log.done(enqueue(item(1, true, 3)));
+    frames::plan(&mut log);
+    log.propose(accept(uplink(10)));
+    let events = log.propose(accept(AcceptUplink { ack: true, ..late(9) })).1.events;
+    assert!(events.iter().any(|one| matches!(one.event, Event::Ack { acknowledged: true, .. })));
+}
+
+#[test]
+#[ignore = "known fault: with skipFCntCheck, a report that its gateway repeats is a second event"]
+fn known_fault_the_same_report_of_a_gateway_is_one_event() {
+    let mut log = Log::with_restarts();
+    assert!(log.takes(heard(AcceptUplink { received_at: wall(1), ..uplink(40) }, 1)));
+    log.pass(60);
+    let again = AcceptUplink { f_cnt_reset: true, received_at: wall(61), ..uplink(40) };
+    assert!(!log.takes(heard(again, 1)));
+}

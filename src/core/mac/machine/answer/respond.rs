@@ -63,7 +63,7 @@ pub(crate) struct DownlinkContext<'a> {
     pub(crate) due: bool,
     pub(crate) latest: Instant,
     /// Whether the log's items wait: for the local queue of a peer, for the end of the windows, or
-    /// for an uplink that nobody else has answered.
+    /// for an uplink that nobody else has answered, and that is not from a backlog.
     items_wait: bool,
 }
 
@@ -567,6 +567,7 @@ impl Mac {
         };
         let items_wait = devices.awaits_local_queue(view.dev_eui)
             || body.may_be_answered
+            || accept.late
             || body.follows_pause
                 && devices.queue(view.dev_eui).first().is_some_and(goes_in_class_c);
         Some(DownlinkContext { view, windows, answers, due, latest, items_wait })

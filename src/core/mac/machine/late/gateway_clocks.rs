@@ -24,8 +24,6 @@ const LIVE_WITHIN: Duration = Duration::from_secs(1);
 /// A backlog comes faster than it was heard. If frames have the same delay after so long, they are
 /// live, and the node's own clock is ahead.
 const CATCHES_UP_WITHIN: Duration = Duration::from_secs(5);
-/// If a gateway brings nothing but old frames for so long, the node's clock is in doubt, too.
-const BACKLOG_LASTS_MAX: Duration = Duration::from_secs(600);
 /// Two frames that arrive at least so far apart show the pace at which a gateway brings them.
 const PACE_SHOWN_AFTER: Duration = Duration::from_millis(500);
 /// The delays of two live frames differ by no more.
@@ -90,9 +88,9 @@ impl Pace {
 pub(crate) struct Doubt {
     /// When the newest of them was heard.
     pub(crate) heard: WallTime,
-    /// The first of them had another delay, which no wrong clock explains.
+    /// An earlier one had another delay, which no wrong clock explains.
     pub(crate) catches_up: bool,
-    /// When the first has arrived, and when it was heard.
+    /// When the first with the present delay has arrived, and when it was heard.
     first: (Instant, WallTime),
     pace: Pace,
 }
@@ -100,17 +98,20 @@ pub(crate) struct Doubt {
 impl Doubt {
     /// Returns the run that ends with a frame of this time.
     fn after(before: Option<Self>, now: Instant, heard: WallTime) -> Self {
-        let first = before.map_or((now, heard), |before| before.first);
-        let mut pace = before.map_or(Pace { earlier: first, is_live: false }, |before| before.pace);
+        let Some(Self { catches_up, first, mut pace, .. }) = before else {
+            let pace = Pace { earlier: (now, heard), is_live: false };
+            return Self { heard, catches_up: false, first: (now, heard), pace };
+        };
         pace.note(now, heard);
-        let catches_up = !agree(first.1.saturating_add(now.since(first.0)), heard);
-        Self { heard, catches_up, first, pace }
+        match agree(first.1.saturating_add(now.since(first.0)), heard) {
+            true => Self { heard, catches_up, first, pace },
+            false => Self { heard, catches_up: true, first: (now, heard), pace },
+        }
     }
 
-    /// Returns false once the run has lasted too long for a backlog.
+    /// Returns false once the delay has been the same for too long.
     fn may_be_backlog(self, now: Instant) -> bool {
-        let lasts = if self.catches_up { BACKLOG_LASTS_MAX } else { CATCHES_UP_WITHIN };
-        now.since(self.first.0) < lasts
+        now.since(self.first.0) < CATCHES_UP_WITHIN
     }
 
     /// Returns whether frames come at the pace at which they are heard, as after a backlog.

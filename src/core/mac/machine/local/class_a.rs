@@ -22,6 +22,7 @@ impl Mac {
         requests_len: usize,
     ) -> Option<AssignedItem> {
         if flow.body.repeat
+            || flow.body.accept.late
             || !self.local.has(context.view.dev_eui)
             || holds_items_back(context.session())
         {

@@ -216,6 +216,9 @@ impl Mac {
 fn time_by_counter(devices: &impl Devices, uplink: &VerifiedUplink) -> Option<WallTime> {
     // The cluster tells the uplinks of a device that may restart apart by their arrivals.
     let view = devices.current_session(uplink.dev_eui).filter(|_| !uplink.may_reset)?;
+    if let Some(time) = skipped_in(devices, uplink).and_then(|gap| gap.time_of(uplink.f_cnt)) {
+        return Some(time);
+    }
     let last = view.session.uplink.at.and(view.session.uplink.last)?;
     let behind_ms = match view.session.epoch == uplink.epoch {
         true => last.checked_sub(uplink.f_cnt)?,

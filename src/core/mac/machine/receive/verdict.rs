@@ -179,7 +179,9 @@ impl<D: Devices> Case<'_, D> {
     fn behind(&self, uplink: VerifiedUplink) -> Verdict {
         let gap = skipped_in(self.devices, &uplink);
         let dated = match self.received.heard {
-            Heard::LongAgo(heard) => Dated::Gateway(heard),
+            // A stored frame without a plausible time has that of its arrival here.
+            Heard::LongAgo(heard) if heard < self.received.then.wall => Dated::Gateway(heard),
+            Heard::LongAgo(_) => Dated::Claim,
             _ if gap.is_some_and(|gap| self.has_opened_while_waiting(gap)) => Dated::Arrival,
             Heard::JustNow | Heard::Unknown | Heard::Slow(_) | Heard::InDoubt(_) => Dated::Claim,
         };

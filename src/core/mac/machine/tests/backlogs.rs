@@ -91,6 +91,37 @@ fn a_backlog_with_gps_times_keeps_them_although_the_gateway_has_restarted() {
 }
 
 #[test]
+fn each_batch_of_a_gateway_keeps_its_gps_times_and_gets_no_command() {
+    let (mut world, mut times) = (world(), Vec::new());
+    let begin = world.now().wall;
+    world.enqueue(1, false, b"open");
+    for (f_cnt, minute) in (11..).zip([2, 4, 6, 17, 19, 21_u64]) {
+        times.push(begin.saturating_add(Duration::from_secs(60 * minute)));
+        let millis = minute.next_multiple_of(15) * 60_000 + 300 * u64::from(f_cnt);
+        assert!(hear_old(&mut world, millis, f_cnt, times[times.len() - 1]));
+    }
+    world.run_to(1_900_000);
+    let late = world.seen.accepted.iter().filter(|one| one.late);
+    assert_eq!(late.map(|one| one.received_at).collect::<Vec<_>>(), times);
+    assert!(world.seen.sent.is_empty());
+}
+
+#[test]
+#[ignore = "known fault: after a forwarder's restart, its backlog without GPS gets arrival times"]
+fn known_fault_a_backlog_keeps_the_times_of_a_right_clock_across_a_restart() {
+    let mut world = world();
+    let begin = world.now().wall;
+    for (f_cnt, millis, heard_s) in [(10, 1_000, 1), (11, 900_000, 300), (12, 900_300, 600)] {
+        world.run_to(millis);
+        let mut rx = world.report(SECOND, 0, (868_100_000, lora(12, 125)), &plain_up(f_cnt));
+        rx.gateway_time = Some(begin.saturating_add(Duration::from_secs(heard_s)));
+        world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Live).unwrap();
+    }
+    world.run_to(910_000);
+    assert_eq!(world.seen.accepted[2].received_at.since(begin).as_secs(), 600);
+}
+
+#[test]
 fn a_join_request_from_a_backlog_gets_no_answer() {
     let mut world = world();
     let timely = world.now().wall;

@@ -173,6 +173,7 @@ impl State {
             gateways,
             graphed: None,
             logged_at: is_late.then(|| self.time()),
+            gap: None,
         })
     }
 

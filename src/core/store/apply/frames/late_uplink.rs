@@ -5,7 +5,8 @@
 //! after newer uplinks from the same device. An out-of-order uplink produces an event, but changes
 //! neither the device's MAC state nor its downlink frame counters.
 
-use lorawan::DevAddr;
+use lorawan::{DevAddr, MacCommand as _, UplinkMacCommand};
+use mac::transition::{DeviceStatus, fill_gap, gap_of};
 use mac::{AcceptUplink, DeviceSession, NodeId, UplinkReply};
 use planted_bugs::Bug;
 
@@ -123,24 +124,27 @@ pub(super) fn accept_behind(
     horizon: GapHorizon,
 ) -> Option<(UplinkReply, Option<Accepted>)> {
     let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
-    let (is_new, last, dev_addr) = match device.sessions.get_mut(session_epoch) {
+    let since = |gaps: &Option<Vec<_>>| gap_of(gaps.as_deref(), f_cnt).map(|gap| gap.since);
+    let (is_new, last, dev_addr, gap) = match device.sessions.get_mut(session_epoch) {
         Some(session) => {
             let last = session.uplink.last.filter(|last| f_cnt <= *last)?;
             let is_last = f_cnt == last && session.uplink.digest == Some(digest);
             if is_last || uplink.f_cnt_reset {
                 return None;
             }
-            let mut is_new = mac::transition::fill_gap(&mut session.gaps, f_cnt, horizon.settled);
+            let gap = since(&session.gaps);
+            let mut is_new = fill_gap(&mut session.gaps, f_cnt, horizon.settled);
             if planted_bugs::planted(Bug::LateFramesRefused) {
                 is_new = false;
             }
-            (is_new, last, session.dev_addr)
+            (is_new, last, session.dev_addr, gap)
         }
         None => {
             let mut ended = device.sessions.ended_mut().iter_mut();
             let session = ended.find(|one| one.epoch == session_epoch)?;
+            let gap = since(&session.gaps);
             let is_new = session.accept(f_cnt, horizon);
-            (is_new, session.last.unwrap_or(f_cnt), session.dev_addr)
+            (is_new, session.last.unwrap_or(f_cnt), session.dev_addr, gap)
         }
     };
     if !is_new {
@@ -148,5 +152,16 @@ pub(super) fn accept_behind(
     }
     let reply = UplinkReply::Accepted { session_epoch, range: None };
     let lost = -i32::from(f_cnt < last);
-    Some((reply, Some(Accepted::event_only(session_epoch, dev_addr, lost))))
+    let mut accepted = Accepted::event_only(session_epoch, dev_addr, lost);
+    if horizon.keeps_backlogs {
+        (accepted.gap, accepted.status) = (gap, status_in(uplink));
+    }
+    Some((reply, Some(accepted)))
+}
+
+fn status_in(uplink: &AcceptUplink) -> Option<DeviceStatus> {
+    UplinkMacCommand::walk(&uplink.mac_commands).map_while(Result::ok).find_map(|command| {
+        let UplinkMacCommand::DevStatusAns { battery, margin_db } = command else { return None };
+        Some(DeviceStatus { battery, margin_db })
+    })
 }

@@ -34,7 +34,7 @@ use crate::{Event, Id, LogCode, LogLevel, Notice, Reply, State, Text, UpEvent};
 pub(crate) struct Accepted {
     session_epoch: SessionEpoch,
     dev_addr: DevAddr,
-    status: Option<transition::DeviceStatus>,
+    pub(super) status: Option<transition::DeviceStatus>,
     settled: Vec<Confirmation>,
     queue_changed: bool,
     session_changed: bool,
@@ -43,6 +43,8 @@ pub(crate) struct Accepted {
     became_single_f_cnt: bool,
     /// See [`crate::EventHistory::lost`].
     lost: i32,
+    /// See [`crate::EventHistory::gap`].
+    pub(super) gap: Option<u64>,
     /// What the application must know about its device since this uplink.
     warnings: Vec<Text>,
 }
@@ -64,6 +66,7 @@ impl Accepted {
             session_changed: false,
             became_single_f_cnt: false,
             lost,
+            gap: None,
             warnings: Vec::new(),
         }
     }
@@ -213,7 +216,8 @@ impl State {
             object: None,
             join_server: uplink.join_server.clone(),
         };
-        let record = events.record(&source, time, Event::Up(Box::new(up)), accepted.lost);
+        let mut record = events.record(&source, time, Event::Up(Box::new(up)), accepted.lost);
+        record.history.iter_mut().for_each(|facts| facts.gap = accepted.gap);
         let decoded = uplink.decoded.clone();
         let event = HeldEvent { record, decoded, awaits_codec: uplink.awaits_codec };
         // The device would be copied for its values while it is shared.
@@ -337,6 +341,9 @@ pub(crate) fn accept(
     } else if let Some(horizon) = horizon {
         let horizon = GapHorizon { may_repeat, ..horizon };
         transition::note_gap(&mut session.gaps, previous.f_cnt, uplink.f_cnt, horizon);
+        if horizon.keeps_backlogs {
+            transition::date_gap(&mut session.gaps, uplink.f_cnt, uplink.received_at);
+        }
     }
     let ignores_mask =
         ticks.is_some() && transition::note_lost_channels(session, &profile.mac, uplink, was_reset);
@@ -359,7 +366,9 @@ pub(crate) fn accept(
     remove_settled(device, &mut settled);
     let queue_changed = device.queue.len() != items_before;
     if let Some(transition::DeviceStatus { battery, margin_db }) = outcome.status {
-        device.status = Some(DeviceStatus { battery, margin_db, at: now });
+        let is_dated = uplink.late && horizon.is_some_and(|it| it.keeps_backlogs);
+        let at = if is_dated { uplink.received_at.min(now) } else { now };
+        device.status = Some(DeviceStatus { battery, margin_db, at });
     }
     device.saw(uplink.received_at, now);
     device.last_owner = Some(uplink.owner);
@@ -375,6 +384,7 @@ pub(crate) fn accept(
         session_changed: activates || was_reset,
         became_single_f_cnt,
         lost: if was_reset { 0 } else { skipped },
+        gap: None,
         warnings,
     };
     (UplinkReply::Accepted { session_epoch, range }, Some(accepted))

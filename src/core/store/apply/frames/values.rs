@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clock::WallTime;
+use clock::{Duration, WallTime};
 use lorawan::DevEui;
 
 use crate::apply::ApplyResult;
@@ -41,14 +41,19 @@ impl State {
         if self.is_under(OldRule::NoLatestValues) || self.device_serial(dev_eui) != Some(serial) {
             return None;
         }
-        self.take_values(dev_eui, (record.time, up.late), up.f_port, object)
+        let gap = record.history.as_ref().and_then(|facts| facts.gap);
+        // An overtaken uplink is older than the newest, also if only its arrival is known.
+        let newest = self.device(dev_eui)?.last_seen_at.filter(|_| gap.is_some());
+        let at = newest
+            .map_or(record.time, |at| record.time.min(at.saturating_sub(Duration::from_millis(1))));
+        self.take_values(dev_eui, (at, up.late, gap), up.f_port, object)
     }
 
     pub(crate) fn correct_values(&mut self, all: &[Correction]) -> ApplyResult {
         for one in all {
             let take_back = |device: &mut Device| device.values.as_mut()?.take_back(one);
             let at = self.change_device(one.dev_eui, take_back).flatten().unwrap_or(one.at);
-            self.take_values(one.dev_eui, (at, true), Some(one.f_port), &one.object);
+            self.take_values(one.dev_eui, (at, true, None), Some(one.f_port), &one.object);
         }
         Ok(Reply::Done)
     }
@@ -56,7 +61,7 @@ impl State {
     fn take_values(
         &mut self,
         dev_eui: DevEui,
-        (at, is_late): (WallTime, bool),
+        (at, is_late, gap): (WallTime, bool, Option<u64>),
         f_port: Option<u8>,
         object: &str,
     ) -> Option<()> {
@@ -78,7 +83,7 @@ impl State {
         let is_named = |key: &str| profile.measurement(key).is_some();
         let values = device.values.get_or_insert_default();
         if let Some(now) = now {
-            values.follow_excursions(&reading, &thresholds, now);
+            values.follow_excursions((&reading, gap), &thresholds, now);
         }
         values.take(reading, &thresholds, is_named);
         Some(())
