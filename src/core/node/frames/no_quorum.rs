@@ -159,7 +159,7 @@ impl QuorumLoss {
 pub(crate) fn kept(cx: &Context) -> BufferedUplinks {
     let stats = cx.mac.buffer_stats();
     BufferedUplinks {
-        frames: (stats.frames + cx.inbox.backlog()) as u64,
+        frames: (stats.frames + cx.inbox.kept(cx.quorum)) as u64,
         acknowledged: stats.acked as u64,
         since: stats.since,
         dropped: cx.metrics.drops.count(DropReason::UplinkBufferFull),

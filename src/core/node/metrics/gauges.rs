@@ -50,7 +50,7 @@ pub(crate) fn export(cx: &Context, now: Now) -> Vec<Metric> {
         catalog::MQTT_CLIENTS.single(number(cx.broker.client_count())),
         catalog::MQTT_SESSIONS.single(number(state.client_session_count())),
         catalog::FRAMES_IN_HAND.single(number(cx.mac.frames_in_progress())),
-        catalog::FRAMES_KEPT.single(number(buffer.frames + cx.inbox.backlog())),
+        catalog::FRAMES_KEPT.single(number(buffer.frames + cx.inbox.kept(cx.quorum))),
         catalog::FRAMES_KEPT_BYTES.single(number(buffer.bytes)),
         catalog::JOINS_KEPT.single(number(cx.local_sessions.len())),
         catalog::DOWNLINKS_KEPT

@@ -184,20 +184,24 @@ impl GatewayClocks {
             let mut told = told_times(rx.gps_time, rx.gateway_time);
             return Heard::LongAgo(told.find(is_plausible).unwrap_or(now.wall));
         }
-        let Some(reading) = ClockReading::of(rx) else { return Heard::Unknown };
-        if let Trust::Right { at, reading: right } = trust
+        let Some(time) = told_times(rx.gps_time, rx.gateway_time).next() else {
+            return Heard::Unknown;
+        };
+        let reading = ClockReading::of(rx);
+        if let (Trust::Right { at, reading: right }, Some(reading)) = (trust, reading)
             && reading.continues(right)
         {
             return proven(now.instant.since(at), right, reading);
         }
-        let age = now.wall.since(reading.time);
+        let age = now.wall.since(time);
         let is_vouched_for = |stored: ClockReading| {
-            reading.continues(stored) && age > LATE_AFTER + reading.tolerance(stored)
+            reading
+                .is_some_and(|it| it.continues(stored) && age > LATE_AFTER + it.tolerance(stored))
         };
         let seems_old = age > LATE_AFTER
-            && is_plausible(&reading.time)
+            && is_plausible(&time)
             && (rx.gps_time.is_some() || stored().is_some_and(is_vouched_for));
-        let doubt = seems_old.then(|| Doubt::after(doubt, now.instant, reading.time));
+        let doubt = seems_old.then(|| Doubt::after(doubt, now.instant, time));
         doubt.filter(|one| one.may_be_backlog(now.instant)).map_or(Heard::Unknown, Heard::InDoubt)
     }
 

@@ -87,6 +87,7 @@ impl<D: Devices> Case<'_, D> {
             Heard::InDoubt(doubt) if doubt.catches_up || !uplink.may_reset => {
                 Dated::Gateway(doubt.heard)
             }
+            Heard::Slow(heard) if !uplink.may_reset => Dated::Gateway(heard),
             Heard::JustNow
             | Heard::Unknown
             | Heard::Slow(_)

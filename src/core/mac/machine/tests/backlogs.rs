@@ -122,6 +122,55 @@ fn known_fault_a_backlog_keeps_the_times_of_a_right_clock_across_a_restart() {
 }
 
 #[test]
+fn a_gps_time_needs_no_counter() {
+    let mut world = world();
+    let heard = world.now().wall.saturating_sub(Duration::from_secs(3_600));
+    let rx = world.report(SECOND, 0, (868_100_000, lora(12, 125)), &plain_up(11));
+    let rx = Uplink { tmst: None, gps_time: Some(heard.to_gps()), ..rx };
+    world.mac.handle_uplink(world.now(), &world.state, &rx, Arrival::Live).unwrap();
+    world.run_to(10_000);
+    assert_eq!(world.seen.accepted[0].received_at, heard);
+}
+
+/// Returns by how many seconds the time of an uplink is wrong, which a gateway with a proven clock
+/// has brought so many seconds late.
+fn error_after_delay(delay_s: u64) -> u64 {
+    let mut world = world();
+    let begin = world.now().wall;
+    let at = |seconds| begin.saturating_add(Duration::from_secs(seconds));
+    assert!(hear_old(&mut world, 1_000, 10, at(1)));
+    world.run_to(60_000);
+    world.counters_began += delay_s * 1_000_000;
+    assert!(hear_old(&mut world, 60_000, 11, at(60 - delay_s)));
+    world.run_to(70_000);
+    world.seen.accepted[1].received_at.since(at(60 - delay_s)).as_secs()
+}
+
+#[test]
+fn a_frame_that_has_waited_in_a_connection_keeps_the_time_of_a_proven_clock() {
+    assert_eq!(error_after_delay(15), 0);
+}
+
+#[test]
+#[ignore = "known fault: a frame that its gateway brings up to 10 s late gets its arrival time"]
+fn known_fault_a_frame_that_is_a_few_seconds_late_keeps_its_time() {
+    assert_eq!(error_after_delay(7), 0);
+}
+
+#[test]
+#[ignore = "known fault: a backlog with GPS times that drains slowly is partly dated at arrival"]
+fn known_fault_a_backlog_that_drains_slowly_keeps_its_gps_times() {
+    let mut world = world();
+    let begin = world.now().wall;
+    for f_cnt in 11..51 {
+        let heard = begin.saturating_add(Duration::from_millis(1_250 * u64::from(f_cnt)));
+        assert!(hear_old(&mut world, 3_600_000 + 1_000 * u64::from(f_cnt), f_cnt, heard));
+    }
+    world.run_to(3_700_000);
+    assert_eq!(world.seen.accepted.iter().filter(|one| one.late).count(), 40);
+}
+
+#[test]
 fn a_join_request_from_a_backlog_gets_no_answer() {
     let mut world = world();
     let timely = world.now().wall;

@@ -347,8 +347,12 @@ impl Inbox {
     }
 
     /// Returns how many frames wait for their turn, or for room in the buffer.
-    pub(crate) const fn backlog(&self) -> usize {
-        self.backlog
+    ///
+    /// Without a quorum it adds the frames that wait for a session, for their devices may have
+    /// joined on the other side. With one, those are mostly a neighbour's.
+    pub(crate) fn kept(&self, has_quorum: bool) -> usize {
+        let parked = self.parked.iter().filter(|_| !has_quorum).filter_map(|id| self.pages.get(id));
+        self.backlog + parked.filter(|page| !page.is_backlog).map(|page| page.frames).sum::<usize>()
     }
 
     /// Returns how many frames have made room since the last call.

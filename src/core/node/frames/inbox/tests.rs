@@ -115,12 +115,12 @@ fn frames_come_back_in_order_after_any_crash_until_they_are_safe_elsewhere() {
     assert!(bench.inbox.pages.values().all(|page| page.record.is_none()), "none is in memory");
     for _ in 0..2 {
         bench.crash();
-        assert_eq!(bench.inbox.backlog(), 203);
+        assert_eq!(bench.inbox.kept(true), 203);
         assert_eq!(bench.take_all(), entries);
     }
     bench.pass(SETTLES_WITHIN);
     assert!(bench.disk.is_empty() && bench.inbox.is_idle());
-    assert_eq!((bench.inbox.rooms[0].bytes, bench.inbox.backlog()), (0, 0));
+    assert_eq!((bench.inbox.rooms[0].bytes, bench.inbox.kept(true)), (0, 0));
 }
 
 #[test]
