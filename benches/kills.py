@@ -5,7 +5,8 @@ Usage: benches/kills.py PROGRAM --nodes 1|3 --kills N --rate N --flood-rate N
 
 Every fifth kill comes during a flood. The result is a line for each kind of gateway. The status is
 1 if an uplink is lost that had a PUBACK, or that was sent half a second before the kill. An uplink
-is sent once the gateway's socket has taken it. The package `cryptography` must be installed.
+is sent once the gateway's socket has taken it. An MQTT Forwarder repeats those without a PUBACK on
+its next connection. The package `cryptography` must be installed.
 """
 
 import argparse
@@ -75,6 +76,13 @@ class Connection:
         """Return the uplinks that had a PUBACK."""
         tokens = self.link.acknowledged if isinstance(self.link, Bridge) else []
         return [self.numbers[token] for token in tokens]
+
+    def repeat(self, ended: "Connection", frames: list[bytes]) -> None:
+        """Send again what the gateway's last connection has left without a PUBACK."""
+        if isinstance(self.link, Bridge):
+            for number in sorted(set(ended.numbers) - set(ended.acknowledged())):
+                self.link.uplinks.append(self.link.encode(frames[number], len(self.numbers), 0))
+                self.numbers.append(number)
 
 
 def serve(connections: list[Connection]) -> None:
@@ -175,7 +183,10 @@ def run(nodes: list[Node], lives: list[ExitStack], args: argparse.Namespace) -> 
             connection.link.socket.close()
             ended.append(connection)
         lives[victim].enter_context(nodes[victim].running(cookie))
-        live[victim :: len(nodes)] = map(connect, range(victim, GATEWAYS, len(nodes)))
+        for number in range(victim, GATEWAYS, len(nodes)):
+            old, live[number] = live[number], connect(number)
+            overload.connect([live[number].link])
+            live[number].repeat(old, frames)
     return report(ended + live, events(nodes, live))
 
 
