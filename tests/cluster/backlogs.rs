@@ -96,6 +96,28 @@ fn a_backlog_is_accepted_across_an_activation_with_new_keys() {
 }
 
 #[test]
+#[ignore = "known fault: new ABP keys lose an uplink that was heard seconds before the activation"]
+fn known_fault_an_uplink_on_its_way_outlasts_an_activation_with_new_keys() {
+    let node = single();
+    send(&node, 1, 3);
+    let heard = wall_time().to_gps().since_epoch().as_millis();
+    activate(&node, 7);
+    push_all(&node, &[4], &json!({"tmms": u64::try_from(heard).unwrap()}));
+    assert_eq!(counters(&node, 2), [3, 4]);
+}
+
+#[test]
+fn a_node_without_a_quorum_counts_the_frames_that_wait_for_a_session() {
+    let [first, mut second] = cluster_of();
+    provision(&first, 1);
+    second.stop();
+    push(&first, &traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(9, 1, false)));
+    eventually("the frame is counted", SOON, || {
+        first.get("/metrics")?.1.contains("\ntern_frames_kept 1\n").then_some(())
+    });
+}
+
+#[test]
 fn a_backlog_is_accepted_behind_the_first_uplink_after_an_activation() {
     let node = single();
     send(&node, 1, 3);

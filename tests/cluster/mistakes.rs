@@ -1,13 +1,15 @@
 //! Tests operator mistakes: a copied data folder, wrong seed addresses, a port range with no free
 //! port, and a publicly known cluster cookie. One test kills a node while it is joining a cluster.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use tests::{Tern, eventually};
+use tests::{Tern, eventually, traffic};
 
+use super::hotspot::uplinks;
+use super::integrations::{GATEWAY, provision};
 use super::wire::at_rest;
 use super::{
     COOKIE, SOON, add_device, cluster_of, devices_are, members_are, name, prepared, reproduce,
@@ -107,6 +109,45 @@ fn a_copied_folder_is_one_node_in_turn() {
         members_are(node, &[1, 2, 3]);
     }
     assert_eq!(before, 3);
+}
+
+#[test]
+#[ignore = "known fault: a node on a copied folder loses its frames until it reaches the others"]
+fn known_fault_a_node_on_a_copied_folder_keeps_its_frames() {
+    let [n1, n2, mut n3] = cluster_of();
+    provision(&n3, 1);
+    n3.stop();
+    let mut twin = twin_of(&n3, 3);
+    [&n1, &n2].iter().for_each(|node| node.signal("STOP"));
+    twin.spawn();
+    eventually("it waits", SOON, || {
+        twin.get("/health/ready").filter(|(_, health)| health.contains("cop"))
+    });
+    let datagram = traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, 1, false));
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&datagram, twin.udp()).unwrap();
+    [&n1, &n2].iter().for_each(|node| node.signal("CONT"));
+    members_are(&twin, &[1, 2, 3]);
+    eventually("the frame", SOON, || uplinks(&twin).pop());
+}
+
+#[test]
+#[ignore = "known fault: a node loses the frames of a third of a second while it joins a cluster"]
+fn known_fault_a_node_that_joins_keeps_its_frames() {
+    let [mut n1, mut n2] = [1, 2].map(prepared);
+    n1.start_again();
+    n2.start_again();
+    provision(&n1, 1);
+    let (socket, to) = (UdpSocket::bind("127.0.0.1:0").unwrap(), n2.udp());
+    let sender = std::thread::spawn(move || {
+        for f_cnt in 1..=100 {
+            let frame = traffic::data(0, f_cnt, false);
+            socket.send_to(&traffic::push(GATEWAY.parse().unwrap(), 1, f_cnt, frame), to).unwrap();
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    });
+    n2.ok(&["cluster", "join", &n1.peers().to_string()]);
+    sender.join().unwrap();
+    eventually("all frames", SOON, || (uplinks(&n1).len() == 100).then_some(()));
 }
 
 /// Two nodes run at the same time: one from an original data folder, and one from a copy of that

@@ -31,3 +31,20 @@ fn the_first_node_returns_empty_and_takes_its_old_place() {
     let reading = eventually("the frame that it has got meanwhile", SOON, || uplinks(&n1).pop());
     assert_eq!(reading["fCnt"], 1);
 }
+
+#[test]
+#[ignore = "known fault: a node that has lost its data folder loses its frames if it restarts"]
+fn known_fault_the_frames_of_an_empty_node_outlast_its_restart() {
+    let [mut n1, n2, n3] = cluster_of();
+    provision(&n1, 1);
+    n1.kill();
+    std::fs::remove_dir_all(n1.data()).unwrap();
+    [&n2, &n3].iter().for_each(|node| node.signal("STOP"));
+    n1.start_again();
+    push(&n1, &traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, 1, false)));
+    n1.stop();
+    n1.start_again();
+    [&n2, &n3].iter().for_each(|node| node.signal("CONT"));
+    members_are(&n1, &[1, 2, 3]);
+    eventually("the frame", SOON, || uplinks(&n1).pop());
+}

@@ -58,3 +58,33 @@ fn known_fault_a_refused_command_is_not_acknowledged() {
 fn known_fault_a_device_of_a_join_server_joins_during_a_flood() {
     passes(include_str!("join_server_flood.toml"));
 }
+
+/// For a fault that few seeds show.
+#[track_caller]
+fn passes_with(scenario: &str, seed: u64) {
+    assert_eq!(run_apart(scenario, seed).failures(), [""; 0]);
+}
+
+#[test]
+#[ignore = "known fault: a single server with a wrong clock sends no class B downlinks"]
+fn known_fault_class_b_follows_the_gps_time_of_its_gateway() {
+    passes_with(include_str!("class_b_wrong_clock.toml"), 3252);
+}
+
+#[test]
+#[ignore = "known fault: after a server was frozen, class B commands can wait for an uplink"]
+fn known_fault_class_b_goes_on_after_a_pause() {
+    passes_with(include_str!("class_b_after_pause.toml"), 3272);
+}
+
+#[test]
+#[ignore = "known fault: during a stream of malformed datagrams, class C commands can get lost"]
+fn known_fault_class_c_commands_arrive_beside_malformed_datagrams() {
+    passes_with(include_str!("class_c_malformed.toml"), 3264);
+}
+
+#[test]
+#[ignore = "known fault: a cleaned member that returns can stay unready while another is away"]
+fn known_fault_a_cleaned_member_serves_soon_after_its_return() {
+    passes_with(include_str!("cleaned_member_returns.toml"), 3220);
+}
