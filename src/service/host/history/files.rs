@@ -169,7 +169,7 @@ impl Files {
     }
 
     /// Deletes the file. Its store must have been dropped.
-    pub(crate) fn remove(&mut self) {
+    fn remove(&mut self) {
         match self.medium.as_ref().map_or(Ok(()), |medium| medium.remove()) {
             Ok(()) => self.replaced += 1,
             Err(error) => self.error = Some(format!("cannot delete the file: {error}")),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
 use eventual_store::{
-    Answer, CallId, Effect, EventualStore, Key, Receipt, Row, Span, Table, TableId, WriteError,
+    Answer, CallId, Effect, EventualStore, Key, Receipt, Row, Table, TableId, WriteError,
 };
 use history::{HistoryRules, RollUps, tables};
 use store::HistoryRegistry;
@@ -26,7 +26,6 @@ pub(crate) struct Member {
     pub(crate) store: EventualStore,
     pub(crate) catch_up: CatchUp,
     pub(super) roll_ups: RollUps,
-    tables: Vec<Table>,
     links: BTreeSet<u64>,
     last_call: CallId,
     reads: BTreeMap<CallId, Reply<Answer>>,
@@ -44,19 +43,13 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub(crate) fn new(
-        now: Instant,
-        store: EventualStore,
-        tables: Vec<Table>,
-        basis: &Basis,
-    ) -> Self {
-        let mut roll_ups = RollUps::new(now, &tables);
+    pub(crate) fn new(now: Instant, store: EventualStore, tables: &[Table], basis: &Basis) -> Self {
+        let mut roll_ups = RollUps::new(now, tables);
         roll_ups.keeps_latest = basis.registry.keeps_latest;
         Self {
             catch_up: CatchUp::new(store.bookmark()),
             store,
             roll_ups,
-            tables,
             links: BTreeSet::new(),
             last_call: 0,
             reads: BTreeMap::new(),
@@ -169,7 +162,7 @@ impl Member {
     }
 
     /// Commits rows under their own stamps.
-    pub(crate) fn put(&mut self, now: Now, table: TableId, rows: &[Row]) -> Result<(), WriteError> {
+    fn put(&mut self, now: Now, table: TableId, rows: &[Row]) -> Result<(), WriteError> {
         for row in rows {
             let mut result = self.store.put_row(now, table, row.clone());
             if result == Err(WriteError::Backlog) {
@@ -180,25 +173,6 @@ impl Member {
         }
         self.store.flush_now(now);
         self.store.is_flushed().then_some(()).ok_or(WriteError::Backlog)
-    }
-
-    /// Returns this member's rows of the tables that people write, as far as they can be read.
-    pub(crate) fn written_rows(&mut self, now: Now) -> Vec<(TableId, Vec<Row>)> {
-        let mut all = Vec::new();
-        for table in self.tables.iter().filter(|table| WRITTEN.contains(&table.id)) {
-            let mut found = Vec::new();
-            for partition in 0..table.partitions {
-                let mut rest = Some(Span::ALL);
-                while let Some(span) = rest {
-                    let (rows, left) =
-                        self.store.scan(now, (table.id, partition), span).unwrap_or_default();
-                    found.extend(rows);
-                    rest = left;
-                }
-            }
-            all.push((table.id, found));
-        }
-        all
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {

@@ -1,15 +1,15 @@
 //! The loop of the history's task. Each turn takes all that waits: first the layout, then events
 //! and what the node has seen, and last messages and calls, so that a read finds what came before.
 //!
-//! A full disk costs history first. With little room left the file stops growing. When the log
-//! itself runs out of room, the file is deleted, and only notes and acknowledgements are kept.
+//! With little room left the file stops growing. It never makes room, for it has the audit log and
+//! the sums.
 
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 
 use clock::{Duration, Instant, Now};
-use eventual_store::{Counts, Row, TableId};
+use eventual_store::Counts;
 use futures_util::future::select;
 use history::field;
 
@@ -21,7 +21,6 @@ use crate::history::mailbox::{
 };
 use crate::history::member::Member;
 use crate::history::settings::Settings;
-use crate::raft::LOW_SPACE_BYTES;
 use crate::storage::HistoryMedium;
 
 /// Time between two looks at the disk, and between two reports of the status.
@@ -30,8 +29,6 @@ const TICK: Duration = Duration::from_secs(1);
 const SAMPLE_EVERY: Duration = Duration::from_secs(15);
 /// Time between two log lines about what was dropped.
 const WARN_EVERY: Duration = Duration::from_secs(60);
-/// A smaller file is not given up for the log: a new one would take much of the room again.
-const GIVE_UP_BYTES_MIN: u64 = 32 << 20;
 /// How many stamps of the Lamport clock lie between two entries of the log, as a power of 2.
 const STAMPS_PER_ENTRY_BITS: u32 = 20;
 
@@ -48,8 +45,6 @@ pub(crate) struct Worker {
     taken_below: u64,
     events: VecDeque<LiveEvent>,
     gone: Gone,
-    /// The rows that go from a file that was given up into the next one.
-    carried: Vec<(TableId, Vec<Row>)>,
     tick_at: Instant,
     sample_at: Instant,
     /// When the next line about drops may be logged, and their number at the last one.
@@ -85,7 +80,6 @@ impl Worker {
             taken_below: 0,
             events: VecDeque::new(),
             gone: Gone::default(),
-            carried: Vec::new(),
             tick_at: Instant::ZERO,
             sample_at: Instant::ZERO,
             warned: (Instant::ZERO, 0),
@@ -175,13 +169,7 @@ impl Worker {
         };
         let is_on_disk = !self.files.is_in_memory();
         self.environment.stepped(HistoryStep::Opened { member: self.raft_id, is_on_disk });
-        let member =
-            self.member.insert(Member::new(now.instant, store, self.files.tables(), basis));
-        for (table, rows) in core::mem::take(&mut self.carried) {
-            if let Err(error) = member.put(now, table, &rows) {
-                tracing::warn!(%error, table, "rows of the history's former file are lost");
-            }
-        }
+        self.member = Some(Member::new(now.instant, store, &self.files.tables(), basis));
         true
     }
 
@@ -272,22 +260,6 @@ impl Worker {
             (true, false) => tracing::info!("the history has room to grow again"),
             (false, _) => {}
         }
-        if free >= LOW_SPACE_BYTES {
-            return;
-        }
-        let Some(bytes) = self.files.disk_bytes().filter(|bytes| *bytes >= GIVE_UP_BYTES_MIN)
-        else {
-            return;
-        };
-        tracing::warn!(bytes, "disk full: this node's copy of the history makes room for the log");
-        if let Some(mut member) = self.member.take() {
-            self.carried = member.written_rows(self.now());
-            self.close(member);
-        }
-        self.files.remove();
-        // The notes must fit the new file. The next look at the disk follows its opening.
-        self.files.forbid_growth(false);
-        self.tick_at = self.environment.now().instant + TICK;
     }
 
     fn publish(&mut self) {

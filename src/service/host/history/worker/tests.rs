@@ -157,7 +157,7 @@ impl Bench {
         })
     }
 
-    fn read(&mut self, table: TableId) -> Answer {
+    fn read(&mut self, table: eventual_store::TableId) -> Answer {
         let (handle, span) = (self.handle.clone(), Span::ALL);
         let query =
             Query { table, subject: None, span, newest_first: false, limit: 2_000, filter: vec![] };
@@ -251,7 +251,7 @@ fn without_a_file_the_store_runs_in_memory_and_says_why() {
 }
 
 #[test]
-fn a_file_that_makes_room_for_the_log_leaves_its_notes_to_the_next() {
+fn a_full_disk_costs_no_row() {
     let mut bench = Bench::start(&TornDisk::default(), 1..11, 11);
     bench.write_note().unwrap();
     let note = bench.read(NOTES).rows;
@@ -262,7 +262,7 @@ fn a_file_that_makes_room_for_the_log_leaves_its_notes_to_the_next() {
     bench.run(1);
     bench.node.lock().unwrap().free_bytes = None;
     bench.run(1);
-    assert_eq!((bench.frames().0, bench.handle.health().files_replaced), (0, 1));
+    assert_eq!((bench.frames().0, bench.handle.health().files_replaced), (10, 0));
     assert_eq!((note.len(), bench.read(NOTES).rows), (1, note));
 }
 
