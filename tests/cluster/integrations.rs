@@ -169,16 +169,7 @@ fn events_that_fail_while_others_pass_are_listed_across_a_restart_and_sent_again
 }
 
 #[test]
-fn a_redirect_to_the_result_of_a_post_counts_as_delivered() {
-    let (node, hook) = (single(), Webhook::start(|_| 302));
-    add(&node, "hook", &hook.url(), &[]);
-    send(&node, 1, 1);
-    status_when(&node, "hook", |status| status["delivered"] == 1);
-    assert_eq!(hook.endpoint().requests, 1);
-}
-
-#[test]
-fn a_tenant_reaches_no_private_address_unless_it_is_allowed_and_no_redirect_is_followed() {
+fn a_tenant_reaches_no_private_address_unless_it_is_allowed() {
     let (mut node, hook) = (single(), Webhook::start(|_| 307));
     let token = node.json(&["api-key", "add", "own"])["token"].take();
     let added = tests::process::plain(env!("CARGO_BIN_EXE_tern").as_ref())
@@ -194,7 +185,7 @@ fn a_tenant_reaches_no_private_address_unless_it_is_allowed_and_no_redirect_is_f
     node.stop();
     node.set("integrations.private_targets", "on");
     node.start_again();
-    status_when(&node, "hook", has_error("redirects are not followed"));
+    status_when(&node, "hook", has_error("redirects in a loop"));
     hook.endpoint().rule = |_| 200;
     status_when(&node, "hook", |status| status["delivered"] == 1 && status["lastError"] == "");
     hook.endpoint().rule = |_| 503;

@@ -34,6 +34,7 @@ mod mistakes;
 mod moved;
 mod names;
 mod network;
+mod outcomes;
 mod past;
 mod quiet;
 mod quotas;

@@ -25,7 +25,7 @@ fn account(tern: &Tern, name: &str, options: &[&str]) -> ClientConfig {
 }
 
 #[test]
-fn rules_judge_each_message_and_a_change_ends_the_sessions() {
+fn rules_judge_each_message_also_one_that_has_waited() {
     let tern = start(&[]);
     let rules = ["--rule", "deny subscribe plant/+/key", "--rule", "allow all plant/%c/#"];
     let config = account(&tern, "pumps", &rules).persistent(60);
@@ -49,9 +49,13 @@ fn rules_judge_each_message_and_a_change_ends_the_sessions() {
         MqttClient::connect(tern.mqtt(), &config).resumed,
         "a request without rules keeps them"
     );
-    tern.ok(&["mqtt-user", "update", "pumps", "--no-rules"]);
+    for topic in ["plant/c1/a", "plant/c1/b"] {
+        all.publish(topic, topic, AtLeastOnce).unwrap();
+    }
+    tern.ok(&["mqtt-user", "update", "pumps", "--rule", "allow subscribe plant/c1/b"]);
     let mut pump = MqttClient::connect(tern.mqtt(), &config);
-    assert!(!pump.resumed && pump.subscribe("#", AtLeastOnce) == Some(NotAuthorized));
+    assert!(pump.resumed);
+    assert_eq!(pump.take(2), ["plant/c1/b"; 2]);
     all.subscribe("$SYS/broker/clients/connected", AtLeastOnce).unwrap();
     assert_eq!(all.take(1), ["2"]);
 }

@@ -26,6 +26,10 @@ pub type Rule = fn(&Value) -> u16;
 pub struct Endpoint {
     /// How it answers.
     pub rule: Rule,
+    /// The location in each answer.
+    pub location: String,
+    /// Status and content type of its answer to a GET.
+    pub page: (u16, &'static str),
     /// The requests that it has answered with 200.
     pub taken: Vec<Post>,
     /// Number of all requests.
@@ -45,7 +49,13 @@ impl Webhook {
     pub fn start(rule: Rule) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = listener.local_addr().expect("an address").port();
-        let endpoint = Arc::new(Mutex::new(Endpoint { rule, taken: Vec::new(), requests: 0 }));
+        let endpoint = Arc::new(Mutex::new(Endpoint {
+            rule,
+            location: "/result".to_owned(),
+            page: (200, "text/plain"),
+            taken: Vec::new(),
+            requests: 0,
+        }));
         let shared = Arc::clone(&endpoint);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -75,6 +85,13 @@ fn serve(mut stream: &TcpStream, endpoint: &Mutex<Endpoint>) -> Option<()> {
         let header =
             |line: String| line.split_once(": ").map(|(a, b)| (a.to_lowercase(), b.into()));
         let headers: BTreeMap<String, String> = head.filter_map(header).collect();
+        if line.starts_with("GET ") {
+            let Endpoint { page: (status, kind), location, .. } = &*endpoint.lock().ok()?;
+            let head =
+                format!("HTTP/1.1 {status} X\r\nLocation: {location}\r\nContent-Type: {kind}");
+            stream.write_all(format!("{head}\r\nContent-Length: 0\r\n\r\n").as_bytes()).ok()?;
+            continue;
+        }
         let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
         reader.read_exact(&mut body).ok()?;
         let as_text = |_| String::from_utf8_lossy(&body).into();
@@ -83,8 +100,8 @@ fn serve(mut stream: &TcpStream, endpoint: &Mutex<Endpoint>) -> Option<()> {
         let status = (endpoint.rule)(&body);
         endpoint.requests += 1;
         endpoint.taken.extend((status == 200).then_some(Post { line, headers, body }));
+        let head = format!("HTTP/1.1 {status} X\r\nLocation: {}", endpoint.location);
         drop(endpoint);
-        let answer = format!("HTTP/1.1 {status} X\r\nLocation: /in\r\nContent-Length: 0\r\n\r\n");
-        stream.write_all(answer.as_bytes()).ok()?;
+        stream.write_all(format!("{head}\r\nContent-Length: 0\r\n\r\n").as_bytes()).ok()?;
     }
 }

@@ -93,7 +93,7 @@ test('a wrong MQTT rule is refused with its reason, and the typing stays', async
   await page.reload();
   await openDialog(page, `Edit: ${name}`);
   await field(dialog, 'Rules').fill('');
-  await dialog.getByText("Saving ends the account's sessions").waitFor();
+  await dialog.getByText("Saving disconnects the account's clients").waitFor();
   await world.node.run('mqtt-user', 'update', name, '--publish', 'yes');
   await button(dialog, 'Save').click();
   await dialog.getByRole('term').filter({ hasText: 'May also publish' }).waitFor();

@@ -165,7 +165,7 @@ impl Uniqueness {
         let first = state.first_event();
         let before = core::mem::replace(&mut self.first_event, first);
         assert!(before <= first && (first < state.next_event() || self.event_times.is_empty()));
-        assert_eq!(drop_below.unwrap_or(before.max(1)), first);
+        assert!(drop_below.map_or(before.max(1) == first, |below| below == state.oldest_event()));
         let now = ticks_of(state);
         let time = |sequence: u64| {
             let at = usize::try_from(sequence.saturating_sub(1)).expect("few events");

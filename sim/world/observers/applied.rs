@@ -219,7 +219,10 @@ impl ApplyObserver for ApplyRecorder {
             if let Some(change) = applied_change(&self.node, proposal, reply, state) {
                 self.record.observe(Fact::Admin(AdminStep::Applied(change)));
             }
-            if let Command::Boot { .. } | Command::SetMemberStatus { .. } = proposal.command {
+            if let Command::Boot { .. }
+            | Command::SetMemberStatus { .. }
+            | Command::RemoveMember { .. } = proposal.command
+            {
                 self.report_members(*index, state);
             }
         }

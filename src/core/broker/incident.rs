@@ -8,13 +8,8 @@ use mqtt::{CloseCause, ReasonCode};
 /// the metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Incident {
-    /// The `object` of a downlink command has not become a payload. [`Self::BadCommand`] follows.
-    NotEncoded {
-        /// The device.
-        dev_eui: lorawan::DevEui,
-        /// The error of the codec.
-        why: String,
-    },
+    /// A downlink command is refused, and the cluster cannot write its event before its upgrade.
+    Unlogged(store::RefusedDownlink),
     /// A client's connection has closed.
     Ended {
         /// Network address of the client.

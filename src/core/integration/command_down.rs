@@ -164,6 +164,11 @@ pub fn parse(dev_eui: DevEui, payload: &[u8]) -> Result<DownCommand, DownCommand
     })
 }
 
+/// Returns the `id` of a command that [`parse`] refuses, if it has one.
+pub fn id_of(payload: &[u8]) -> Option<Id> {
+    serde_json::from_slice::<Value>(payload).ok()?.get("id")?.as_str()?.parse().ok()
+}
+
 fn field(field: &'static str, why: &str) -> DownCommandError {
     DownCommandError::Field { field, why: why.to_owned() }
 }

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clock::WallTime;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use sha2::Sha256;
+use sha2::{Digest as _, Sha256};
 use store::{EventRecord, Id, State};
 
 use crate::target::Target;
@@ -20,7 +20,7 @@ use crate::{event_json, thingsboard};
 pub const THINGSBOARD_TOKEN: &str = "ThingsBoardAccessToken";
 
 /// One POST.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Request {
     /// Path and query.
     pub path: String,
@@ -86,6 +86,24 @@ impl Request {
     /// Returns the request that gives a web hook some records of the audit log, as a JSON array.
     pub fn audit(target: &Target, url: &Url, id: Id, now: WallTime, body: Vec<u8>) -> Self {
         Self::signed(target, (id, now), with_event(url, "audit"), "application/json", body)
+    }
+
+    /// Returns the request that gives a web hook some events as a JSON array.
+    ///
+    /// A retry can group the events in another way, so its id follows from all of theirs.
+    pub fn array(target: &Target, url: &Url, events: &[EventRecord], now: WallTime) -> Self {
+        let (mut body, mut ids) = (b"[".to_vec(), Sha256::new());
+        for (place, record) in events.iter().enumerate() {
+            let (comma, kind) = (if place > 0 { "," } else { "" }, event_json::kind(&record.event));
+            let head = format!(r#"{comma}{{"event":"{kind}","id":"{}","body":"#, record.id);
+            body.extend(head.into_bytes());
+            body.extend(event_json::topic_and_json(record).1);
+            body.push(b'}');
+            ids.update(record.id.0);
+        }
+        body.push(b']');
+        let id = Id::from_random(ids.finalize().first_chunk().copied().unwrap_or_default());
+        Self::signed(target, (id, now), with_event(url, "array"), "application/json", body)
     }
 
     /// Returns the request that carries a message of the Backend Interfaces.

@@ -11,6 +11,7 @@ pub mod influxdb;
 pub mod join_server;
 mod line_protocol;
 pub mod payload_codec;
+pub mod redirect;
 pub mod roaming;
 pub mod target;
 pub mod test_event;

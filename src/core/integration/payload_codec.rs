@@ -30,6 +30,13 @@ impl Step {
         }
         self
     }
+
+    fn of_device(mut self, state: &State, tenant: Id, dev_eui: lorawan::DevEui) -> Self {
+        if let Self::Script(job) = &mut self {
+            job.device = Some(dev_eui.to_be_bytes());
+        }
+        self.within_quota(state, tenant)
+    }
 }
 
 /// Begins a task with the codec of a device; `None` if it has none.
@@ -38,7 +45,8 @@ pub fn begin_for(state: &State, device: &Device, task: Task, at: WallTime) -> Op
     let codec = codec_of(state, device)?;
     let tenant = state.application(device.application_id)?.tenant_id.0;
     let scope = Scope::Profile { tenant, profile: device.device_profile_id.0 };
-    Some(begin(codec, scope, task, &device.variables, at).within_quota(state, Id(tenant)))
+    let step = begin(codec, scope, task, &device.variables, at);
+    Some(step.of_device(state, Id(tenant), device.dev_eui))
 }
 
 /// Begins to decode the payload of an `up` event with the codec that its device has now. If the
@@ -55,7 +63,7 @@ pub fn begin_for_event(state: &State, record: &EventRecord) -> Option<Step> {
     }
     let codec = state.device_profile(device_profile_id)?.codec.as_ref()?;
     let scope = Scope::Profile { tenant: tenant_id.0, profile: device_profile_id.0 };
-    Some(begin(codec, scope, task, &Tags::new(), record.time).within_quota(state, tenant_id))
+    Some(begin(codec, scope, task, &Tags::new(), record.time).of_device(state, tenant_id, dev_eui))
 }
 
 /// Returns the codec of a device's profile.
@@ -82,6 +90,7 @@ pub fn begin(
                 scope,
                 script: Arc::clone(script),
                 input,
+                device: None,
                 is_urgent: false,
                 quota: None,
             }))

@@ -19,6 +19,7 @@ pub const AUDIT_TARGET: Id = Id([0; 16]);
 /// The Standard Webhooks specification recommends 15 to 30 s.
 const TIMEOUT_DEFAULT_S: u32 = 30;
 const TIMEOUT_MAX_S: u32 = 300;
+const ARRAY_EVENTS_MAX: u32 = 1_000;
 const CERTIFICATE_BYTES_MAX: usize = 32 << 10;
 /// AMQP has one byte for the length of a name.
 const NAME_BYTES_MAX: usize = 200;
@@ -98,6 +99,8 @@ pub struct Target {
     /// Whether a broker gets the messages of [`crate::home_assistant`] in place of events. `topic`
     /// is then the discovery prefix.
     pub is_home_assistant: bool,
+    /// A web hook gets arrays of up to so many events; 0 for single events.
+    pub array_max: u32,
 }
 
 impl core::fmt::Debug for Target {
@@ -120,6 +123,7 @@ impl Target {
             ("isHomeAssistant", self.is_home_assistant, kind == Kind::Mqtt),
             ("encoding", self.is_protobuf, !self.is_home_assistant),
             ("isStrict", self.is_strict, !self.is_home_assistant),
+            ("eventsPerRequest", self.array_max > 0, kind == Kind::Http && !self.is_protobuf),
         ] {
             if is_set && !is_used {
                 return Err((field, "this kind of integration has no use for it".into()));
@@ -136,6 +140,9 @@ impl Target {
         }
         if self.timeout_s > TIMEOUT_MAX_S {
             return Err(("timeoutSeconds", format!("up to {TIMEOUT_MAX_S}")));
+        }
+        if self.array_max > ARRAY_EVENTS_MAX {
+            return Err(("eventsPerRequest", format!("up to {ARRAY_EVENTS_MAX}")));
         }
         self.check_certificates()?;
         topic::check(self)
@@ -243,6 +250,7 @@ impl Target {
             ("timeoutSeconds", self.timeout_s != new.timeout_s),
             ("isStrict", self.is_strict != new.is_strict),
             ("isHomeAssistant", self.is_home_assistant != new.is_home_assistant),
+            ("eventsPerRequest", self.array_max != new.array_max),
         ];
         fields.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.into()).collect()
     }
@@ -277,6 +285,7 @@ impl Target {
     pub(crate) fn takes_events_of(&self, other: &Self) -> bool {
         (self.kind, &self.events, self.is_strict) == (other.kind, &other.events, other.is_strict)
             && self.is_home_assistant == other.is_home_assistant
+            && self.array_max == other.array_max
     }
 
     /// Returns whether events of this kind are delivered.

@@ -148,6 +148,8 @@ pub struct AppliedEvents {
     /// The I/O layer is allowed to delete all event records whose sequence number is below this
     /// value.
     pub drop_below: Option<u64>,
+    /// Further records that can be deleted.
+    pub thinned: Vec<store::Thinning>,
     /// The replicated state machine's replies to all proposals in the applied entries. The list
     /// covers proposals from all nodes, not only from this one.
     pub replies: Vec<(RequestId, Reply)>,

@@ -228,7 +228,7 @@ pub(crate) fn broker(now: Now, note: &Incident) -> Option<WatchLine> {
         Incident::Ended {
             cause: CloseCause::ClientLeft { reason: ReasonCode::Success }, ..
         }
-        | Incident::NotEncoded { .. }
+        | Incident::Unlogged(_)
         | Incident::PublishRefused { .. } => {
             return None;
         }

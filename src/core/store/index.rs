@@ -31,6 +31,9 @@ pub(crate) struct Index {
     pub(crate) profile_uses: OrdMap<Id, u32>,
     /// Number of each tenant's events that wait for a codec.
     pub(crate) held_counts: OrdMap<Id, u32>,
+    /// The size of each application's spared events. None is 0.
+    pub(crate) spared_bytes: OrdMap<Id, u64>,
+    pub(crate) integrations_of: OrdSet<(Id, Id)>,
     pub(crate) gateways_of: OrdSet<(Id, GatewayEui)>,
     pub(crate) multicast_groups_of: OrdSet<(DevEui, Id)>,
     pub(crate) tenant_names: OrdSet<(String, Id)>,
@@ -116,6 +119,11 @@ impl Index {
             count(&mut self.profile_uses, after.profile, true);
             self.addresses.extend(after.addresses().map(|address| (address, dev_eui)));
         }
+    }
+
+    pub(crate) fn unspare(&mut self, application: Id, bytes: u64) {
+        let left = self.spared_bytes.remove(&application).unwrap_or(0).saturating_sub(bytes);
+        self.spared_bytes.extend((left > 0).then_some((application, left)));
     }
 
     /// Updates the index after a device's name or application has changed.
@@ -211,6 +219,8 @@ impl Index {
             device_counts: OrdMap::new(),
             profile_uses: OrdMap::new(),
             held_counts: OrdMap::new(),
+            spared_bytes: OrdMap::new(),
+            integrations_of: state.integrations().map(|it| (it.application_id, it.id)).collect(),
             gateways_of: OrdSet::new(),
             multicast_groups_of: state.multicast_members.keys().map(|key| (key.1, key.0)).collect(),
             tenant_names: OrdSet::new(),
@@ -235,6 +245,9 @@ impl Index {
         state.device_profiles.values().for_each(|profile| index.profile_added(profile));
         state.gateways.values().for_each(|gateway| index.gateway_added(gateway));
         state.held_events.keys().for_each(|(tenant, ..)| index.event_held(*tenant));
+        for ((application, _), share) in &state.spared {
+            *index.spared_bytes.entry(*application).or_default() += share.bytes;
+        }
         for device in state.devices.values() {
             index.device_changed(device.dev_eui, None, Some(IndexedFields::of(device)));
             index.device_named(None, Some(device));

@@ -25,11 +25,28 @@ pub enum Feature {
     Corrections,
     /// The history sums late uplinks apart, and keeps the latest reading of each period.
     Sums,
+    /// Events stay while an integration waits for them: see [`State::oldest_event`].
+    SparedEvents,
+    /// [`Command::RefuseDownlink`].
+    RefusedDownlinks,
+    /// A change leaves alone what it does not name.
+    NarrowChanges,
+    /// A web hook can get arrays of events.
+    EventArrays,
 }
 
 impl Feature {
-    const ALL: &[Self] =
-        &[Self::Codes, Self::Excursions, Self::Backlogs, Self::Corrections, Self::Sums];
+    const ALL: &[Self] = &[
+        Self::Codes,
+        Self::Excursions,
+        Self::Backlogs,
+        Self::Corrections,
+        Self::Sums,
+        Self::SparedEvents,
+        Self::RefusedDownlinks,
+        Self::NarrowChanges,
+        Self::EventArrays,
+    ];
 
     /// What `tern cluster upgrade status` lists while the feature is switched off.
     const fn description(self) -> &'static str {
@@ -39,6 +56,22 @@ impl Feature {
             Self::Backlogs => "backlogs of more than a day, and across any join or activation",
             Self::Corrections => "new latest values after `tern codec redecode`",
             Self::Sums => "graphs with old backlogs, and with the exact rates of counters",
+            Self::SparedEvents => "events that outlast the event log for an integration",
+            Self::RefusedDownlinks => "events about refused downlink commands",
+            Self::NarrowChanges => "sessions, values and event ids that outlast other changes",
+            Self::EventArrays => "arrays of events for web hooks",
+        }
+    }
+
+    /// Returns the feature that has added a command.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the previous release has all others")]
+    const fn of(command: &Command) -> Option<Self> {
+        match command {
+            Command::CorrectValues(_) => Some(Self::Corrections),
+            Command::LimitSparedBytes(..) => Some(Self::SparedEvents),
+            Command::RefuseDownlink(_) => Some(Self::RefusedDownlinks),
+            Command::RemoveMember { .. } => Some(Self::NarrowChanges),
+            _ => None,
         }
     }
 
@@ -70,8 +103,8 @@ impl State {
     /// Returns whether every member would read `command`, and apply it alike. A node must not
     /// propose it otherwise.
     pub fn may_propose(&self, command: &Command) -> bool {
-        if matches!(command, Command::CorrectValues(_)) {
-            return self.supports(Feature::Corrections);
+        if let Some(feature) = Feature::of(command) {
+            return self.supports(feature);
         }
         let is_needed_to_rise = matches!(
             command,

@@ -54,8 +54,8 @@ mod table;
 mod text;
 
 pub use apply::{
-    Applied, ApplyError, Change, Dropped, ImportGuard, ImportedDevice, ImportedKeys, Renewal,
-    Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
+    Applied, ApplyError, Change, Dropped, ImportGuard, ImportedDevice, ImportedKeys,
+    RefusedDownlink, Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
 };
 pub use broker::acl::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
 pub use broker::client::{MqttMessage, MqttSubscription, MqttWill, Stamp};
@@ -84,12 +84,14 @@ pub use events::held_events;
 pub use events::history_registry::HistoryRegistry;
 pub use events::missing_events::MissingEvents;
 pub use events::retention::{EventLogUsage, Retention};
+pub use events::spared::Thinning;
 pub use id::{Id, ParseIdError};
 pub use levels::Feature;
 pub use mac::{NodeId, RequestId};
 pub use notice::{Notice, Request};
 pub use raft_log::codec::{
-    CodecError, decode_entry, decode_event_record, encode_entry, encode_event_record, proposal_size,
+    CodecError, application_of_event, decode_entry, decode_event_record, encode_entry,
+    encode_event_record, proposal_size,
 };
 pub use raft_log::command::Command;
 pub use raft_log::entry::{Entry, Proposal, Put};

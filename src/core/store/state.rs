@@ -2,6 +2,7 @@
 //! the memory of its maps with the original. A clone is therefore cheap, and a snapshot can be
 //! written from it while the node applies further entries.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clock::WallTime;
@@ -19,6 +20,7 @@ use crate::cluster::history_layout::HistoryLayout;
 use crate::cluster::member::{ClusterSettings, Member, NodeIdentity};
 use crate::events::event_log::EventLog;
 use crate::events::history_registry::Registered;
+use crate::events::spared::Share;
 use crate::fuota::{Deployment, DeploymentDevice, Target};
 use crate::held_events::{HeldEvent, HeldKey};
 use crate::index::Index;
@@ -150,6 +152,15 @@ pub(crate) struct Core {
     /// See [`State::audit_target`].
     #[n(21)]
     pub(crate) audit_target: Option<Box<audit::AuditTarget>>,
+    /// How many bytes of spared events each member that lacks room can keep.
+    #[n(22)]
+    #[cbor(with = "mac::cbor_default", has_nil)]
+    pub(crate) spared_limits: BTreeMap<NodeId, u64>,
+    /// The clusters from which this one was restored or recovered, each with the time of that,
+    /// oldest first. See [`State::event_id`].
+    #[n(23)]
+    #[cbor(with = "mac::cbor_default", has_nil)]
+    pub(crate) ancestors: Vec<(Id, WallTime)>,
 }
 
 /// The downlink frame counters of a session that has ended. The counters are saved because a later
@@ -198,6 +209,8 @@ pub struct State {
     pub(crate) mqtt_accounts: OrdMap<String, Arc<MqttAccount>>,
     pub(crate) applications: OrdMap<Id, Arc<Application>>,
     pub(crate) device_profiles: OrdMap<Id, Arc<DeviceProfile>>,
+    /// When the codec of a profile was last changed.
+    pub(crate) codec_changes: OrdMap<Id, WallTime>,
     /// The plans that users have made, by name.
     pub(crate) channel_plans: OrdMap<String, Arc<ChannelPlan>>,
     pub(crate) integrations: OrdMap<Id, Arc<Integration>>,
@@ -236,6 +249,10 @@ pub struct State {
     /// Replies that are cached for retried requests, oldest first.
     pub(crate) replies: OrdMap<u64, (RequestId, Arc<Reply>)>,
     pub(crate) events: EventLog,
+    /// For the whole part of the event log: by the first number of the segment, and application.
+    pub(crate) event_shares: OrdMap<(u64, Id), Share>,
+    /// The shares that have left that part and are awaited: by application and segment.
+    pub(crate) spared: OrdMap<(Id, u64), Share>,
     /// Lookup indexes that are derived from the other fields.
     pub(crate) index: Index,
 }
@@ -274,6 +291,9 @@ tables! {
     audit_records: 48, SharedPairs, Nothing, Keep;
     gateway_clocks: 42, Pairs, Nothing, Keep;
     serials: 18, Pairs, Nothing, Keep;
+    codec_changes: 52, Pairs, Nothing, Keep;
+    event_shares: 53, Pairs, Nothing, Adjust;
+    spared: 54, Pairs, Nothing, Adjust;
     api_keys: 5, Values(|one: &ApiKey| one.id), Counted("API key"), Keep;
     mqtt_accounts: 6, Values(|one: &MqttAccount| one.name.clone()), Counted("MQTT account"), Keep;
     client_sessions: 11, Sessions, Counted("MQTT session"), Adjust;

@@ -1,4 +1,4 @@
-//! Posts events to a web hook, to InfluxDB or to ThingsBoard. Redirects are not followed.
+//! Posts events to a web hook, to InfluxDB or to ThingsBoard.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -7,35 +7,35 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::integrations::{Batch, TargetClient};
 use http_body_util::{BodyExt as _, Limited};
-use http_client::HttpClient;
-use http_client::proxy::Proxy;
+use http_client::{HttpError, Method};
 use integration::delivery::{Cause, Outcome};
 use integration::http_request::{Attempt, Request, THINGSBOARD_TOKEN};
 use integration::influxdb;
+use integration::redirect::{REDIRECTS_MAX, Redirect};
 use integration::target::Kind;
+use integration::url::Url;
 
-use crate::{Server, explain};
+use crate::redirects::{Clients, is_same_host};
+use crate::{Connectors, Server, explain};
 
 /// A connection whose answer is longer, or takes longer after its status, is closed.
 const BODY_MAX: (usize, Duration) = (1 << 20, Duration::from_secs(1));
 
 pub(crate) struct Http {
     server: Server,
-    client: HttpClient,
+    clients: Clients,
 }
 
-/// An answer whose status is not one of success.
-struct Refusal {
+struct Answer {
     status: u16,
     location: String,
+    is_html: bool,
     body: Vec<u8>,
 }
 
 impl Http {
-    pub(crate) fn new(server: Server, proxy: Option<Proxy>) -> Self {
-        let way = (server.is_guarded.then(|| server.admits()), proxy);
-        let client = HttpClient::pooled(server.transport(), server.url.authority.clone(), way);
-        Self { server, client }
+    pub(crate) fn new(server: Server, connectors: &Connectors) -> Self {
+        Self { clients: Clients::new(&server, connectors), server }
     }
 
     fn attempt<'a>(&'a self, batch: Batch<'a>) -> Attempt<'a> {
@@ -52,51 +52,36 @@ impl Http {
         let Server { target, url, .. } = &self.server;
         match self.post(Request::audit(target, url, id, now, json), now).await {
             Ok(None) | Err(Outcome::Delivered) => Ok(()),
-            Ok(Some(Refusal { status, .. })) => {
-                Err(format!("it has answered with status {status}"))
-            }
+            Ok(Some(Answer { status, .. })) => Err(format!("it has answered with status {status}")),
             Err(Outcome::Failed(_, why)) => Err(why),
         }
     }
 
     async fn deliver(&self, batch: Batch<'_>) -> Vec<Outcome> {
-        let kind = self.server.target.kind;
-        if kind == Kind::InfluxDb {
+        let Server { target, url, .. } = &self.server;
+        if target.kind == Kind::InfluxDb {
             return self.write_to_influxdb(batch).await;
         }
-        let result = if kind == Kind::ThingsBoard {
-            self.post_to_thingsboard(batch).await
+        let (result, events) = if target.kind == Kind::ThingsBoard {
+            (self.post_to_thingsboard(batch).await, 1)
+        } else if target.array_max > 0 {
+            let request = Request::array(target, url, batch.events, batch.now);
+            (self.post_to_web_hook(request, batch.now).await, batch.events.len())
         } else {
-            self.post_to_web_hook(batch).await
+            (self.post_event(batch).await, 1)
         };
-        vec![result.err().unwrap_or(Outcome::Delivered)]
+        vec![result.err().unwrap_or(Outcome::Delivered); events]
     }
 
-    async fn post_to_web_hook(&self, batch: Batch<'_>) -> Result<(), Outcome> {
+    async fn post_event(&self, batch: Batch<'_>) -> Result<(), Outcome> {
         let payload = self.server.payload(&batch.events[0])?;
         let request = self.attempt(batch).web_hook(self.server.content_type(), payload);
-        match self.post(request, batch.now).await? {
-            None => Ok(()),
-            Some(Refusal { status: 302 | 303, location, .. }) if is_login_page(&location) => {
-                Err(Cause::Error.because("the target redirects to a login page"))
-            }
-            // These lead to the result of a POST that was processed (RFC 9110 §15.4.4).
-            Some(Refusal { status: 302 | 303, location, .. }) if !self.is_own_path(&location) => {
-                Ok(())
-            }
-            Some(Refusal { status, .. }) => Err(Outcome::of_status(status, "")),
-        }
+        self.post_to_web_hook(request, batch.now).await
     }
 
-    /// A redirect to the same path under `https` or another name is that of a server in front,
-    /// which has stored nothing.
-    fn is_own_path(&self, location: &str) -> bool {
-        let Some((_, rest)) = location.split_once("://") else { return false };
-        let path_of =
-            |text: &str| text.split('?').next().unwrap_or_default().trim_matches('/').to_owned();
-        let rest = path_of(rest);
-        let path = rest.split_once('/').map_or("", |(_, path)| path);
-        path == path_of(&self.server.url.path_and_query)
+    async fn post_to_web_hook(&self, request: Request, now: WallTime) -> Result<(), Outcome> {
+        let refusal = self.post(request, now).await?;
+        refusal.map_or(Ok(()), |Answer { status, .. }| Err(Outcome::of_status(status, "")))
     }
 
     async fn post_to_thingsboard(&self, batch: Batch<'_>) -> Result<(), Outcome> {
@@ -104,11 +89,11 @@ impl Http {
         for request in requests.map_err(|why| Cause::Refused.because(why))? {
             match self.post(request, batch.now).await? {
                 None => {}
-                Some(Refusal { status: 401, .. }) => {
+                Some(Answer { status: 401, .. }) => {
                     let why = format!("ThingsBoard does not know the device's {THINGSBOARD_TOKEN}");
                     return Err(Cause::Refused.because(why));
                 }
-                Some(Refusal { status, .. }) => return Err(Outcome::of_status(status, "")),
+                Some(Answer { status, .. }) => return Err(Outcome::of_status(status, "")),
             }
         }
         Ok(())
@@ -118,19 +103,61 @@ impl Http {
         let (lines, ends) = influxdb::lines(batch.events);
         match self.post(self.attempt(batch).influxdb(lines), batch.now).await {
             Ok(None) => vec![Outcome::Delivered; ends.len()],
-            Ok(Some(Refusal { status, body, .. })) => influxdb::outcomes(status, &body, &ends),
+            Ok(Some(Answer { status, body, .. })) => influxdb::outcomes(status, &body, &ends),
             Err(outcome) => vec![outcome; ends.len()],
         }
     }
 
-    /// Errors: no answer has come, or one that asks for a pause.
-    async fn post(
+    /// Follows redirects. Returns the last answer, unless that is one of success.
+    ///
+    /// Errors: no answer has come, or one that says nothing about the event.
+    async fn post(&self, request: Request, now: WallTime) -> Result<Option<Answer>, Outcome> {
+        let mut url = Url { path_and_query: request.path.clone(), ..self.server.url.clone() };
+        let mut post = Some(&request);
+        for _ in 0..=REDIRECTS_MAX {
+            let answer = self.exchange(&url, post, now).await?;
+            let redirect = Redirect::of(&url, answer.status, &answer.location);
+            url = match redirect.map_err(|why| Cause::Unavailable.because(why))? {
+                Some(Redirect::Post(to)) => to,
+                Some(Redirect::Get(to)) if self.server.target.kind == Kind::Http => {
+                    post = None;
+                    to
+                }
+                Some(Redirect::Get(_)) | None if post.is_none() => return judge_result(&answer),
+                Some(Redirect::Get(_)) | None => {
+                    return Ok(Some(answer).filter(|it| !(200..300).contains(&it.status)));
+                }
+            };
+        }
+        Err(Cause::Unavailable.because("the target redirects in a loop"))
+    }
+
+    /// Makes one POST, or else a GET.
+    async fn exchange(
         &self,
-        Request { path, headers, body }: Request,
+        url: &Url,
+        post: Option<&Request>,
         now: WallTime,
-    ) -> Result<Option<Refusal>, Outcome> {
-        let response = self.client.post(&path, headers, body).await;
-        let response = response.map_err(|error| Cause::Unavailable.because(explain(error)))?;
+    ) -> Result<Answer, Outcome> {
+        let Server { target, url: own, .. } = &self.server;
+        let client = self.clients.of(&self.server, url);
+        let client = client.map_err(|why| Cause::Unavailable.because(why))?;
+        let is_own_host = is_same_host(own, url);
+        let is_secret = |name: &str| target.headers.keys().any(|it| it.eq_ignore_ascii_case(name));
+        let (method, mut headers, body) = match post {
+            Some(post) => (Method::POST, post.headers.clone(), post.body.clone()),
+            None => (Method::GET, target.headers.clone(), Vec::new()),
+        };
+        headers.retain(|name, _| is_own_host || !is_secret(name));
+        let response = client.request(method, &url.path_and_query, headers, body).await;
+        let response = response.map_err(|error| {
+            if matches!(error, HttpError::NotAdmitted(_)) && !is_own_host {
+                let why =
+                    format!("the target redirects to {}, which is a private address", url.origin());
+                return Cause::Unavailable.because(why);
+            }
+            Cause::Unavailable.because(explain(error))
+        })?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, BODY_MAX.0).collect();
         let body = tokio::time::timeout(BODY_MAX.1, body).await.ok().and_then(Result::ok);
@@ -145,20 +172,24 @@ impl Http {
             );
             return Err(Cause::RetryAfter(pause).because(why));
         }
-        Ok((!head.status.is_success()).then(|| Refusal {
+        Ok(Answer {
             status,
             location: header("location").unwrap_or_default().to_owned(),
+            is_html: header("content-type").is_some_and(|it| it.to_lowercase().contains("html")),
             body: body.map(|body| body.to_bytes().into()).unwrap_or_default(),
-        }))
+        })
     }
 }
 
-/// Returns whether a URL looks like that of a login, which a server in front of the hook asks for.
-fn is_login_page(location: &str) -> bool {
-    let place = location.split('?').next().unwrap_or_default().to_lowercase();
-    let place = place.replace(['-', '_'], "");
-    ["login", "logon", "signin", "oauth"].iter().any(|word| place.contains(word))
-        || place.split(['/', '.']).any(|part| ["auth", "authorize", "sso", "saml"].contains(&part))
+/// Judges the answer to the GET behind a POST. The page of a login or of a maintenance often has
+/// status 200, so only an answer for programs shows that the event is stored.
+fn judge_result(answer: &Answer) -> Result<Option<Answer>, Outcome> {
+    let what = match answer.status {
+        200..300 if !answer.is_html => return Ok(None),
+        200..300 => "a web page, like that of a login".to_owned(),
+        status => format!("an answer with status {status}"),
+    };
+    Err(Cause::Unavailable.because(format!("the target redirects to {what}")))
 }
 
 /// Reads a number of seconds or a date (RFC 9110 §10.2.3). Returns `None` for no pause.

@@ -8,6 +8,7 @@ mod http;
 mod kafka;
 mod mqtt;
 mod postgres;
+mod redirects;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,7 +16,8 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use host::integrations::{Batch, Connector, DownlinkSink, TargetClient};
-use http_client::{HttpError, Transport};
+use http_client::proxy::Proxies;
+use http_client::{HttpClient, HttpError, Transport};
 use integration::delivery::{Cause, Outcome};
 use integration::event_json;
 use integration::target::{Kind, Target};
@@ -36,7 +38,7 @@ pub struct Connectors {
     /// The setting `integrations.private_targets`.
     pub allows_private: bool,
     /// The way to the targets that speak HTTP.
-    pub proxies: http_client::proxy::Proxies,
+    pub proxies: Proxies,
     /// The open connections to roaming partners.
     pub shared_clients: SharedClients,
 }
@@ -71,8 +73,7 @@ impl Connector for Connectors {
         Box::pin(async move {
             // Only a global administrator names this target.
             let server = Server::new(target, false)?;
-            let proxy = self.proxies.of(&server.url.authority);
-            http::Http::new(server, proxy).post_audit_records(id, now, json).await
+            http::Http::new(server, self).post_audit_records(id, now, json).await
         })
     }
 }
@@ -91,8 +92,7 @@ impl Connectors {
         };
         match target.kind {
             Kind::Http | Kind::InfluxDb | Kind::ThingsBoard => {
-                let proxy = self.proxies.of(&server.url.authority);
-                Box::new(http::Http::new(server, proxy))
+                Box::new(http::Http::new(server, self))
             }
             Kind::PostgreSql => Box::new(postgres::Postgres::new(server)),
             Kind::Mqtt => Box::new(mqtt::Mqtt::new(server, one, downlinks, id_suffix)),
@@ -136,6 +136,11 @@ impl Server {
 
     fn transport(&self) -> Transport {
         Transport::Tcp { host: self.url.host.clone(), port: self.url.port, tls: self.tls.clone() }
+    }
+
+    fn http_client(&self, proxies: &Proxies) -> HttpClient {
+        let way = (self.is_guarded.then(|| self.admits()), proxies.of(&self.url.authority));
+        HttpClient::pooled(self.transport(), self.url.authority.clone(), way)
     }
 
     fn content_type(&self) -> &'static str {

@@ -15,9 +15,10 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use http_body_util::Full;
+pub use hyper::Method;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, PROXY_AUTHORIZATION};
-use hyper::{Method, Request, Response, Uri};
+use hyper::{Request, Response, Uri};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{self, Connected};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -336,6 +337,7 @@ pub async fn connect(transport: Transport, admits: Admits) -> Result<Box<dyn Str
         Transport::Tcp { host, port, tls } => {
             let admitted = resolve(&host, port, admits).await?;
             let stream = connect_to_any(&admitted).await.map_err(failed)?;
+            descriptors::User::Target.admit(&stream).map_err(failed)?;
             stream.set_nodelay(true).map_err(failed)?;
             secure(Box::new(stream), host, tls).await
         }

@@ -8,6 +8,7 @@ mod pool;
 mod process;
 #[cfg(all(target_os = "linux", target_pointer_width = "64"))]
 mod seccomp;
+mod suspensions;
 mod worker;
 
 pub use pool::Pool;

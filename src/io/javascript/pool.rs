@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use codec::{Job, Quota, Report, Scope};
 
-use crate::process::{KILL_AFTER, Process, is_same};
+use crate::process::{KILL_AFTER, Process};
+use crate::suspensions::Suspensions;
 
 /// A process starts only when a job finds the others busy.
 const WORKERS_MAX: usize = 3;
@@ -21,8 +22,6 @@ const QUEUE_MAX: usize = 1_024;
 const URGENT_WAITS_MAX: Duration = Duration::from_millis(200);
 /// How long any other job waits for its turn.
 const CALLER_WAITS_MAX: Duration = Duration::from_secs(5);
-/// How long a script is not run after it has cost a process.
-const SUSPENDED_FOR: Duration = Duration::from_secs(60);
 
 /// The time for which a tenant's quota holds.
 const QUOTA_PERIOD: Duration = Duration::from_secs(60);
@@ -42,7 +41,7 @@ struct State {
     queues: BTreeMap<QueueId, VecDeque<Waiting>>,
     /// The queues of which no job runs, in the order of their turns.
     turns: VecDeque<QueueId>,
-    suspended: BTreeMap<Scope, (Arc<str>, Instant)>,
+    suspensions: Suspensions,
     /// For each tenant with a quota, and each queue that it uses: when its period began, and how
     /// long its scripts have run.
     used: BTreeMap<([u8; 16], QueueId), (Instant, Duration)>,
@@ -122,13 +121,7 @@ impl State {
     }
 
     fn suspension(&self, job: &Job) -> Option<String> {
-        let (script, since) = self.suspended.get(&job.scope)?;
-        (since.elapsed() < SUSPENDED_FOR && is_same(script, &job.script)).then(|| {
-            format!(
-                "the script is not run for {} s, because it had to be killed",
-                SUSPENDED_FOR.as_secs()
-            )
-        })
+        self.suspensions.refusal(Instant::now(), job)
     }
 }
 
@@ -186,6 +179,7 @@ impl Shared {
         for _ in 0..2 {
             let mut running = match process.take().map_or_else(Process::start, Ok) {
                 Ok(running) => running,
+                Err(error) if descriptors::is_shortage(&error) => return Report::busy(),
                 Err(error) => {
                     return Report::failed(&format!("no process for the script: {error}"));
                 }
@@ -193,6 +187,7 @@ impl Shared {
             match running.run(job) {
                 Ok(report) => {
                     *process = Some(running);
+                    self.lock().suspensions.note_end(job);
                     return report;
                 }
                 Err(error) if error.kind() == ErrorKind::QuotaExceeded => {
@@ -202,11 +197,7 @@ impl Shared {
                 Err(error) => tracing::warn!(%error, "a process for payload codecs is lost"),
             }
         }
-        if job.scope != Scope::Trial {
-            let suspended = &mut self.lock().suspended;
-            suspended.retain(|_, (_, since)| since.elapsed() < SUSPENDED_FOR);
-            suspended.insert(job.scope, (Arc::clone(&job.script), Instant::now()));
-        }
+        self.lock().suspensions.note_kill(Instant::now(), job);
         Report::failed(&why)
     }
 }

@@ -32,10 +32,6 @@ use super::page::Page;
 use super::response::plain_error;
 use crate::node_handle::NodeHandle;
 
-/// How long to pause after `accept` fails. The usual cause of an `accept` error is that the process
-/// has reached its open file limit.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
 /// Maximum number of HTTP/2 requests at once on all connections. Some programs open a stream for
 /// each device.
 const HTTP2_REQUESTS_MAX: u32 = 2_048;
@@ -219,14 +215,10 @@ async fn serve_tcp(
 ) {
     let https = tls.map(|tls| Arc::new(Https { tls, failures: Failures::default() }));
     loop {
-        let accepted = tokio::select! {
+        let (stream, peer) = tokio::select! {
             biased;
             _ = stopped.changed() => return,
-            accepted = listener.accept() => accepted,
-        };
-        let Ok((stream, peer)) = accepted else {
-            tokio::time::sleep(ACCEPT_PAUSE).await;
-            continue;
+            accepted = descriptors::User::Http.accept(&listener) => accepted,
         };
         let (slot, until) = match slots.take() {
             Admission::Accepted(slot, until) => (slot, until),
@@ -321,9 +313,12 @@ async fn serve_socket(
             _ = stopped.changed() => return,
             accepted = listener.accept() => accepted,
         };
-        let Ok((stream, _)) = accepted else {
-            tokio::time::sleep(ACCEPT_PAUSE).await;
-            continue;
+        let stream = match accepted {
+            Ok((stream, _)) => stream,
+            Err(error) => {
+                descriptors::pause_after(&error).await;
+                continue;
+            }
         };
         // The root user is always allowed to connect, because root can open any socket anyway.
         let peer = stream.peer_cred().map(|peer| peer.uid());

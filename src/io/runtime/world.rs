@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use clock::{Instant, Now, WallTime};
 use cluster::cookie_rotation::{Report, Step};
 use cluster::identity::{NodeName, PeerAddress};
+use descriptors::User;
 use futures_util::future::BoxFuture;
 use host::env::net::{Datagrams, Listener, PeerClaim, Stream};
 use host::env::world::{StateFile, World};
@@ -250,14 +251,14 @@ impl RealWorld {
     }
 }
 
-fn listen(address: SocketAddr) -> io::Result<TcpListenerBound> {
+fn listen(address: SocketAddr, user: User) -> io::Result<TcpListenerBound> {
     let socket = match address {
         SocketAddr::V4(_) => tokio::net::TcpSocket::new_v4()?,
         SocketAddr::V6(_) => tokio::net::TcpSocket::new_v6()?,
     };
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
-    socket.listen(BACKLOG).map(TcpListenerBound::new)
+    socket.listen(BACKLOG).map(|socket| TcpListenerBound::new(socket, user))
 }
 
 /// Returns 32 random bytes from the operating system.
@@ -285,7 +286,7 @@ impl World for RealWorld {
     }
 
     fn bind_listener(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
-        Box::pin(async move { Ok(Box::new(listen(address)?) as _) })
+        Box::pin(async move { Ok(Box::new(listen(address, User::Peer)?) as _) })
     }
 
     fn bind_mqtt(
@@ -294,7 +295,7 @@ impl World for RealWorld {
         address: SocketAddr,
     ) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let mut listener = listen(address)?;
+            let mut listener = listen(address, User::Mqtt)?;
             if let Some(extra) = index.checked_sub(1).and_then(|index| self.listeners.get(index)) {
                 listener.wrap(extra.transport.clone());
             }
@@ -309,7 +310,7 @@ impl World for RealWorld {
     ) -> BoxFuture<'_, io::Result<Option<Box<dyn Listener>>>> {
         let is_plain = index == 0 && self.stations.plain.is_some();
         Box::pin(async move {
-            match listen(address) {
+            match listen(address, User::Station) {
                 Ok(mut listener) => {
                     listener.take_stations(self.station_tls().filter(|_| !is_plain));
                     Ok(Some(Box::new(listener) as _))

@@ -151,7 +151,7 @@ pub(super) fn log_level(text: &str) -> Result<String, String> {
 fn for_each_crate(directive: &str) -> String {
     let (module, level) = directive.split_at(directive.find('=').unwrap_or(directive.len()));
     let crates: &[&str] = match module {
-        "server" => &["runtime", "rest", "tls", "cli", "demo"],
+        "server" => &["runtime", "rest", "tls", "descriptors", "cli", "demo"],
         "node" => &["node", "api", "broker"],
         _ => return directive.to_owned(),
     };

@@ -300,5 +300,5 @@ fn a_module_of_the_log_filter_covers_all_its_crates() {
     let filter = |text| parse::log_level(text).unwrap();
     assert_eq!(filter("info,host=debug"), "info,host=debug");
     assert_eq!(filter("warn,node=trace"), "warn,node=trace,api=trace,broker=trace");
-    assert_eq!(filter("server"), "runtime,rest,tls,cli,demo");
+    assert_eq!(filter("server"), "runtime,rest,tls,descriptors,cli,demo");
 }

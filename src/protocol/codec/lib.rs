@@ -83,6 +83,8 @@ pub struct Job {
     pub script: Arc<str>,
     /// The script's input.
     pub input: Input,
+    /// The DevEUI of the device that the input is about; `None` in a trial.
+    pub device: Option<[u8; 8]>,
     /// Whether its answer is of no use after a deduplication window.
     pub is_urgent: bool,
     /// The quota against which its time counts.

@@ -54,8 +54,7 @@ impl Confirmation {
         what: &str,
         lost: impl FnOnce() -> Result<Vec<String>, CliError>,
     ) -> Result<(), CliError> {
-        let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-        if out.json || !is_terminal {
+        if !is_interactive(out) {
             return Ok(());
         }
         let lost = lost()?;
@@ -69,6 +68,11 @@ impl Confirmation {
         }
         Err(CliError::Usage("nothing was deleted".to_owned()))
     }
+}
+
+/// Returns whether a person is there to answer a question.
+pub(crate) fn is_interactive(out: &Printer) -> bool {
+    !out.json && io::stdin().is_terminal() && io::stdout().is_terminal()
 }
 
 /// Asks a question at the terminal, and returns whether the answer is yes.

@@ -218,10 +218,11 @@ function named({ devices }: Selection): readonly string[] {
   return 'total' in devices || devices.length > NAMED_MAX ? ['DEVICE...'] : devices;
 }
 
-function moveOutlook({ changed, unchanged }: Report): string {
+function moveOutlook({ changed, unchanged, warnings }: Report): string {
   const there = unchanged > 0 ? ` Already there: ${number(unchanged)}.` : '';
   if (changed === 0) return `No device will move.${there}`;
-  return `${count(changed, 'device')} will move. Sessions and queued downlinks are kept.${there}`;
+  const moves = `${count(changed, 'device')} will move. Sessions and queued downlinks are kept.`;
+  return [moves, ...warnings].join(' ') + there;
 }
 
 export function MoveDialog(props: Props) {

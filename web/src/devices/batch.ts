@@ -27,6 +27,7 @@ export const START: Progress = {
   activated: 0,
   queued: 0,
   refused: [],
+  warnings: [],
 };
 
 export function sizeOf({ devices }: Selection): number {
@@ -78,6 +79,7 @@ export async function* batches(
       activated: sum.activated + report.activated,
       queued: sum.queued + report.queued,
       refused: sum.refused.concat(report.refused),
+      warnings: [...new Set(sum.warnings.concat(report.warnings))],
     };
     yield sum;
   }

@@ -50,6 +50,7 @@ const BLANK: Integration = {
   clientCertificate: '',
   clientKey: '',
   timeoutSeconds: 0,
+  eventsPerRequest: 0,
   isStrict: false,
   isHomeAssistant: false,
   isPaused: false,
@@ -66,6 +67,7 @@ function withoutUnused(one: Integration): Integration {
     ...one,
     ...(!isHttp(kind) && { headers: {}, signingSecret: '' }),
     ...(!hasEncoding(kind) && { encoding: 'JSON' }),
+    ...((kind !== 'HTTP' || one.encoding === 'PROTOBUF') && { eventsPerRequest: 0 }),
     ...(!isBroker(kind) && { topic: '' }),
     ...(kind !== 'MQTT' && { commandTopic: '', isHomeAssistant: false }),
     ...(kind === 'MQTT' &&
@@ -81,6 +83,7 @@ function optionsOf(one: Integration) {
     topic: one.topic,
     'command-topic': one.commandTopic,
     'target-timeout': one.timeoutSeconds > 0 && String(one.timeoutSeconds),
+    'events-per-request': one.eventsPerRequest > 0 && String(one.eventsPerRequest),
     strict: one.isStrict && 'true',
     'home-assistant': one.isHomeAssistant && 'true',
     site: one.site ?? '',
@@ -145,6 +148,15 @@ function FieldsOfKind({ kind, bind }: { kind: Kind; bind: Bind }) {
           hint="whsec_ and base64, to sign as Standard Webhooks."
           isCode
           {...bind('signingSecret')}
+        />
+      )}
+      {kind === 'HTTP' && (
+        <NumberField
+          label="Events per request"
+          hint="Above 0, the web hook gets JSON arrays of up to so many events."
+          min={0}
+          max={1000}
+          {...bind('eventsPerRequest')}
         />
       )}
       {hasEncoding(kind) && (

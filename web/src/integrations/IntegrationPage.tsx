@@ -43,7 +43,7 @@ function Progress({ details }: { details: Details }) {
       )}
       {lost > 0 && (
         <Notice tone="bad" title="Events may be missing at the target">
-          {`The event log dropped ${count(lost, 'event')}, of any application, that this integration had not read.`}
+          {`The event log dropped ${count(lost, 'event')} that this integration had not read.`}
         </Notice>
       )}
       <div class="stats">

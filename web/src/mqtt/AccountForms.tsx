@@ -179,7 +179,7 @@ export function EditAccount({ account, onClose }: { account: Account; onClose: (
         )}
         {!isSame([base.scope, base.rules], [values.scope, values.rules]) && (
           <Notice tone="warning">
-            Saving ends the account's sessions, with the messages that wait in them.
+            Saving disconnects the account's clients. They get only what the new rights allow.
           </Notice>
         )}
       </EditForm>

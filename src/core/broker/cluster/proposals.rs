@@ -8,11 +8,12 @@
 use mqtt::{PacketId, ReasonCode, Version};
 use rand_chacha::rand_core::Rng;
 use store::audit::Caller;
-use store::{Command, ProposalError, Refusal, Reply, RequestId};
+use store::model::QueueItem;
+use store::{Command, LogCode, ProposalError, Refusal, RefusedDownlink, Reply, RequestId};
 
 use crate::cluster::pending::{Waiter, is_resent};
 use crate::connection::client::Identity;
-use crate::inbound::publish::reason_of;
+use crate::inbound::publish::{REFUSED, reason_of};
 use crate::{Broker, BrokerView, Effect, Incident, StreamId};
 
 /// Returns whether the broker drops `command` instead of retrying it after a failed proposal. The
@@ -24,8 +25,15 @@ fn is_lossy(command: &Command) -> bool {
 
 /// Returns whether the audit log records `command`, and therefore needs its caller.
 fn has_downlink(command: &Command) -> bool {
-    matches!(command, Command::Enqueue { .. })
-        || matches!(command, Command::PublishQos2(publish) if publish.downlink.is_some())
+    downlink_of(command).is_some()
+}
+
+fn downlink_of(command: &Command) -> Option<(lorawan::DevEui, &QueueItem)> {
+    if let Command::Enqueue { dev_eui, item } = command {
+        return Some((*dev_eui, item));
+    }
+    let Command::PublishQos2(publish) = command else { return None };
+    publish.downlink.as_ref().map(|(dev_eui, item)| (*dev_eui, item))
 }
 
 impl Broker {
@@ -49,10 +57,28 @@ impl Broker {
             self.incidents
                 .push(Incident::QuotaExceeded { name: dev_eui.to_string(), why: why.to_string() });
         }
+        if let (Some((dev_eui, item)), Reply::Refused(why)) = (downlink_of(&command), reply)
+            && self.is_final(&waiting, why)
+        {
+            let reason = format!("{REFUSED}: {why}");
+            let refused = RefusedDownlink::new(dev_eui, Some(item.id), LogCode::Unknown, &reason);
+            self.log_refusal(view, refused);
+        }
         self.handle_result(view, waiting, reply);
         self.retained_failed(view, request, &command);
         self.resume_after(view, request);
         true
+    }
+
+    /// Returns whether a downlink is neither queued already, nor going to be sent again.
+    fn is_final(&self, waiting: &Waiter, why: &Refusal) -> bool {
+        let is_v311 = |stream| {
+            self.clients.get(stream).is_some_and(|it| it.connection.version() < Version::V5)
+        };
+        let comes_again = matches!(why, Refusal::LimitReached(_))
+            && matches!(waiting, Waiter::Publish { stream, .. } if is_v311(stream))
+            && !self.is_last_attempt(waiting);
+        !comes_again && !matches!(why, Refusal::Fenced | Refusal::AlreadyExists(_))
     }
 
     /// Returns whether this was the publisher's last attempt to send the message. If the cluster

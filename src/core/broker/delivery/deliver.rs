@@ -328,8 +328,13 @@ impl Broker {
                 },
             };
             client.next_position = position + 1;
-            let Some(message) = message else {
-                client.acked.push(position);
+            // The account may have lost the right since the message was queued.
+            let may_read = |message: &Message| {
+                let reads = |session| view.state.session_reads(session, message.topic.as_str());
+                view.state.client_session(&name).is_some_and(reads)
+            };
+            let Some(message) = message.filter(may_read) else {
+                mark_acked(client, Some(position), view.now.instant);
                 continue;
             };
             let marks = queued.options.map(|marks| (marks.identifiers, marks.retain));

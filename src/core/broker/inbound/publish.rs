@@ -13,8 +13,10 @@ use integration::command_down::{self, Payload};
 use lorawan::DevEui;
 use mqtt::{Delivery, Incoming, Publish, ReasonCode, TopicName};
 use rand_chacha::rand_core::Rng;
-use store::model::{ItemState, MqttAccount, QueueItem};
-use store::{Command, Id, MqttAction, Qos2Publish, Refusal, Reply};
+use store::model::{Device, ItemState, MqttAccount, QueueItem};
+use store::{
+    Command, Feature, Id, LogCode, MqttAction, Qos2Publish, Refusal, RefusedDownlink, Reply,
+};
 
 use crate::cluster::pending::Waiter;
 use crate::connection::client::Identity;
@@ -25,6 +27,9 @@ use crate::inbound::gateways::is_of_gateway;
 use crate::message::Message;
 use crate::session::qos2;
 use crate::{Broker, BrokerView, Incident, StreamId};
+
+/// How the `log` event about a refused command begins.
+pub(crate) const REFUSED: &str = "the downlink is refused";
 
 impl Broker {
     pub(crate) fn handle_publish(
@@ -203,13 +208,27 @@ impl Broker {
         let Some((application, dev_eui)) = command_down::parse_topic(topic.as_str()) else {
             return PublishCheck::Plain;
         };
-        match self.downlink(view, application, dev_eui, payload, report) {
-            Ok(item) => PublishCheck::Downlink(Box::new((dev_eui, item))),
-            Err(error) => {
-                self.incidents
-                    .push(Incident::BadCommand { topic: topic.as_str().to_owned(), error });
-                PublishCheck::Refused(ReasonCode::PayloadFormatInvalid)
+        let device = view.state.device(dev_eui).filter(|it| it.application_id == application);
+        let error = match device.map(|device| self.downlink(view, device, payload, report)) {
+            Some(Ok(item)) => return PublishCheck::Downlink(Box::new((dev_eui, item))),
+            Some(Err(refused)) => {
+                let field = if refused.code == LogCode::DownlinkCodec { "object: " } else { "" };
+                let error = format!("{field}{}", refused.reason);
+                self.log_refusal(view, refused);
+                error
             }
+            None => format!("application {application} has no device {dev_eui}"),
+        };
+        self.incidents.push(Incident::BadCommand { topic: topic.as_str().to_owned(), error });
+        PublishCheck::Refused(ReasonCode::PayloadFormatInvalid)
+    }
+
+    /// Tells the application of a command that is not queued. A PUBACK of MQTT 3.1.1 cannot.
+    pub(crate) fn log_refusal(&mut self, view: BrokerView<'_>, refused: RefusedDownlink) {
+        if view.state.supports(Feature::RefusedDownlinks) {
+            self.propose(Waiter::Nobody, refused.into());
+        } else {
+            self.incidents.push(Incident::Unlogged(refused));
         }
     }
 
@@ -236,23 +255,20 @@ impl Broker {
     fn downlink(
         &mut self,
         view: BrokerView<'_>,
-        application: Id,
-        dev_eui: DevEui,
+        device: &Device,
         payload: &[u8],
         report: Option<Report>,
-    ) -> Result<QueueItem, String> {
-        let down = command_down::parse(dev_eui, payload).map_err(|error| error.to_string())?;
-        let registered = view.state.device(dev_eui);
-        let Some(device) = registered.filter(|device| device.application_id == application) else {
-            return Err(format!("application {application} has no device {dev_eui}"));
-        };
+    ) -> Result<QueueItem, RefusedDownlink> {
+        let dev_eui = device.dev_eui;
+        let down = command_down::parse(dev_eui, payload).map_err(|error| {
+            let id = command_down::id_of(payload);
+            RefusedDownlink::new(dev_eui, id, LogCode::Unknown, &format!("{REFUSED}: {error}"))
+        })?;
         let (f_port, data) = match down.payload {
             Payload::Data { f_port, data } => (f_port, data),
             Payload::Object { f_port, object } => encoded(view, device, f_port, object, report)
                 .map_err(|why| {
-                    let error = format!("object: {why}");
-                    self.incidents.push(Incident::NotEncoded { dev_eui, why });
-                    error
+                    RefusedDownlink::new(dev_eui, down.id, LogCode::DownlinkCodec, &why)
                 })?,
         };
         let mut drawn = [0; 16];

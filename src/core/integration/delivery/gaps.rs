@@ -1,4 +1,5 @@
-//! The events that the log has dropped before the owner of an integration has read them.
+//! The events that the log has dropped before the owner of an integration has read them, until
+//! the state counts them itself with [`store::Feature::SparedEvents`].
 //!
 //! Older events may still wait in the owner's memory, and hold the position back. A new owner
 //! begins at that position, and finds the same gap again. So a gap is counted only in the record

@@ -62,7 +62,7 @@ impl LocalDelivery {
         let from = one.progress.unfinished_replay().map_or(one.progress.next, |(end, _)| end);
         Self {
             application: one.application_id,
-            scheduler: Scheduler::new(target.kind),
+            scheduler: Scheduler::new(&target),
             target,
             log: from..next_event,
             held: Some(Bound::Unbounded),

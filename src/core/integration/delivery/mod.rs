@@ -15,13 +15,14 @@ mod scheduler;
 mod set_aside;
 #[cfg(test)]
 mod tests;
+mod window;
 
 use std::collections::BTreeSet;
 
 use clock::{Duration, Instant, WallTime};
 use planted_bugs::Bug;
 use store::integrations::{DeliveryStep, Integration, Progress};
-use store::{Event, EventRecord, NodeId, State};
+use store::{Event, EventRecord, Feature, NodeId, State};
 
 use self::gaps::Gaps;
 pub use self::local::{LocalDelivery, LocalStep};
@@ -31,7 +32,7 @@ pub use self::scheduler::Request;
 use self::scheduler::{Done, Scheduler};
 use self::set_aside::SetAsideLog;
 use crate::event_json;
-use crate::target::{Kind, Target};
+use crate::target::Target;
 
 /// Number of events that are read at once.
 const READ_MAX: usize = 512;
@@ -93,7 +94,7 @@ impl Delivery {
             node,
             claimed: None,
             progress: None,
-            scheduler: Scheduler::new(Kind::Http),
+            scheduler: Scheduler::new(&Target::default()),
             set_aside: SetAsideLog::default(),
             read_to: 0,
             gaps: Gaps::default(),
@@ -176,7 +177,7 @@ impl Delivery {
                 self.read_to = state.first_event();
             }
             self.gaps = Gaps::default();
-            self.scheduler = self.scheduler.successor(target.kind);
+            self.scheduler = self.scheduler.successor(target);
             self.set_aside.forget_resends();
         } else if self.target != *target || self.scheduler.error().is_some() && !one.is_paused {
             self.scheduler.forget_failures(now);
@@ -187,8 +188,9 @@ impl Delivery {
     /// Brings the progress up to date, and returns its record if one is due.
     fn record(&mut self, idle: Duration, state: &State, one: &Integration) -> Option<DeliveryStep> {
         let progress = self.progress.as_mut()?;
-        self.gaps.push(self.read_to..state.first_event());
-        self.read_to = self.read_to.max(state.first_event());
+        let kept_from = state.next_kept_event(one.application_id, self.read_to);
+        self.gaps.push(self.read_to..kept_from);
+        self.read_to = kept_from;
         if idle < if self.set_aside.has_backlog() { PROPOSE_SOON } else { PROPOSE_EVERY } {
             return None;
         }
@@ -197,6 +199,9 @@ impl Delivery {
         let next = oldest.map_or(self.read_to, |(sequence, _)| sequence);
         progress.next = self.set_aside.limit_position(next).max(progress.next);
         progress.lost += self.gaps.take_below(progress.next);
+        if state.supports(Feature::SparedEvents) {
+            progress.lost = one.progress.lost;
+        }
         self.inherited_error.take_if(|why| why.is_empty() || next >= state.next_event());
         let error = self.scheduler.error().or(self.inherited_error.as_deref());
         progress.error = error.unwrap_or(&self.connection_error).to_owned();
@@ -215,12 +220,14 @@ impl Delivery {
         }
     }
 
-    /// Takes the answer to [`Step::Read`]. It waits at a gap, which another member will fill.
+    /// Takes the answer to [`Step::Read`]. These are all events of the application up to
+    /// `end`, and perhaps others.
     pub fn handle_read(
         &mut self,
         now: Instant,
         (state, one): (&State, &Integration),
         records: Vec<EventRecord>,
+        end: u64,
     ) {
         if let Some(sequence) = self.rereading.take() {
             // The number may be another event's, after a restore.
@@ -232,12 +239,12 @@ impl Delivery {
                 None => self.set_aside.note_unread(sequence),
             };
         }
-        let from = self.read_to;
+        // Another member will fill the gap on this node's disk.
+        if end <= self.read_to {
+            self.read_at = now + READ_AGAIN;
+        }
+        self.read_to = self.read_to.max(end);
         for record in records {
-            if record.sequence != self.read_to {
-                break;
-            }
-            self.read_to += 1;
             let replay = self.progress.as_ref().and_then(|progress| progress.replay);
             let only = one.redecode.as_ref().filter(|redecode| redecode.is_only);
             let is_left_out = replay.is_some_and(|(end, at)| {
@@ -250,9 +257,6 @@ impl Delivery {
             if is_own && !is_left_out && self.target.takes(&record) {
                 self.enqueue(record, false);
             }
-        }
-        if self.read_to == from {
-            self.read_at = now + READ_AGAIN;
         }
     }
 
@@ -294,6 +298,11 @@ impl Delivery {
     /// Call this when the requests that were under way have been dropped with their connection.
     pub fn handle_cancelled(&mut self, now: Instant) {
         self.scheduler.cancel_requests(now);
+    }
+
+    /// Returns whether nothing is to be done until an event comes, or the integration changes.
+    pub fn is_idle(&self, state: &State) -> bool {
+        self.progress.is_some() && self.scheduler.is_empty() && self.read_to >= state.next_event()
     }
 
     /// Returns why events fail, while any does.

@@ -48,7 +48,6 @@ impl Outcome {
         let text = format!("the target has answered with status {status}{detail}");
         match status {
             200..300 => Self::Delivered,
-            300..400 => Cause::Error.because(format!("{text}, and redirects are not followed")),
             400 | 404 | 405 | 409 | 410 | 413 | 415 | 422 => Cause::Refused.because(text),
             407 => Cause::Unavailable.because("the proxy asks for a login, with status 407"),
             408 | 429 | 502..=504 => Cause::Unavailable.because(text),

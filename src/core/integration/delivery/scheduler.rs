@@ -12,12 +12,11 @@ use store::EventRecord;
 
 use super::device_queue::{DeviceQueue, Evidence, Waiting, back_off};
 use super::outcome::{Cause, Outcome};
-use crate::target::Kind;
+use super::window::Window;
+use crate::target::{Kind, Target};
 
 /// Number of events that wait in memory. The others wait in the event log.
 const WAITING_MAX: usize = 8_192;
-/// Number of requests at once with which a delivery begins.
-const REQUESTS_AT_FIRST: usize = 4;
 /// The target is down if so many devices have failed since its last delivery.
 const DOWN_AFTER_DEVICES: usize = 8;
 /// It is not down so soon after a delivery.
@@ -38,9 +37,9 @@ struct Limits {
 }
 
 impl Limits {
-    const fn of(kind: Kind) -> Self {
-        let (requests, batch, is_atomic) = match kind {
-            Kind::Http | Kind::ThingsBoard => (64, 1, true),
+    fn of(target: &Target) -> Self {
+        let (requests, batch, is_atomic) = match target.kind {
+            Kind::Http | Kind::ThingsBoard => (1_024, target.array_max.max(1) as usize, true),
             Kind::InfluxDb => (4, 2_048, true),
             Kind::PostgreSql | Kind::Kafka => (4, 512, true),
             Kind::Mqtt | Kind::Amqp => (4, 256, false),
@@ -69,6 +68,7 @@ pub(super) enum Done {
 struct Underway {
     /// The device of each event.
     devices: Vec<DevEui>,
+    began_at: Instant,
     began_while_down: bool,
 }
 
@@ -91,8 +91,8 @@ pub(super) struct Scheduler {
     /// Sequence number and time of the events that the position must not pass.
     unsettled: BTreeMap<u64, WallTime>,
     len: usize,
-    /// The limits in force. They rise with deliveries, and are halved by failures.
-    requests_max: usize,
+    window: Window,
+    /// The limit in force. It rises with deliveries, and is halved by failures.
     batch_max: usize,
     delivered: u64,
     delivered_at: Option<Instant>,
@@ -112,8 +112,8 @@ pub(super) struct Scheduler {
 }
 
 impl Scheduler {
-    pub(super) fn new(kind: Kind) -> Self {
-        let limits = Limits::of(kind);
+    pub(super) fn new(target: &Target) -> Self {
+        let limits = Limits::of(target);
         Self {
             limits,
             queues: BTreeMap::new(),
@@ -123,7 +123,7 @@ impl Scheduler {
             last_id: 0,
             unsettled: BTreeMap::new(),
             len: 0,
-            requests_max: REQUESTS_AT_FIRST,
+            window: Window::new(limits.requests),
             batch_max: limits.batch,
             delivered: 0,
             delivered_at: None,
@@ -139,13 +139,17 @@ impl Scheduler {
     }
 
     /// Returns an empty scheduler, to which the answers to this one's requests mean nothing.
-    pub(super) fn successor(&self, kind: Kind) -> Self {
-        Self { last_id: self.last_id, ..Self::new(kind) }
+    pub(super) fn successor(&self, target: &Target) -> Self {
+        Self { last_id: self.last_id, ..Self::new(target) }
     }
 
     /// Returns sequence number and time of the oldest event that the position must not pass.
     pub(super) fn oldest(&self) -> Option<(u64, WallTime)> {
         self.unsettled.first_key_value().map(|(sequence, time)| (*sequence, *time))
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.len == 0
     }
 
     /// Returns whether an event waits that is not under way.
@@ -166,7 +170,7 @@ impl Scheduler {
     pub(super) fn wants_events(&self) -> bool {
         let has_enough = match self.down {
             Some(_) => self.queues.len() > self.failing.len(),
-            None => !self.ready.is_empty() && self.len >= self.batch_max * self.requests_max,
+            None => !self.ready.is_empty() && self.len >= self.batch_max * self.window.size(),
         };
         self.len < WAITING_MAX && !has_enough
     }
@@ -201,12 +205,12 @@ impl Scheduler {
         let devices = events.iter().map(|record| record.device.dev_eui).collect();
         self.last_id += 1;
         let began_while_down = self.down.is_some();
-        self.underway.insert(self.last_id, Underway { devices, began_while_down });
+        self.underway.insert(self.last_id, Underway { devices, began_at: now, began_while_down });
         Some(Request { id: self.last_id, events })
     }
 
     fn next_device(&self, now: Instant) -> Option<(u64, DevEui)> {
-        if now < self.paused_until || self.underway.len() >= self.requests_max {
+        if now < self.paused_until || self.underway.len() >= self.window.size() {
             return None;
         }
         let Some(down) = self.down else { return self.ready.first().copied() };
@@ -253,7 +257,8 @@ impl Scheduler {
         id: u64,
         outcomes: Vec<Outcome>,
     ) -> Vec<Done> {
-        let Some(Underway { devices, began_while_down }) = self.underway.remove(&id) else {
+        let Some(Underway { devices, began_at, began_while_down }) = self.underway.remove(&id)
+        else {
             return Vec::new();
         };
         let (mut done, mut stopped, mut failure) = (Vec::new(), BTreeSet::new(), None);
@@ -279,10 +284,7 @@ impl Scheduler {
         }
         match failure {
             Some(failure) => self.slow_down(now, failure, (tried, began_while_down), devices[0]),
-            None if tried >= self.batch_max => {
-                self.batch_max = (self.batch_max * 2).min(self.limits.batch);
-            }
-            None => {}
+            None => self.speed_up(now.since(began_at), tried),
         }
         for Done::Delivered(one) | Done::SetAside(one) in &done {
             self.len -= 1;
@@ -321,7 +323,6 @@ impl Scheduler {
         done.extend(overtaken.into_iter().map(Done::SetAside));
         done.extend(delivered.map(Done::Delivered));
         (self.delivered, self.delivered_at, self.down) = (self.delivered + 1, Some(now), None);
-        self.requests_max = (self.requests_max + 1).min(self.limits.requests);
         self.failed_since_delivery.clear();
         self.failing.remove(&dev_eui);
         self.suspects.remove(&dev_eui);
@@ -354,6 +355,13 @@ impl Scheduler {
         set_aside
     }
 
+    fn speed_up(&mut self, took: Duration, tried: usize) {
+        self.window.note_success(took, self.underway.len());
+        if tried >= self.batch_max {
+            self.batch_max = (self.batch_max * 2).min(self.limits.batch);
+        }
+    }
+
     /// Reacts to a request of `tried` events, of which some still wait after a failure.
     ///
     /// * `is_own`: whether the failure is known to be that of one event.
@@ -371,7 +379,7 @@ impl Scheduler {
             self.batch_max = self.batch_max.min(tried / 2).max(1);
         }
         if !cause.is_answer() {
-            self.requests_max = (self.requests_max / 2).max(REQUESTS_AT_FIRST);
+            self.window.note_failure();
         } else if !is_own || self.queues.get(&first).is_some_and(|queue| queue.next > 0) {
             // The smaller batch or the next probe follows at once.
             return;

@@ -13,7 +13,8 @@ use crate::live_view;
 
 pub(crate) fn publish_log(cx: &mut Context, now: Now, event: LogEvent) {
     let LogEvent { dev_eui, level, code, description, frame, context } = event;
-    let id = frame.map(|frame| ("deduplication_id", provisional::event_of(cx, &frame).to_string()));
+    let id = frame.map(|frame| provisional::event_of(cx, &frame, now.wall));
+    let id = id.map(|id| ("deduplication_id", id.to_string()));
     let context = context.into_iter().chain(id).map(|(name, value)| (name.to_owned(), value));
     let level = live_view::log_level(level);
     let code = live_view::log_code(code);

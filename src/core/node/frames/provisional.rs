@@ -9,19 +9,18 @@
 
 use std::sync::Arc;
 
-use clock::Now;
+use clock::{Now, WallTime};
 use integration::event_json;
-use mac::{AcceptUplink, EventKind, EventSource, FrameId, event_id};
+use mac::{AcceptUplink, EventKind, EventSource, FrameId};
 use serde_json::{Value, json};
 use store::{Event, EventRecord, Id, UpEvent};
 
 use crate::context::Context;
 
-pub(super) fn event_of(cx: &Context, name: &FrameId) -> Id {
-    let cluster = cx.state.cluster().map_or([0; 16], |cluster| cluster.id.0);
+pub(super) fn event_of(cx: &Context, name: &FrameId, heard_at: WallTime) -> Id {
     let FrameId { dev_eui, session_epoch, f_cnt, digest } = *name;
     let source = EventSource::Uplink { session_epoch, f_cnt, digest };
-    Id(event_id(cluster, dev_eui, EventKind::Up, &source))
+    cx.state.event_id(dev_eui, EventKind::Up, &source, heard_at)
 }
 
 /// Publishes an uplink over MQTT before the cluster has committed it, and marks the event as
@@ -61,7 +60,7 @@ pub(crate) fn record_of(cx: &Context, accept: &AcceptUplink) -> Option<EventReco
     };
     Some(EventRecord {
         sequence: 0,
-        id: event_of(cx, &FrameId::of(accept)),
+        id: event_of(cx, &FrameId::of(accept), accept.received_at),
         time: accept.received_at,
         device: Arc::new(cx.state.device_info(device)),
         event: Event::Up(Box::new(up)),
@@ -82,7 +81,7 @@ pub(crate) fn publish_outcome(cx: &mut Context, now: Now, name: &FrameId, outcom
     let application = device.application_id;
     let topic = format!("application/{application}/device/{}/event/{kind}", name.dev_eui);
     let body = json!({
-        "deduplicationId": event_of(cx, name).to_string(),
+        "deduplicationId": event_of(cx, name, now.wall).to_string(),
         "time": now.wall,
         "devEui": name.dev_eui.to_string(),
         "fCnt": name.f_cnt,

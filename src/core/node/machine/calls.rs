@@ -13,7 +13,7 @@ use reports::{MemberEventPage, WatchLine, WatchPage};
 use store::alerts::{AlertChannel, AlertStep};
 use store::audit::{Caller, Record};
 use store::model::QueueItem;
-use store::{Command, Id, LogCode};
+use store::{Command, Id};
 
 use super::Node;
 use crate::alerts::{Notification, TEST_TOPIC};
@@ -278,12 +278,20 @@ impl Node {
             .map(|_| dev_eui)
     }
 
-    /// Tells of a downlink from another broker that cannot be queued.
-    pub fn refuse_downlink(&mut self, now: Now, device: Option<DevEui>, why: &str) {
+    /// Counts a downlink from another broker that is not queued. Returns the command that writes
+    /// its event, if it has a device and the cluster can.
+    pub fn refuse_downlink(
+        &mut self,
+        now: Now,
+        refused: Option<store::RefusedDownlink>,
+    ) -> Option<Command> {
         self.count_delivery("downlink_refused");
-        if let Some(dev_eui) = device {
-            notices::publish_error(&mut self.cx, now, dev_eui, LogCode::Unknown, why);
+        let refused = refused?;
+        if self.cx.state.supports(store::Feature::RefusedDownlinks) {
+            return Some(refused.into());
         }
+        notices::publish_error(&mut self.cx, now, refused.dev_eui, refused.code, &refused.reason);
+        None
     }
 
     /// Notes how local delivery to an integration goes; `None` when it has ended.

@@ -25,7 +25,7 @@ impl Node {
     ) -> Result<AppliedEvents, ApplyError> {
         let applied = self.cx.state.apply(index, entry)?;
         self.follow(now, Advance::Entry { entry, applied: &applied });
-        let Applied { replies, events, encoded_events, drop_below, queued, .. } = applied;
+        let Applied { replies, events, encoded_events, drop_below, thinned, queued, .. } = applied;
         for (proposal, (request, reply)) in entry.proposals.iter().zip(&replies) {
             if let Command::AcceptUplink(accept) = &proposal.command {
                 self.quorum_loss.note_frame(now.instant, index);
@@ -43,7 +43,7 @@ impl Node {
             self.handle_reply(now, *request, reply.clone());
         }
         self.settle(now);
-        Ok(AppliedEvents { events, encoded_events, drop_below, replies, queued })
+        Ok(AppliedEvents { events, encoded_events, drop_below, thinned, replies, queued })
     }
 
     /// Replaces the replicated state with the state from a snapshot.

@@ -399,8 +399,8 @@ pub(crate) fn count_broker_drops(cx: &mut Context, now: Now) -> Vec<WatchLine> {
     for note in cx.broker.take_incidents() {
         cx.metrics.count_incident(&note);
         cx.note_incident(now, &note);
-        if let Incident::NotEncoded { dev_eui, why } = &note {
-            notices::publish_error(cx, now, *dev_eui, store::LogCode::DownlinkCodec, why);
+        if let Incident::Unlogged(refused) = &note {
+            notices::publish_error(cx, now, refused.dev_eui, refused.code, &refused.reason);
         }
         if let Incident::NotAllowed { name, .. } = &note {
             cx.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);

@@ -117,7 +117,7 @@ impl Metrics {
             Incident::NotReading { .. } => refused.count("slow_reader"),
             Incident::NoSession { .. } => refused.count("no_session"),
             Incident::QuotaExceeded { .. } => refused.count("refused_by_log"),
-            Incident::NotEncoded { .. } | Incident::Denied { .. } => {}
+            Incident::Unlogged(_) | Incident::Denied { .. } => {}
             Incident::BadCommand { .. } => refused.count("bad_command"),
         }
     }

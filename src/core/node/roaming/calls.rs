@@ -23,6 +23,10 @@ use crate::effect::Effect;
 /// A little longer than a POST can last, so that its own error is the one that is told.
 const OPEN_FOR: Duration = CALL_TIMEOUT.saturating_add(Duration::from_millis(500));
 
+/// A partner that is not asynchronous may yet post an answer to a downlink within this time. If it
+/// does not, its status of success is all that it says. Source: helium/downlink-service.
+const TAKEN_AFTER: Duration = Duration::from_millis(500);
+
 /// Why a call was made.
 pub(super) enum Purpose {
     /// To give a partner the uplink of one of its devices.
@@ -52,6 +56,8 @@ struct Call {
     request: RequestId,
     header: Header,
     purpose: Purpose,
+    /// Whether silence means success.
+    is_taken: bool,
 }
 
 /// The open calls, by the first four bytes of their request ID. A request has those as its
@@ -101,7 +107,13 @@ impl Roaming {
         let request = self.calls.unused_id(cx);
         let header = Header { transaction_id: number_of(request), ..header };
         let message = Message { header: header.clone(), kind, body: Body::Request(body) };
-        self.calls.post(cx, now, Call { request, header, purpose }, target, &message);
+        self.calls.post(
+            cx,
+            now,
+            Call { request, header, purpose, is_taken: false },
+            target,
+            &message,
+        );
     }
 
     /// Returns false if the answer cannot be posted.
@@ -117,7 +129,7 @@ impl Roaming {
             return false;
         };
         let (request, header) = (self.calls.unused_id(cx), message.header.clone());
-        let call = Call { request, header, purpose: Purpose::Answer(partner) };
+        let call = Call { request, header, purpose: Purpose::Answer(partner), is_taken: false };
         self.calls.post(cx, now, call, settings.target_for(role), message);
         true
     }
@@ -138,13 +150,27 @@ impl Roaming {
         let Some(call) = self.calls.0.get_mut(&number_of(request)) else { return };
         let outcome = match response.map(|response| call.header.read_response(&response)) {
             Ok(Ok(None)) if matches!(call.purpose, Purpose::Answer(_)) => Ok(Answer::success()),
-            Ok(Ok(None)) => return,
+            Ok(Ok(None)) => return self.await_answer(cx, now, number_of(request)),
             Ok(Ok(Some(answer))) => Ok(answer),
             Ok(Err(error)) => Err(error.to_string()),
             Err(why) => Err(format!("has not answered: {why}")),
         };
         if let Some(call) = self.calls.0.remove(&number_of(request)) {
             self.end_call(cx, now, call.purpose, outcome);
+        }
+    }
+
+    fn await_answer(&mut self, cx: &Context, now: Now, number: u32) {
+        let Some(Call { purpose: Purpose::Downlink(order), .. }) = self.calls.0.get_mut(&number)
+        else {
+            return;
+        };
+        let partner = order.partner;
+        if self.settings_of(cx, partner).is_some_and(|settings| !settings.is_asynchronous)
+            && let Some(call) = self.calls.0.remove(&number)
+        {
+            let call = Call { is_taken: true, ..call };
+            self.calls.0.insert(number, call, now.instant + TAKEN_AFTER, 0);
         }
     }
 
@@ -182,8 +208,9 @@ impl Roaming {
 
     pub(super) fn end_overdue_calls(&mut self, cx: &mut Context, now: Now) {
         while let Some((_, call)) = self.calls.0.pop_due(now.instant) {
-            let why = "has taken a request, and has sent no answer to it".to_owned();
-            self.end_call(cx, now, call.purpose, Err(why));
+            let why = || "has taken a request, and has sent no answer to it".to_owned();
+            let outcome = call.is_taken.then(Answer::success).ok_or_else(why);
+            self.end_call(cx, now, call.purpose, outcome);
         }
     }
 

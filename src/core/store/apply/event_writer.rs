@@ -60,7 +60,7 @@ impl<'a> EventWriter<'a> {
             Event::TxAck(_) => EventKind::TxAck,
             Event::Log { .. } => EventKind::Log,
         };
-        let id = self.id_of(kind, source);
+        let id = self.state.event_id(self.device.dev_eui, kind, source, time);
         let device = Arc::clone(&self.device);
         let history = self.state.event_history(device.dev_eui, &event, lost);
         EventRecord { sequence: 0, id, time, device, event, history }
@@ -70,12 +70,6 @@ impl<'a> EventWriter<'a> {
     pub(crate) fn append(&mut self, record: EventRecord) {
         let record = EventRecord { sequence: self.state.events.next, ..record };
         self.state.append_event(record, self.applied);
-    }
-
-    /// The ID of the device's event of this kind and source.
-    pub(super) fn id_of(&self, kind: EventKind, source: &EventSource) -> Id {
-        let cluster = self.state.core.cluster.as_ref().map_or([0; 16], |cluster| cluster.id.0);
-        Id(event_id(cluster, self.device.dev_eui, kind, source))
     }
 
     /// Appends a `log` event to the event log. The event ID is derived from the timestamp and the
@@ -117,10 +111,27 @@ impl<'a> EventWriter<'a> {
 }
 
 impl State {
+    /// Returns the id of an event that has happened at `time`.
+    ///
+    /// It follows from the id that the cluster had then. So an event that was delivered without a
+    /// quorum keeps its id in a recovery, and no later event gets the id of one that was lost.
+    pub fn event_id(
+        &self,
+        dev_eui: lorawan::DevEui,
+        kind: EventKind,
+        source: &EventSource,
+        time: WallTime,
+    ) -> Id {
+        let ancestor = self.core.ancestors.iter().find(|(_, until)| time < *until);
+        let cluster = ancestor.map(|(id, _)| *id).or_else(|| self.cluster().map(|it| it.id));
+        Id(event_id(cluster.unwrap_or_default().0, dev_eui, kind, source))
+    }
+
     /// Appends a record that has the next sequence number.
     pub(crate) fn append_event(&mut self, record: EventRecord, applied: &mut Applied) {
         let (encoded, now) = (codec::encode_event_record(&record), self.clocks());
         self.events.append(&encoded, now);
+        self.count_event(record.device.application_id, encoded.len());
         self.queue_event(&record, applied);
         applied.events.push(record);
         applied.encoded_events.push(encoded);

@@ -24,6 +24,7 @@ use clock::WallTime;
 use cluster::bootstrap::BootstrapParams;
 pub use cluster::renew::{Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage};
 pub(crate) use event_writer::EventWriter;
+pub use frames::queue::RefusedDownlink;
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
 use planted_bugs::Bug;
@@ -47,6 +48,8 @@ pub struct Applied {
     pub encoded_events: Vec<Vec<u8>>,
     /// Event log records with a sequence number below this value can be deleted.
     pub drop_below: Option<u64>,
+    /// Further records that can be deleted.
+    pub thinned: Vec<crate::Thinning>,
     /// A chronological list of the state changes that the node might need to react to.
     pub changes: Vec<Change>,
     /// The retained MQTT messages that this log entry stored. They are listed in the order in which
@@ -91,7 +94,7 @@ pub enum Dropped {
     Unread {
         /// Name of the integration.
         integration: String,
-        /// Their number. It includes the events of other applications.
+        /// Their number.
         events: u64,
     },
     /// There was no room to retain a message.
@@ -221,7 +224,7 @@ impl State {
             applied.replies.push((proposal.request, reply));
         }
         self.follow_members_in_history(&applied, self.core.feature_level != level);
-        applied.drop_below = self.trim_events(elapsed);
+        self.trim_events(elapsed, &mut applied);
         if planted_bugs::planted(Bug::HashOrder) {
             planted_bugs::as_hashed(&mut applied.changes);
         }
@@ -290,6 +293,8 @@ impl State {
             C::SetSchemaCopy { node, on_disk } => self.set_schema_copy(*node, *on_disk, applied),
             C::SetMemberSite(node, site) => self.set_member_site(*node, *site, applied),
             C::SetMemberStatus { node, status } => self.set_member_status(*node, *status, applied),
+            C::RemoveMember { node, by } => self.remove_member(*node, *by, applied),
+            C::LimitSparedBytes(node, bytes) => self.limit_spared_bytes(*node, *bytes),
             C::RaiseFeatureLevel(level) => self.raise_feature_level(*level),
             C::RaiseWithoutOldMembers(level) => {
                 self.rise_to(*level);
@@ -364,6 +369,7 @@ impl State {
             C::Activate { dev_eui, session } => self.activate(*dev_eui, session, applied),
             C::Deactivate(dev_eui) => self.deactivate(*dev_eui, applied),
             C::Enqueue { dev_eui, item } => self.enqueue_for_application(*dev_eui, item, applied),
+            C::RefuseDownlink(refused) => self.log_refused_downlink(refused, applied),
             C::FlushQueue(dev_eui) => self.flush_queue(*dev_eui, applied),
             C::CancelItem { dev_eui, item_id } => self.cancel_item(*dev_eui, *item_id, applied),
             C::OpenClientSession { client_id, account, clean_start, expiry_s, node } => {

@@ -189,6 +189,7 @@ impl State {
             | C::RecordTxAck(_)
             | C::FinishDecodes(_)
             | C::CorrectValues(_)
+            | C::RefuseDownlink(_)
             | C::ReportGateway(..)
             | C::OpenClientSession { .. }
             | C::CloseClientSession { .. }
@@ -209,6 +210,8 @@ impl State {
             | C::RaiseWithoutOldMembers(_)
             | C::SetMemberSite(..)
             | C::SetMemberStatus { .. }
+            | C::RemoveMember { .. }
+            | C::LimitSparedBytes(..)
             | C::SetTimeBack(_)
             | C::SetTimeForward(_)
             | C::SkipFCnts(_)

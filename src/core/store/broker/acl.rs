@@ -196,7 +196,7 @@ impl State {
 
     /// Whether the client of a persistent session is allowed to receive a message with this topic
     /// name.
-    pub(crate) fn session_reads(&self, session: &ClientSession, topic: &str) -> bool {
+    pub fn session_reads(&self, session: &ClientSession, topic: &str) -> bool {
         let client_id = client_id_in(&session.client_id, &session.account);
         let account = self.mqtt_account(&session.account);
         account.is_some_and(|one| self.mqtt_allows(one, client_id, MqttAction::Subscribe, topic))

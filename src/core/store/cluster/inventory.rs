@@ -105,6 +105,8 @@ impl Core {
             backup_schedule,
             login_settings,
             last_audit_record: _,
+            spared_limits: _,
+            ancestors: _,
             audit_target,
         } = self;
         let is_restored = cluster.as_ref().is_some_and(|cluster| cluster.parent.is_some());

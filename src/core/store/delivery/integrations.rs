@@ -11,9 +11,9 @@ use crate::apply::{Applied, ApplyResult, Dropped, check_put};
 use crate::legacy::OldRule;
 use crate::redecode::{CodecSubject, Redecode};
 use crate::set_aside::{Changes, SetAside};
-use crate::{Id, NodeId, Put, Refusal, Reply, State};
+use crate::{Feature, Id, NodeId, Put, Refusal, Reply, State};
 
-/// Maximum number of integrations in a cluster. Each reads the whole event log.
+/// Maximum number of integrations of one tenant, and before [`Feature::SparedEvents`] of all.
 pub const INTEGRATIONS_MAX: usize = 256;
 /// Maximum number of integrations of one application.
 pub const OF_APPLICATION_MAX: usize = 8;
@@ -79,7 +79,8 @@ pub struct Progress {
     /// Number of events that were skipped.
     #[n(5)]
     pub skipped: u64,
-    /// Number of events below `next`, of any application, that the log dropped unread.
+    /// Number of its application's events that the log dropped unread. Before
+    /// [`Feature::SparedEvents`] the owner counts them, with those of other applications.
     #[n(6)]
     pub lost: u64,
     /// Why the last try has failed; empty if it has not.
@@ -149,14 +150,25 @@ impl State {
         self.integrations.values().map(AsRef::as_ref)
     }
 
-    /// Returns the number of events, from this one on, that the log has dropped.
+    /// Returns the integrations of one application.
+    pub fn integrations_of(&self, application: Id) -> impl Iterator<Item = &Integration> {
+        let (first, last) = ((application, Id([0; 16])), (application, Id([u8::MAX; 16])));
+        self.index.integrations_of.range(first..=last).filter_map(|(_, id)| self.integration(*id))
+    }
+
+    /// Returns the number of dropped events, from this one on, that [`Progress::lost`] lacks.
     pub const fn events_dropped_from(&self, sequence: u64) -> u64 {
+        if self.supports(Feature::SparedEvents) {
+            return 0;
+        }
         self.first_event().saturating_sub(sequence)
     }
 
-    /// Returns whether an event has used up half of the age or the room that the log gives it.
+    /// Returns whether an awaited event has used up half of the age or the room that the log gives
+    /// it, and may not be spared.
     pub fn will_drop_event(&self, sequence: u64) -> bool {
-        self.events.is_half_gone(sequence, self.clocks())
+        let is_safe = self.supports(Feature::SparedEvents) && self.spared_bytes_max().is_none();
+        !is_safe && self.events.is_half_gone(sequence, self.clocks())
     }
 
     pub(crate) fn put_integration(&mut self, put: &Put<Integration>) -> ApplyResult {
@@ -169,16 +181,21 @@ impl State {
         if old.is_none() {
             self.check_integration_quota(tenant)?;
         }
-        let others = self.integrations().filter(|one| one.id != value.id);
-        let siblings: Vec<_> =
-            others.filter(|one| one.application_id == value.application_id).collect();
+        let siblings = self.integrations_of(value.application_id);
+        let siblings: Vec<_> = siblings.filter(|one| one.id != value.id).collect();
         if siblings.iter().any(|one| one.name == value.name) {
             return Err(Refusal::AlreadyExists(format!("an integration named {}", value.name)));
         }
-        let is_full = old.is_none() && self.integrations.len() >= INTEGRATIONS_MAX;
+        let is_by_tenant = self.supports(Feature::SparedEvents);
+        let counts = |one: &&Integration| {
+            !is_by_tenant || self.tenant_of(one.application_id) == Some(tenant)
+        };
+        let is_full =
+            old.is_none() && self.integrations().filter(counts).count() >= INTEGRATIONS_MAX;
         if is_full || siblings.len() >= OF_APPLICATION_MAX {
+            let whole = if is_by_tenant { "tenant" } else { "cluster" };
             return Err(Refusal::LimitReached(format!(
-                "an application has up to {OF_APPLICATION_MAX} integrations, and a cluster \
+                "an application has up to {OF_APPLICATION_MAX} integrations, and a {whole} \
                  {INTEGRATIONS_MAX}"
             )));
         }
@@ -191,19 +208,25 @@ impl State {
         let set_aside = old.and_then(|old| old.set_aside.clone());
         let redecode = old.and_then(|old| old.redecode.clone());
         let value = Integration { updated_at, progress, set_aside, redecode, ..value.clone() };
+        self.remove_integration(value.id);
+        self.index.integrations_of.insert((value.application_id, value.id));
         self.integrations.insert(value.id, Arc::new(value));
         Ok(Reply::Done)
     }
 
     pub(crate) fn delete_integration(&mut self, id: Id) -> ApplyResult {
-        self.integrations.remove(&id).map(|_| Reply::Done).ok_or_else(|| not_found(id))
+        self.remove_integration(id).map(|()| Reply::Done).ok_or_else(|| not_found(id))
     }
 
     pub(crate) fn remove_integrations_of(&mut self, application: Id) {
-        let own = self.integrations().filter(|one| one.application_id == application);
-        for id in own.map(|one| one.id).collect::<Vec<_>>() {
-            self.integrations.remove(&id);
+        for id in self.integrations_of(application).map(|one| one.id).collect::<Vec<_>>() {
+            self.remove_integration(id);
         }
+    }
+
+    fn remove_integration(&mut self, id: Id) -> Option<()> {
+        let removed = self.integrations.remove(&id)?;
+        self.index.integrations_of.remove(&(removed.application_id, id)).map(drop)
     }
 
     pub(crate) fn step_delivery(
@@ -253,8 +276,10 @@ impl State {
                 return Err(Refusal::InUse("the integration has moved on meanwhile".into()));
             }
         }
-        if let Some(list) = &mut one.set_aside {
-            list.drop_before(self.first_event());
+        if self.supports(Feature::SparedEvents) {
+            one.progress.lost = lost;
+        } else if let Some(list) = &mut one.set_aside {
+            list.expire(0..self.first_event());
         }
         if one.progress.lost > lost {
             let (integration, events) = (one.name.clone(), one.progress.lost - lost);

@@ -1,5 +1,5 @@
 //! The events that an integration has set aside, because its target did not take them while it took
-//! others. The event log has their contents, so they can be sent again until it drops them.
+//! others. The event log has their contents, and keeps them while they are listed.
 
 use std::collections::BTreeMap;
 
@@ -130,8 +130,7 @@ impl SetAside {
     }
 
     /// Removes the events that the event log has dropped.
-    pub(crate) fn drop_before(&mut self, first_event: u64) {
-        let kept = self.events.split_off(&first_event);
-        self.expired += core::mem::replace(&mut self.events, kept).len() as u64;
+    pub(crate) fn expire(&mut self, sequences: core::ops::Range<u64>) {
+        self.expired += self.events.extract_if(sequences, |_, _| true).count() as u64;
     }
 }

@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use planted_bugs::Bug;
 use sha2::{Digest as _, Sha256};
 
+use super::spared::Share;
 use crate::limits;
 
 /// Limits on the age and size of the event log.
@@ -169,6 +170,20 @@ impl EventLog {
         }
         self.bytes = self.bytes.saturating_add(bytes);
         self.next += 1;
+    }
+
+    /// Returns the sequence number with which the newest segment begins.
+    pub(super) fn newest_segment(&self) -> u64 {
+        self.segments.back().map_or(self.first, |segment| segment.first)
+    }
+
+    /// Returns each segment that has events as one share.
+    pub(super) fn whole_shares(&self) -> impl Iterator<Item = Share> + '_ {
+        let ends = self.segments.iter().skip(1).map(|segment| segment.first).chain([self.next]);
+        let share = |(&Segment { first, bytes, .. }, end): (&Segment, u64)| {
+            (end > first).then(|| Share { first, end, events: end - first, bytes })
+        };
+        self.segments.iter().zip(ends).filter_map(share)
     }
 
     /// Returns a sequence number below which no event was written at `time` or later.

@@ -6,3 +6,4 @@ pub mod held_events;
 pub(super) mod history_registry;
 pub(super) mod missing_events;
 pub(crate) mod retention;
+pub(crate) mod spared;

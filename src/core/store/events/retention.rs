@@ -6,8 +6,9 @@ use clock::Duration;
 use minicbor::{Decode, Encode};
 
 use super::event_log::micros;
+use super::spared::DroppedSpans;
 use crate::limits::EVENT_SEGMENT_BYTES;
-use crate::{Refusal, State};
+use crate::{Applied, Feature, Refusal, State};
 
 const DAY: Duration = Duration::from_hours(24);
 /// A shorter time says too little about the rate of events.
@@ -16,7 +17,8 @@ const SAMPLE_MIN: Duration = Duration::from_secs(60);
 /// That is 40 MiB a second, several times what a node can write.
 const TRIM_EVERY_MICROS: u64 = 100_000;
 
-/// The bounds of the event log. The oldest events are deleted when either is reached.
+/// The bounds of the event log. The oldest events are deleted when either is reached, unless an
+/// integration waits for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Retention {
     /// The size of all encoded events, in bytes.
@@ -76,7 +78,8 @@ impl State {
         events.bounds.age_micros = micros(Duration::from_secs(age_s));
         let bounds = events.bounds;
         let is_lower = bytes < before.bytes || age_s < before.age_s;
-        if let Some(first) = events.trim(self.clocks()).filter(|_| is_lower)
+        let may_lose = is_lower && !self.supports(Feature::SparedEvents);
+        if let Some(first) = events.trim(self.clocks()).filter(|_| may_lose)
             && let Some(waiting) = self.integrations().find(|one| one.progress.next < first)
         {
             return Err(Refusal::InUse(format!(
@@ -89,18 +92,29 @@ impl State {
         Ok(())
     }
 
-    /// Deletes the events beyond the bounds, and returns the first one that is left if it did.
+    /// Deletes the events beyond the bounds, and the spared ones that are due.
     ///
     /// A lower bound can make gigabytes due at once. Commits wait while a disk deletes, so that
     /// work is spread over time.
     ///
     /// * `elapsed_micros`: by how much the current log entry has advanced the ticks.
-    pub(crate) fn trim_events(&mut self, elapsed_micros: u64) -> Option<u64> {
+    pub(crate) fn trim_events(&mut self, elapsed_micros: u64, applied: &mut Applied) {
         let now = self.clocks();
-        if self.core.settings.as_ref().is_none_or(|settings| settings.retention.is_none()) {
-            return self.events.trim(now);
-        }
         let is_due = self.core.ticks % TRIM_EVERY_MICROS < elapsed_micros;
-        self.events.trim_some(now, if is_due { EVENT_SEGMENT_BYTES } else { 0 })
+        let is_set = self.core.settings.as_ref().is_some_and(|it| it.retention.is_some());
+        let trimmed = match is_set {
+            true => self.events.trim_some(now, if is_due { EVENT_SEGMENT_BYTES } else { 0 }),
+            false => self.events.trim(now),
+        };
+        let mut dropped = DroppedSpans::default();
+        if trimmed.is_some() {
+            self.spare_awaited(&mut dropped);
+        }
+        if is_due {
+            self.drop_spared(&mut dropped, applied);
+        }
+        if trimmed.is_some() || !dropped.is_empty() {
+            self.note_dropped(dropped, applied);
+        }
     }
 }

@@ -63,7 +63,7 @@ pub(crate) struct Reading {
     pub(crate) f_port: u8,
     /// Only a late uplink is compared by its time, so a clock that was ahead blocks nothing.
     pub(crate) is_late: bool,
-    /// When the device's codec may last have changed.
+    /// When the codec of the device's profile has last changed.
     pub(crate) codec_at: WallTime,
 }
 
@@ -83,6 +83,10 @@ pub struct LatestValues {
     #[n(3)]
     #[cbor(with = "mac::cbor_default", has_nil)]
     excursions: Vec<(Threshold, Excursion)>,
+    /// When the device has last got a profile with another codec.
+    #[n(4)]
+    #[cbor(with = "mac::cbor_default", has_nil)]
+    other_codec_at: WallTime,
 }
 
 impl LatestValues {
@@ -172,6 +176,10 @@ impl LatestValues {
         self.crossings = thresholds.iter().zip(before).filter_map(after).collect();
     }
 
+    pub(crate) const fn note_other_codec(&mut self, now: WallTime) {
+        self.other_codec_at = now;
+    }
+
     /// Removes the values that an uplink has brought, and returns its exact time.
     pub(crate) fn take_back(&mut self, uplink: &Correction) -> Option<WallTime> {
         self.values.extract_if(.., |value| uplink.has_brought(value)).last().map(|value| value.at)
@@ -179,6 +187,7 @@ impl LatestValues {
 
     fn merge(&mut self, Reading { values, at, f_port, is_late, codec_at }: Reading) {
         // An earlier codec may have had other keys for this port.
+        let codec_at = codec_at.max(self.other_codec_at);
         self.values.retain(|old| is_late || old.f_port != f_port || old.at >= codec_at);
         let is_newer = |key: &str| !is_late || self.get(key).is_none_or(|old| old.at <= at);
         let value = |(key, codec::Scalar { number, text })| LatestValue {

@@ -112,7 +112,8 @@ impl Threshold {
         Duration::from_secs(self.duration_s.into())
     }
 
-    pub(super) fn has_range_of(&self, other: &Self) -> bool {
+    /// Returns whether both watch the same value for the same range.
+    pub fn has_range_of(&self, other: &Self) -> bool {
         (&self.key, self.above, self.below) == (&other.key, other.above, other.below)
     }
 }

@@ -150,3 +150,19 @@ pub fn encode_event_record(record: &EventRecord) -> Vec<u8> {
 pub fn decode_event_record(bytes: &[u8]) -> Result<EventRecord, CodecError> {
     read_versioned(bytes)
 }
+
+/// Returns the application of an encoded event, without decoding the rest of it.
+pub fn application_of_event(bytes: &[u8]) -> Option<crate::Id> {
+    #[derive(Decode)]
+    struct Record {
+        #[n(3)]
+        device: Device,
+    }
+    #[derive(Decode)]
+    struct Device {
+        #[n(2)]
+        application_id: crate::Id,
+    }
+    let record: Record = minicbor::decode(bytes.strip_prefix(&[VERSION])?).ok()?;
+    Some(record.device.application_id)
+}

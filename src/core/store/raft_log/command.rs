@@ -613,4 +613,20 @@ pub enum Command {
     /// Replace the latest values that a wrong codec has made.
     #[n(142)]
     CorrectValues(#[n(0)] Vec<crate::redecode::Correction>),
+    /// A member has room for so many bytes of spared events, or for any number again.
+    #[n(143)]
+    LimitSparedBytes(#[n(0)] NodeId, #[n(1)] Option<u64>),
+    /// Write the `log` event about a downlink command that was not queued.
+    #[n(144)]
+    RefuseDownlink(#[n(0)] Box<crate::RefusedDownlink>),
+    /// Let a member leave, unless the one that asks for it is leaving itself.
+    #[n(145)]
+    RemoveMember {
+        /// The member that is to leave.
+        #[n(0)]
+        node: NodeId,
+        /// The member that asks.
+        #[n(1)]
+        by: NodeId,
+    },
 }

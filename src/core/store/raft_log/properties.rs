@@ -45,7 +45,9 @@ impl Command {
 
             Self::Boot { .. } => (Boot, Single),
             Self::SetMemberStatus { status, .. } => (status.class(), Single),
+            Self::RemoveMember { .. } => (MemberStatus::Leaving.class(), Single),
             Self::AdmitMember { .. }
+            | Self::LimitSparedBytes(..)
             | Self::AdmitRamMember { .. }
             | Self::SetSchemaCopy { .. }
             | Self::SetMemberSite(..)
@@ -90,6 +92,7 @@ impl Command {
             | Self::Deactivate(_)
             | Self::ForceRejoin(..)
             | Self::Enqueue { .. }
+            | Self::RefuseDownlink(_)
             | Self::PutChannelPlan(_)
             | Self::PutJoinServer(_)
             | Self::AddRelayDevice(..)

@@ -259,7 +259,7 @@ fn revoking_an_account_ends_its_sessions_and_queues() {
     log.done(subscribe("three", fence, "#", 1));
     let narrowed = account("tenant", MqttScope::Application(APPLICATION));
     log.done(Command::PutMqttAccount(change(narrowed)));
-    assert!(log.state.client_session("three").is_none(), "its queue may hold too much");
+    assert!(log.state.client_session("three").is_some(), "rights are checked at delivery");
 }
 
 #[test]

@@ -10,8 +10,8 @@ use crate::model::TenantUser;
 use crate::model::{Credential, CredentialChange, CredentialKind};
 use crate::multicast::{MulticastCommand, MulticastItem};
 use crate::{
-    ClusterSettings, EventRecord, ImportedDevice, ImportedKeys, LayoutUpdate, MemberStatus,
-    MqttMessage, NodeIdentity, Update, encode_entry,
+    ClusterSettings, EventRecord, ImportedDevice, ImportedKeys, LayoutUpdate, LogCode,
+    MemberStatus, MqttMessage, NodeIdentity, Update, encode_entry,
 };
 
 /// At least one command of each kind.
@@ -210,6 +210,10 @@ pub(super) fn samples() -> Vec<Command> {
             f_port: 3,
             object: "{}".into(),
         }]),
+        Command::LimitSparedBytes(NodeId(1), Some(2)),
+        crate::RefusedDownlink::new(DevEui::from_be_bytes([1; 8]), None, LogCode::Unknown, "no")
+            .into(),
+        Command::RemoveMember { node: NodeId(1), by: NodeId(2) },
     ]
 }
 
@@ -475,6 +479,12 @@ const BYTES: &[&str] = &[
     "82188d810b",
     // CorrectValues
     "82188e8181844801010101010101010203627b7d",
+    // LimitSparedBytes
+    "82188f820102",
+    // RefuseDownlink
+    "8218908184480101010101010101f600626e6f",
+    // RemoveMember
+    "821891820102",
 ];
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a

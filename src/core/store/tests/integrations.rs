@@ -5,7 +5,7 @@ use super::*;
 use crate::integrations::{DeliveryStep, Integration, Progress};
 use crate::set_aside::{Change, Changes, SET_ASIDE_MAX, SetAside, SetAsideEvent};
 
-const HOOK: Id = Id([40; 16]);
+pub(super) const HOOK: Id = Id([40; 16]);
 
 pub(super) fn put_hook() -> Command {
     Command::PutIntegration(Box::new(Put {
@@ -53,6 +53,7 @@ fn next(state: &State) -> u64 {
 #[test]
 fn events_that_an_integration_has_missed_are_reported_once() {
     let mut log = log();
+    log.state.core.feature_level = crate::limits::PREVIOUS_LEVEL;
     let next = next(&log.state);
     let mut dropped_at = |lost| {
         let progress = Progress { next, lost, ..Progress::default() };
@@ -106,17 +107,22 @@ fn a_replay_forgets_the_error_of_the_event_that_was_next() {
 }
 
 #[test]
-fn an_event_is_in_danger_after_half_of_its_time() {
+fn an_event_is_in_danger_after_half_of_its_time_if_a_member_lacks_room() {
     let mut log = log();
     let waiting = next(&log.state);
-    assert!(!log.state.will_drop_event(waiting));
     log.pass(4 * 24 * 3_600);
+    assert!(!log.state.will_drop_event(waiting));
+    log.done(Command::LimitSparedBytes(NODE, Some(0)));
     assert!(log.state.will_drop_event(waiting));
     assert!(!log.state.will_drop_event(log.state.next_event()));
 }
 
 /// A record of the first owner that sets these events aside.
-fn set_aside(log: &Log, first: u64, sequences: impl IntoIterator<Item = u64>) -> Command {
+pub(super) fn set_aside(
+    log: &Log,
+    first: u64,
+    sequences: impl IntoIterator<Item = u64>,
+) -> Command {
     let change = |sequence| {
         let (time, dev_eui) = (log.state.time(), DevEui::default());
         let reason = "status 400".into();

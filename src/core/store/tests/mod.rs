@@ -32,6 +32,7 @@ mod merge;
 mod model;
 mod mqtt_limits;
 mod multicast;
+mod narrow_changes;
 mod pinned_replay;
 mod pinned_tables;
 mod qos2;
@@ -43,6 +44,7 @@ mod retained;
 mod retention;
 mod schema;
 mod snapshots;
+mod spared;
 mod time;
 mod updates;
 
@@ -192,6 +194,8 @@ impl Log {
             let entry = Entry { wall: wall(self.now), elapsed_micros, proposals: vec![] };
             let applied = self.state.apply(self.index, &entry).unwrap();
             all.changes.extend(applied.changes);
+            all.thinned.extend(applied.thinned);
+            all.dropped.extend(applied.dropped);
             all.drop_below = applied.drop_below.or(all.drop_below);
         }
         all

@@ -50,8 +50,9 @@ fn a_smaller_size_deletes_one_segment_at_a_time() {
 }
 
 #[test]
-fn bounds_that_delete_what_an_integration_awaits_are_refused() {
+fn before_the_upgrade_bounds_that_delete_what_an_integration_awaits_are_refused() {
     let mut log = log();
+    log.state.core.feature_level = crate::limits::PREVIOUS_LEVEL;
     log.done(put_hook());
     log.propose(accept(uplink(8)));
     log.pass(2 * DAY_S);

@@ -31,6 +31,7 @@ fn one_entry_from_the_future_makes_no_event_too_old() {
 fn a_jump_raises_no_alert_that_an_event_will_be_dropped() {
     let mut log = Log::with_session();
     log.state.core.feature_level = FEATURE_LEVEL;
+    log.done(Command::LimitSparedBytes(NODE, Some(0)));
     log.propose(accept(uplink(8)));
     log.now = YEARS_S;
     log.pass(1);

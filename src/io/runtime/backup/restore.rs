@@ -41,6 +41,8 @@ pub type Backup = Reader<BufReader<File>>;
 /// Statistics collected while reading the event records of a backup.
 #[derive(Debug, Default)]
 struct EventStats {
+    /// The sequence number of the first event.
+    oldest: Option<u64>,
     usage: Usage,
     count: u64,
     /// The latest unbroken run of event sequence numbers read from the backup. The range is
@@ -156,6 +158,7 @@ impl EventStats {
         }
         self.usage.note(&decoded);
         self.count += 1;
+        self.oldest.get_or_insert(sequence);
         let from =
             self.whole.filter(|(_, next)| *next == sequence).map_or(sequence, |(from, _)| from);
         self.whole = Some((from, sequence + 1));
@@ -166,7 +169,9 @@ impl EventStats {
     /// in the event log.
     fn complete_from(&self, state: &State) -> u64 {
         let next = state.next_event();
-        self.whole.filter(|(_, end)| *end == next).map_or(next, |(from, _)| from)
+        let from = self.whole.filter(|(_, end)| *end == next).map_or(next, |(from, _)| from);
+        // The gaps between spared events are meant.
+        self.oldest.filter(|_| from <= state.first_event()).unwrap_or(from)
     }
 }
 

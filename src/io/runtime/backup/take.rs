@@ -8,6 +8,7 @@ use bytes::Bytes;
 use host::history::HistoryHandle;
 use host::recovery::backup::BackupSource;
 use host::storage::StorageError;
+use host::storage::inspect::missing_events_of;
 use secrets::Secret;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use zeroize::Zeroizing;
@@ -91,7 +92,11 @@ fn write(
         send(writer.state(&chunk))?;
     }
     if !options.without_events {
-        let (mut from, to) = (frozen.state.first_event(), frozen.state.next_event());
+        // A restore counts the spared events as lost unless the backup has the oldest of them.
+        let missing = missing_events_of(frozen.disk.database()).map_err(|it| Some(it.into()))?;
+        let (whole_from, to) = (frozen.state.first_event(), frozen.state.next_event());
+        let has_spared = missing.is_none_or(|missing| missing.start >= whole_from);
+        let mut from = if has_spared { frozen.state.oldest_event() } else { whole_from };
         while let Some(read_events) = read_events(frozen, from, to).map_err(Some)? {
             from = read_events.last().map_or(to, |(sequence, _)| sequence + 1);
             send(

@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use descriptors::User;
 use futures_util::future::BoxFuture;
 use host::env::net::{Listener, Stream};
 use settings::Transport;
@@ -42,6 +43,7 @@ const SLOW_HANDSHAKE: Duration = Duration::from_secs(15);
 #[derive(Debug)]
 pub struct TcpListenerBound {
     socket: TcpListener,
+    user: User,
     transport: Transport,
     handshakes: JoinSet<(io::Result<TcpConnection>, SocketAddr)>,
     failures: Failures,
@@ -67,10 +69,10 @@ impl Stations {
                 oldest.map_or(self.next_at, |(began, _)| self.next_at.max(*began + SLOW_HANDSHAKE));
             let accepted = async {
                 tokio::time::sleep_until(next_at).await;
-                socket.accept().await
+                User::Station.accept(socket).await
             };
             let (stream, peer) = tokio::select! {
-                accepted = accepted => accepted?,
+                accepted = accepted => accepted,
                 Some(ended) = self.handshakes.join_next() => {
                     if let Ok((Some(connection), peer)) = ended {
                         return Ok((connection, peer));
@@ -93,9 +95,10 @@ impl Stations {
 }
 
 impl TcpListenerBound {
-    pub(crate) fn new(socket: TcpListener) -> Self {
+    pub(crate) fn new(socket: TcpListener, user: User) -> Self {
         Self {
             socket,
+            user,
             transport: Transport::default(),
             handshakes: JoinSet::new(),
             failures: Failures::default(),
@@ -121,7 +124,7 @@ impl TcpListenerBound {
         loop {
             let has_room = self.handshakes.len() < HANDSHAKES_MAX;
             let (stream, peer) = tokio::select! {
-                accepted = self.socket.accept(), if has_room => accepted?,
+                accepted = self.user.accept(&self.socket), if has_room => accepted,
                 Some(ended) = self.handshakes.join_next() => {
                     match ended? {
                         (Ok(connection), peer) => return Ok((connection, peer)),

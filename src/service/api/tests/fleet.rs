@@ -243,7 +243,7 @@ fn a_move_reports_each_device_and_its_dry_run_reports_the_same() {
     };
     for (dry_run, in_hall) in [(true, &[0_u8; 0][..]), (false, &[2, 5])] {
         let expected = json!({"dryRun": dry_run, "changed": 2, "unchanged": 1, "activated": 1,
-            "queued": 0,
+            "queued": 0, "warnings": [],
             "refused": [{"devEui": "nobody", "reason": "there is no device `nobody`"}]});
         assert_eq!(world.ok(moving(dry_run)), expected);
         assert_eq!(world.found("applicationId=hall"), in_hall);

@@ -52,6 +52,8 @@ pub struct BatchReport {
     pub queued: u32,
     /// The devices that were left as they are, each with the reason.
     pub refused: Vec<RefusedDevice>,
+    /// The integrations, MQTT accounts and thresholds that moved devices leave, in sentences.
+    pub warnings: Vec<String>,
 }
 
 /// A device that cannot be moved or deleted.

@@ -70,6 +70,8 @@ pub struct Integration {
     /// Whether an MQTT broker gets Home Assistant's discovery messages and values in place of
     /// events. `topic` is then the discovery prefix, by default `homeassistant`.
     pub is_home_assistant: bool,
+    /// A web hook gets JSON arrays of up to so many events, at most 1,000. 0 for single events.
+    pub events_per_request: u32,
     /// Whether events wait in the event log.
     pub is_paused: bool,
     /// The site of the target; empty for none. Nodes with this `node.site` deliver uplinks also
@@ -113,7 +115,7 @@ pub struct IntegrationDetails {
     pub unlisted_since: Option<WallTime>,
     /// Number of set-aside events that the event log has dropped. To discard all clears it.
     pub expired: u64,
-    /// Number of events, of any application, that the event log dropped before their delivery.
+    /// Number of its application's events that were dropped undelivered, for lack of room.
     pub lost: u64,
     /// The latest 20 skipped events, oldest first.
     pub latest_skipped: Vec<SkippedEvent>,

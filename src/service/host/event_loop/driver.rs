@@ -28,6 +28,7 @@ use crate::event_loop::message::{
 use crate::event_loop::mqtt_inputs::StreamInputs;
 use crate::event_loop::pacer::Pacer;
 use crate::history::feed::Feed;
+use crate::integrations::tails::Tails;
 use crate::membership::identity::PendingChange;
 use crate::peer::Peers;
 use crate::peer::message::Notification;
@@ -82,6 +83,7 @@ pub(crate) struct EventLoop {
     pub(crate) applying: Option<Applying>,
     pub(crate) load: Arc<Load>,
     pub(crate) history: Feed,
+    pub(crate) event_tails: Arc<Tails>,
 }
 
 /// After so long, a batch of entries pauses for the inputs that answers depend on.
@@ -201,10 +203,12 @@ impl EventLoop {
                 let (sequence, record) = (event.sequence, encoded.into());
                 outcome.batch.push(Op::PutEvent { sequence, record });
             }
+            self.event_tails.hand_out(&applied.events);
             outcome.extra_bytes += applied.queued * LOG_BYTES_PER_QUEUE_ENTRY;
             if let Some(sequence) = applied.drop_below {
                 outcome.batch.push(Op::DropEventsBelow { sequence });
             }
+            applied.thinned.into_iter().for_each(|it| outcome.batch.push(Op::ThinEvents(it)));
         }
         self.follow_state();
         Ok(())

@@ -82,7 +82,6 @@ impl Task {
                         target: target.clone(),
                         client: connector.local_client(one, &target, view.node).into(),
                         requests: FuturesUnordered::new(),
-                        short_waits: 0,
                     });
                     self.begin(open, &view, request);
                 }
@@ -112,7 +111,7 @@ impl Task {
         one: &Integration,
     ) {
         let Some(open) = connection.as_mut() else { return Runtime::sleep(POLL_EVERY).await };
-        let Some((request, outcomes)) = next_answer(open).await else { return };
+        let Some((request, outcomes)) = next_answer(open, POLL_EVERY).await else { return };
         let is_broken = !open.target.kind.is_http() && outcomes.iter().any(is_unavailable);
         let delivered = outcomes.iter().filter(|it| **it == Outcome::Delivered).count();
         let (failed, was_failing) = (outcomes.len() - delivered, delivery.error().is_some());

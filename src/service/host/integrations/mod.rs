@@ -4,35 +4,41 @@
 mod downlinks;
 mod local;
 mod redecode;
+mod room;
+pub(crate) mod tails;
 mod task;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use clock::{Duration, WallTime};
+use clock::{Duration, Instant, WallTime};
 use futures_util::future::BoxFuture;
 use integration::delivery::{Cause, Outcome, Owners};
 use integration::target::Target;
 use integration::test_event::IntegrationTest;
 use node::integrations::DeliveryView;
 use reports::alert_text::one_line;
-use store::integrations::{DeliveryStep, Integration};
+use store::integrations::Integration;
 use store::{Command, EventRecord, Id, NodeId, State};
 
 pub use self::downlinks::{Downlink, DownlinkSink};
+use self::tails::TailId;
 use self::task::Task;
 use crate::alerts::search::commit;
+use crate::env::mailbox::{Mailbox, mailbox};
 use crate::env::runtime::{AsyncRuntime as _, Runtime, detach};
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
 
-/// How often an owner looks for new events.
+/// How often the node looks for changed integrations, and a busy one for what is due.
 const POLL_EVERY: Duration = Duration::from_millis(50);
-/// The same while more than one event comes in that time.
-const BUSY_POLL_EVERY: Duration = Duration::from_millis(10);
+/// New events wake their integrations no more often, because each turn copies a part of the state.
+const TURN_MIN: Duration = Duration::from_millis(5);
+/// How often the node looks at the room for spared events.
+const ROOM_EVERY: Duration = Duration::from_secs(5);
 /// The call that asks for a test has a limit of its own.
 pub(crate) const TEST_TIMEOUT_MAX: Duration = Duration::from_secs(10);
-/// How often a node without work looks for some.
+/// How often a node or an integration without work looks for some.
 const IDLE_POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// Makes clients for targets.
@@ -130,15 +136,94 @@ pub(crate) async fn test_as_owner(
 }
 
 /// Does not wait. The state shows what has become of the proposal.
-fn propose(world: &Arc<dyn World>, context: Arc<MemberContext>, id: Id, step: DeliveryStep) {
+fn propose(world: &Arc<dyn World>, context: Arc<MemberContext>, command: Command) {
     let world = world.clone();
     detach(async move {
-        commit(&*world, &context, Command::StepDelivery(id, step)).await;
+        commit(&*world, &context, command).await;
     });
 }
 
 /// The latest view, which all tasks share. They end when it is `None` or gone.
 type Latest = Mutex<Option<Arc<DeliveryView>>>;
+
+/// A task, as the node's turns see it.
+struct Running {
+    /// Ends with the task.
+    id: Weak<Id>,
+    tail: TailId,
+    wake: Mailbox<()>,
+}
+
+/// Starts and wakes the tasks.
+struct Tasks {
+    world: Arc<dyn World>,
+    context: Arc<MemberContext>,
+    connector: Arc<dyn Connector>,
+    latest: Arc<Latest>,
+    running: BTreeMap<Id, Running>,
+    /// Gets the integrations that have new events.
+    news: Mailbox<Id>,
+}
+
+impl Tasks {
+    /// Gives the tasks a new view, and wakes those for which it has something.
+    fn follow(&mut self, view: Option<&Arc<DeliveryView>>, with_events: &BTreeSet<Id>) {
+        let old = core::mem::replace(
+            &mut *self.latest.lock().unwrap_or_else(PoisonError::into_inner),
+            view.cloned(),
+        );
+        self.running.retain(|id, task| {
+            let owned = |view: Option<&Arc<DeliveryView>>| {
+                view?
+                    .state
+                    .integration(*id)
+                    .filter(|it| view.is_some_and(|view| view.owns(it)))
+                    .map(core::ptr::from_ref)
+            };
+            if with_events.contains(id) || owned(old.as_ref()) != owned(view) {
+                task.wake.push(());
+            }
+            let has_ended = task.id.strong_count() == 0;
+            if has_ended {
+                self.context.event_tails.close(task.tail);
+            }
+            !has_ended
+        });
+        let Some(view) = view else { return };
+        for one in view.state.integrations().filter(|it| view.owns(it) || view.delivers_locally(it))
+        {
+            if !self.running.contains_key(&one.id) {
+                self.start(one, view.cut_off_site.is_some());
+            }
+        }
+    }
+
+    fn start(&mut self, integration: &Integration, is_cut_off: bool) {
+        let (id, tail) = (Arc::new(integration.id), (integration.application_id, integration.id));
+        let (wake, woken) = mailbox();
+        self.running.insert(*id, Running { id: Arc::downgrade(&id), tail, wake });
+        self.context.event_tails.open(tail, self.news.clone());
+        let (context, latest) = (Arc::downgrade(&self.context), Arc::downgrade(&self.latest));
+        let task = Task { world: self.world.clone(), context, latest, id };
+        let connector = Arc::clone(&self.connector);
+        detach(async move {
+            if is_cut_off {
+                task.serve_locally(&*connector).await;
+            } else {
+                task.serve(&*connector, woken).await;
+            }
+        });
+    }
+
+    async fn watch_room(&self) {
+        let (node, free) =
+            (NodeId(self.context.identity.raft_id), self.context.consensus.free_bytes());
+        let due = self.context.with_state(move |state| room::limit(state, node, free)).await;
+        if let Some(command) = due.flatten() {
+            propose(&self.world, Arc::clone(&self.context), command);
+        }
+    }
+}
 
 /// Runs until the node stops.
 pub(crate) async fn run(
@@ -146,47 +231,38 @@ pub(crate) async fn run(
     context: Arc<MemberContext>,
     connector: Arc<dyn Connector>,
 ) {
-    let (latest, mut running) = (Arc::new(Latest::default()), BTreeMap::<Id, Weak<Id>>::new());
-    let (mut owners, mut next_event, mut pause) = (Owners::default(), 0, IDLE_POLL_EVERY);
-    while let Some(view) = context.with_node(|node, _| node.delivery_view()).await {
-        let view = view.map(Arc::new);
-        latest.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&view);
-        running.retain(|_, task| task.strong_count() > 0);
+    let (news, mut with_events) = mailbox();
+    let (latest, running) = Default::default();
+    let mut tasks = Tasks { world, context, connector, latest, running, news };
+    let (mut owners, mut room_at) = (Owners::default(), Instant::ZERO);
+    // These are taken before the view, so that the view has their events.
+    let mut woken = BTreeSet::new();
+    while let Some(view) = tasks.context.with_node(|node, _| node.delivery_view()).await {
+        let (view, now) = (view.map(Arc::new), tasks.world.now().instant);
+        tasks.follow(view.as_ref(), &woken);
         match view.as_ref().filter(|view| view.leads) {
             Some(view) => {
-                let (now, all) = (world.now().instant, view.state.integrations());
+                let all = view.state.integrations();
                 let site_of = |node| view.state.member_site(node);
                 for (id, claim) in owners.appoint(now, (view.node, &view.servers), all, site_of) {
-                    propose(&world, Arc::clone(&context), id, claim);
+                    propose(
+                        &tasks.world,
+                        Arc::clone(&tasks.context),
+                        Command::StepDelivery(id, claim),
+                    );
                 }
             }
             None => owners = Owners::default(),
         }
-        let is_cut_off = view.as_ref().is_some_and(|view| view.cut_off_site.is_some());
-        for one in view.iter().flat_map(|view| {
-            view.state.integrations().filter(|it| view.owns(it) || view.delivers_locally(it))
-        }) {
-            running.entry(one.id).or_insert_with(|| {
-                let (context, latest) = (Arc::downgrade(&context), Arc::downgrade(&latest));
-                let task = Task { world: world.clone(), context, latest, id: Arc::new(one.id) };
-                let is_running = Arc::downgrade(&task.id);
-                let connector = Arc::clone(&connector);
-                detach(async move {
-                    if is_cut_off {
-                        task.serve_locally(&*connector).await;
-                    } else {
-                        task.serve(&*connector).await;
-                    }
-                });
-                is_running
-            });
+        if room_at <= now {
+            room_at = now + ROOM_EVERY;
+            tasks.watch_room().await;
         }
-        pause = view.map_or(IDLE_POLL_EVERY, |view| {
-            let before = core::mem::replace(&mut next_event, view.state.next_event());
-            let events = u32::try_from(next_event.saturating_sub(before)).unwrap_or(u32::MAX);
-            let is_busy = !running.is_empty() && BUSY_POLL_EVERY * events > pause;
-            if is_busy { BUSY_POLL_EVERY } else { POLL_EVERY }
-        });
-        Runtime::sleep(pause).await;
+        if !woken.is_empty() {
+            Runtime::sleep(TURN_MIN).await;
+        }
+        let pause = view.map_or(IDLE_POLL_EVERY, |_| POLL_EVERY);
+        let ids = Runtime::timeout(pause, with_events.take()).await;
+        woken = ids.into_iter().flatten().flatten().collect();
     }
 }

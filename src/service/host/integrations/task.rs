@@ -1,10 +1,11 @@
 //! The task of one integration: it reads, sends and proposes what its [`Delivery`] asks for.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, PoisonError, Weak};
 
-use clock::{Instant, WallTime};
-use futures_util::future::BoxFuture;
+use clock::{Duration, Instant, WallTime};
+use futures_util::future::{BoxFuture, Either, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use integration::delivery::{Cause, Delivery, Outcome, Request, Step};
@@ -12,16 +13,21 @@ use integration::target::Target;
 use node::integrations::DeliveryView;
 use reports::alert_text::one_line;
 use store::integrations::Integration;
-use store::{EventRecord, Id};
+use store::{Command, EventRecord, Id, State};
 
 use super::{
-    BUSY_POLL_EVERY, Batch, Connector, Latest, POLL_EVERY, TargetClient, downlinks, propose,
+    Batch, Connector, IDLE_POLL_EVERY, Latest, POLL_EVERY, TargetClient, downlinks, propose,
     redecode, send_in_time,
 };
+use crate::env::mailbox::Inbox;
 use crate::env::runtime::{AsyncRuntime as _, Runtime};
 use crate::env::world::World;
 use crate::peer::rpc::MemberContext;
+use crate::storage::missing_events::read_kept;
 use crate::storage::read_records;
+
+/// An integration stays busy for so long after its last work, until that is recorded.
+const BUSY_FOR: Duration = Duration::from_millis(1_200);
 
 /// It holds the node only weakly, so that a target that hangs does not keep the storage open.
 pub(super) struct Task {
@@ -36,8 +42,6 @@ pub(super) struct Connection {
     pub(super) target: Target,
     pub(super) client: Arc<dyn TargetClient>,
     pub(super) requests: FuturesUnordered<BoxFuture<'static, (u64, Vec<Outcome>)>>,
-    /// How many of the next waits are short, because more events may follow the last request.
-    pub(super) short_waits: u8,
 }
 
 /// The tries that the node's metrics do not have yet, by result.
@@ -65,9 +69,14 @@ impl Task {
     }
 
     /// Ends when the integration is deleted, or this node no longer owns it.
-    pub(super) async fn serve(&self, connector: &dyn Connector) -> Option<()> {
+    pub(super) async fn serve(
+        &self,
+        connector: &dyn Connector,
+        mut woken: Inbox<()>,
+    ) -> Option<()> {
         let (mut delivery, mut counts) = (Delivery::new(self.view()?.node), Counts::default());
         let (mut connection, mut settings_of) = (None::<Connection>, WallTime::UNIX_EPOCH);
+        let mut busy_until = Instant::ZERO;
         loop {
             let view = self.view()?;
             let one = view.state.integration(*self.id).filter(|one| view.owns(one))?;
@@ -86,16 +95,28 @@ impl Task {
             let error = open.client.connection_error();
             delivery.handle_connection_error(error.map(|why| one_line(&why)));
             match delivery.poll(self.now(), (&view.state, &view.servers), (one, &open.target)) {
-                Step::Propose(step) => propose(&self.world, self.context.upgrade()?, one.id, step),
+                Step::Propose(step) => {
+                    busy_until = self.now() + BUSY_FOR;
+                    let command = Command::StepDelivery(one.id, step);
+                    propose(&self.world, self.context.upgrade()?, command);
+                }
                 Step::Read(from, limit) => {
-                    let mut records = self.read(from, limit).await?;
+                    let (mut records, end) = self.read_own(&view.state, one, from, limit).await?;
                     redecode::replace_objects(&*self.world, &view.state, one, &mut records).await;
-                    delivery.handle_read(self.now(), (&view.state, one), records);
+                    delivery.handle_read(self.now(), (&view.state, one), records, end);
                 }
                 Step::Send(request) => self.begin(open, &view, request),
                 Step::Wait => {
                     self.flush(&mut counts).await?;
-                    let Some((request, outcomes)) = next_answer(open).await else { continue };
+                    let is_idle = delivery.is_idle(&view.state) && busy_until <= self.now();
+                    let pause = if is_idle { IDLE_POLL_EVERY } else { POLL_EVERY };
+                    let answer =
+                        match select(pin!(next_answer(open, pause)), pin!(woken.take())).await {
+                            Either::Left((answer, _)) => answer,
+                            Either::Right((wakes, _)) => wakes.map(|_| None)?,
+                        };
+                    let Some((request, outcomes)) = answer else { continue };
+                    busy_until = self.now() + BUSY_FOR;
                     // An HTTP client replaces a connection that has broken by itself.
                     if !open.target.kind.is_http() && outcomes.iter().any(is_unavailable) {
                         connection = None;
@@ -109,7 +130,29 @@ impl Task {
     fn connect(&self, connector: &dyn Connector, one: &Integration, target: Target) -> Connection {
         let downlinks = downlinks::sink(self.world.clone(), self.context.clone(), one);
         let client = connector.client(one, &target, Some(downlinks)).into();
-        Connection { target, client, requests: FuturesUnordered::new(), short_waits: 0 }
+        Connection { target, client, requests: FuturesUnordered::new() }
+    }
+
+    /// Returns events from `from` on, and up to which number none of its own is missing.
+    async fn read_own(
+        &self,
+        state: &State,
+        one: &Integration,
+        from: u64,
+        limit: usize,
+    ) -> Option<(Vec<EventRecord>, u64)> {
+        let (context, tail) = (self.context.upgrade()?, (one.application_id, one.id));
+        if let Some(newest) = context.event_tails.take(tail, from..state.next_event(), limit) {
+            return Some(newest);
+        }
+        let (disk, whole_from) = (context.disk.clone(), state.first_event());
+        drop(context);
+        let read = Runtime::spawn_blocking(move || {
+            let kept = read_kept(disk.database(), from, limit, whole_from)?;
+            read_records(Ok(kept.records)).map(|records| (records, kept.end))
+        });
+        let read = read.await.ok()?.inspect_err(|error| tracing::debug!(%error, "no events"));
+        Some(read.unwrap_or((Vec::new(), from)))
     }
 
     pub(super) async fn read(&self, from: u64, limit: usize) -> Option<Vec<EventRecord>> {
@@ -136,7 +179,6 @@ impl Task {
             (request.id, send_in_time(&*client, batch, timeout).await)
         };
         connection.requests.push(send.boxed());
-        connection.short_waits = 5;
     }
 
     fn finish(
@@ -168,15 +210,16 @@ impl Task {
     }
 }
 
-/// Returns `None` when it is time to look for new events.
-pub(super) async fn next_answer(connection: &mut Connection) -> Option<(u64, Vec<Outcome>)> {
+/// Returns `None` if no request ends within `pause`.
+pub(super) async fn next_answer(
+    connection: &mut Connection,
+    pause: Duration,
+) -> Option<(u64, Vec<Outcome>)> {
     if connection.requests.is_empty() {
-        let pause = if connection.short_waits > 0 { BUSY_POLL_EVERY } else { POLL_EVERY };
-        connection.short_waits = connection.short_waits.saturating_sub(1);
         Runtime::sleep(pause).await;
         return None;
     }
-    Runtime::timeout(POLL_EVERY, connection.requests.next()).await.ok()?
+    Runtime::timeout(pause, connection.requests.next()).await.ok()?
 }
 
 pub(super) const fn is_unavailable(outcome: &Outcome) -> bool {

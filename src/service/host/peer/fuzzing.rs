@@ -147,6 +147,7 @@ fn build(request: Request) {
         | Request::Admit { .. }
         | Request::AdmitInMemory { .. }
         | Request::Events { .. }
+        | Request::SparedEvents { .. }
         | Request::Invite { .. }
         | Request::MayJoin
         | Request::Merge { .. }

@@ -25,6 +25,7 @@ use crate::event_loop::message::{Local, ProposerMessage};
 use crate::event_loop::metrics::ProposalStats;
 use crate::history::hand_over;
 use crate::history::handle::HistoryHandle;
+use crate::integrations::tails::Tails;
 use crate::membership::bootstrap::BootstrapMessage;
 use crate::membership::discovery::DiscoveryHandle;
 use crate::membership::identity::{Identity, PendingChange};
@@ -40,6 +41,7 @@ use crate::raft::Consensus;
 use crate::raft::machine::respond;
 use crate::raft::quorum::read_index;
 use crate::recovery::parent_cluster::ParentCluster;
+use crate::storage::missing_events::{KeptEvents, read_kept};
 
 /// How long this node waits for the cluster to commit a membership command.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
@@ -93,6 +95,7 @@ pub(crate) struct MemberContext {
     pub(crate) parent: ParentCluster,
     pub(crate) load: Arc<Load>,
     pub(crate) history: HistoryHandle,
+    pub(crate) event_tails: Arc<Tails>,
 }
 
 /// Handles requests and one-way messages from other nodes.
@@ -216,6 +219,7 @@ impl RpcHandler for PeerRpc {
         match message {
             Request::Forward(proposals) => context.forward(proposals).await,
             Request::Events { from, to } => context.read_events(from, to),
+            Request::SparedEvents { from, to } => context.read_spared_events(from, to),
             Request::Ping
             | Request::Append(_)
             | Request::Vote(_)
@@ -322,6 +326,25 @@ impl MemberContext {
             record: record.into(),
         };
         Response::Events(within.map(encoded).collect())
+    }
+
+    fn read_spared_events(&self, from: u64, to: u64) -> Response {
+        let kept = read_kept(self.disk.database(), from, EVENTS_MAX, to);
+        let KeptEvents { records: found, end } = match kept {
+            Ok(kept) if kept.end > from => kept,
+            Ok(_) => return Response::EventsMissing { next: None },
+            Err(error) => return Response::No(Rejection::Because(error.to_string())),
+        };
+        let (mut records, mut end, mut bytes) = (Vec::new(), end.min(to), 0);
+        for (sequence, record) in found {
+            if sequence >= end || bytes >= EVENTS_BYTES_MAX {
+                end = end.min(sequence);
+                break;
+            }
+            bytes += record.len();
+            records.push(EventRecord { sequence, record: record.into() });
+        }
+        Response::SparedEvents { records, end }
     }
 
     /// Proposes a command to the cluster and waits for the reply.

@@ -181,6 +181,7 @@ fn unexpected(response: &Response) -> RPCError<TypeConfig> {
         | Response::Index(_)
         | Response::Admitted(_)
         | Response::Events(_)
+        | Response::SparedEvents { .. }
         | Response::Lags(_)
         | Response::Pong(_)
         | Response::LogSummary(_)

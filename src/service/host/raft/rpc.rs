@@ -105,6 +105,7 @@ impl Consensus {
             | Request::Admit { .. }
             | Request::AdmitInMemory { .. }
             | Request::Events { .. }
+            | Request::SparedEvents { .. }
             | Request::Invite { .. }
             | Request::MayJoin
             | Request::Merge { .. }

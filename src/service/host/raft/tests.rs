@@ -270,6 +270,8 @@ fn a_sole_voter_leads_without_waiting_for_an_election() {
             consensus.propose(command(0)).await.unwrap();
             best = best.min(begin.elapsed());
             consensus.shutdown().await;
+            drop(consensus);
+            torn.released().await;
         }
         assert!(best < LEASE, "{best:?}");
     });

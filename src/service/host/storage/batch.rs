@@ -154,6 +154,8 @@ pub enum Op {
         /// Sequence number of the first event to keep.
         sequence: u64,
     },
+    /// Removes the events of a range that are not spared.
+    ThinEvents(store::Thinning),
     /// Inserts or replaces a local key-value record, which is not replicated to other nodes. For
     /// example, a node records how many of its reserved downlink frame counters it has used.
     PutLocalRecord {
@@ -258,7 +260,8 @@ impl Op {
             | Self::PurgeLogThrough { .. }
             | Self::PutSnapshotChunk { .. }
             | Self::DropSnapshotChunks { .. }
-            | Self::DropSnapshotsExcept { .. } => true,
+            | Self::DropSnapshotsExcept { .. }
+            | Self::ThinEvents(_) => true,
             Self::PutLog { .. }
             | Self::PutMeta { .. }
             | Self::PutEvent { .. }
@@ -280,7 +283,8 @@ impl Op {
             Self::TruncateLogFrom { .. }
             | Self::DropSnapshotChunks { .. }
             | Self::DropSnapshotsExcept { .. }
-            | Self::DropEventsBelow { .. } => 0,
+            | Self::DropEventsBelow { .. }
+            | Self::ThinEvents(_) => 0,
         }
     }
 }

@@ -322,6 +322,7 @@ impl Position {
                 | Op::DropSnapshotsExcept { .. }
                 | Op::PutEvent { .. }
                 | Op::DropEventsBelow { .. }
+                | Op::ThinEvents(_)
                 | Op::PutLocalRecord { .. }
                 | Op::DropLocalRecord { .. } => {}
             }

@@ -49,7 +49,8 @@ impl Memtable {
                 | Op::PurgeLogThrough { .. }
                 | Op::PutSnapshotChunk { .. }
                 | Op::DropSnapshotChunks { .. }
-                | Op::DropSnapshotsExcept { .. } => unreachable!("these need a checkpoint"),
+                | Op::DropSnapshotsExcept { .. }
+                | Op::ThinEvents(_) => unreachable!("these need a checkpoint"),
             }
         }
     }

@@ -75,3 +75,36 @@ pub fn missing_events_of(database: &Database) -> Result<Option<Range<u64>>, Stor
         .transpose()?;
     Ok(noted.and_then(|missing| missing.cover()).map(|(from, to)| from..to))
 }
+
+/// Events that follow each other in the log.
+pub(crate) struct KeptEvents {
+    pub(crate) records: Vec<(u64, Bytes)>,
+    /// Up to this number, the log keeps no others.
+    pub(crate) end: u64,
+}
+
+/// Reads up to `limit` events from `from` on, and stops where this node lacks one.
+///
+/// * `whole_from`: see [`store::State::first_event`]. Below it, only spared events are kept.
+/// * Errors: the disk cannot be read.
+pub(crate) fn read_kept(
+    database: &Database,
+    from: u64,
+    limit: usize,
+    whole_from: u64,
+) -> Result<KeptEvents, StorageError> {
+    // A gap is noted before any later event is stored, so the bounds must be read first.
+    let stored_to = database.event_bounds()?.map_or(0, |(_, last)| last + 1);
+    let gap = missing_events_of(database)?.filter(|gap| gap.end > from);
+    let thinned_to = whole_from.min(stored_to).min(gap.map_or(u64::MAX, |gap| gap.start));
+    let mut kept = KeptEvents { records: Vec::new(), end: from };
+    for (sequence, record) in database.events(from, limit)? {
+        if sequence > kept.end.max(thinned_to) {
+            kept.end = kept.end.max(thinned_to);
+            break;
+        }
+        kept.records.push((sequence, record));
+        kept.end = sequence + 1;
+    }
+    Ok(kept)
+}

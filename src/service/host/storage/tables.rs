@@ -113,6 +113,7 @@ impl Tables<'_> {
                 self.events.insert(*sequence, &record[..])?;
             }
             Op::DropEventsBelow { sequence } => self.drop_events_below(*sequence)?,
+            Op::ThinEvents(thinning) => self.thin_events(thinning)?,
             Op::PutLocalRecord { key, value } => {
                 let record = seal("cursors", key, value);
                 self.local_records.insert(&key[..], &record[..])?;
@@ -160,6 +161,16 @@ impl Tables<'_> {
         let record = seal("meta", key.as_bytes(), value);
         self.meta.insert(key, &record[..])?;
         Ok(())
+    }
+
+    /// An event that cannot be read stays, for it may be an awaited one.
+    fn thin_events(&mut self, thinning: &store::Thinning) -> Result<(), redb::Error> {
+        let is_spared = |sequence: u64, record: &[u8]| {
+            let event = open("events", &sequence.to_le_bytes(), record, sequence).ok();
+            let application = event.and_then(|event| store::application_of_event(&event));
+            application.is_none_or(|application| thinning.spared.contains(&application))
+        };
+        Ok(self.events.retain_in(thinning.sequences.clone(), is_spared)?)
     }
 
     /// Deletes all events with a sequence number below `sequence`. This function runs often and

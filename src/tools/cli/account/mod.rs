@@ -320,8 +320,7 @@ pub(crate) struct AccessArgs {
     #[arg(long, value_name = "BOOL")]
     strict: Option<bool>,
     /// An access rule such as 'allow publish plant/%u/#'; can be given more than once. This option
-    /// replaces all of the account's existing access rules. When an account's access rules change,
-    /// its MQTT sessions are ended.
+    /// replaces all of the account's existing access rules.
     #[arg(long)]
     rule: Vec<String>,
     /// A password hash imported from another broker: Mosquitto's $6$ or $7$, bcrypt, or Argon2.

@@ -45,6 +45,9 @@ pub(crate) struct TargetArgs {
     /// How long a request may take; 30s by default.
     #[arg(long, value_name = "DURATION", value_parser = seconds::<u32>)]
     target_timeout: Option<u32>,
+    /// Give a web hook JSON arrays of up to N events. 0 for single events.
+    #[arg(long, value_name = "N")]
+    events_per_request: Option<u32>,
     /// Whether events have only ChirpStack's fields, for parsers that refuse others.
     #[arg(long, value_name = "true|false")]
     strict: Option<bool>,
@@ -98,6 +101,7 @@ impl TargetArgs {
         set(&mut integration.client_certificate, self.target_cert);
         set(&mut integration.client_key, self.target_key);
         set(&mut integration.timeout_seconds, self.target_timeout);
+        set(&mut integration.events_per_request, self.events_per_request);
         set(&mut integration.is_strict, self.strict);
         set(&mut integration.is_home_assistant, self.home_assistant);
         set(&mut integration.site, self.site);
@@ -346,7 +350,6 @@ fn list_set_aside(
     tell_unlisted(out, &client.call(ops::GetIntegration(name))?.body)
 }
 
-/// Says how to send the events for which the list of those that are set aside had no room.
 fn tell_lost(out: &Printer, status: &IntegrationDetails) -> Result<(), CliError> {
     if status.lost == 0 || out.json {
         return Ok(());
@@ -355,6 +358,7 @@ fn tell_lost(out: &Printer, status: &IntegrationDetails) -> Result<(), CliError>
     out.line(&format!("{name} has lost up to {lost} events, which the event log has dropped."))
 }
 
+/// Says how to send the events for which the list of those that are set aside had no room.
 fn tell_unlisted(out: &Printer, status: &IntegrationDetails) -> Result<(), CliError> {
     let Some(since) = status.unlisted_since.filter(|_| !out.json) else { return Ok(()) };
     let name = clean(&status.integration.name);

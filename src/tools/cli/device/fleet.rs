@@ -11,7 +11,7 @@ use store::limits::DEVICE_BATCH_MAX;
 
 use crate::args::options::ListArgs;
 use crate::args::values::seconds;
-use crate::delete::Confirmation;
+use crate::delete::{Confirmation, ask, is_interactive};
 use crate::print::{Printer, cells, clean};
 
 #[derive(Clone, Debug, Args)]
@@ -100,6 +100,9 @@ pub(crate) struct MoveArgs {
     /// Show what would be done, and change nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask, even if the devices leave integrations or thresholds behind.
+    #[arg(long, short)]
+    yes: bool,
 }
 
 pub(crate) fn move_devices(args: MoveArgs, client: &Client, out: &Printer) -> Result<(), CliError> {
@@ -107,16 +110,28 @@ pub(crate) fn move_devices(args: MoveArgs, client: &Client, out: &Printer) -> Re
         Some(application) => devices_of(application, None, client)?,
         None => args.devices,
     };
-    let report = send(client, &devices, args.dry_run, |dev_euis| {
-        ops::MoveDevices(DevicesMove {
-            dev_euis,
-            from_application_id: args.from.clone().unwrap_or_default(),
-            application_id: args.application.clone().unwrap_or_default(),
-            device_profile_id: args.profile.clone().unwrap_or_default(),
-            dry_run: args.dry_run,
+    let run = |dry_run: bool| {
+        send(client, &devices, dry_run, |dev_euis| {
+            ops::MoveDevices(DevicesMove {
+                dev_euis,
+                from_application_id: args.from.clone().unwrap_or_default(),
+                application_id: args.application.clone().unwrap_or_default(),
+                device_profile_id: args.profile.clone().unwrap_or_default(),
+                dry_run,
+            })
         })
-    })?;
-    print(&report, "moved", out)
+    };
+    let preview = run(true)?;
+    for warning in &preview.warnings {
+        eprintln!("warning: {}", clean(warning));
+    }
+    if args.dry_run {
+        return print(&preview, "moved", out);
+    }
+    if !preview.warnings.is_empty() && !args.yes && is_interactive(out) && !ask("Move?")? {
+        return Err(CliError::Usage("nothing was moved".to_owned()));
+    }
+    print(&run(false)?, "moved", out)
 }
 
 pub(crate) fn delete_devices(
@@ -194,7 +209,10 @@ fn send<C: Call<Response = BatchReport>>(
         sum.activated += report.activated;
         sum.queued += report.queued;
         sum.refused.extend(report.body.refused);
+        sum.warnings.extend(report.body.warnings);
     }
+    sum.warnings.sort();
+    sum.warnings.dedup();
     Ok(sum)
 }
 

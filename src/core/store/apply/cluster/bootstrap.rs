@@ -138,6 +138,10 @@ impl State {
         if self.is_under(ended) && !ended.holds_at(level) {
             self.events.count_ticks_from(self.core.ticks);
         }
+        if !self.supports(crate::Feature::SparedEvents) && crate::Feature::SparedEvents.is_in(level)
+        {
+            self.begin_sparing();
+        }
         self.core.feature_level = self.core.feature_level.max(level);
         self.assign_join_lanes();
     }

@@ -139,6 +139,18 @@ impl State {
         Ok(Reply::Done)
     }
 
+    pub(crate) fn remove_member(
+        &mut self,
+        node: NodeId,
+        by: NodeId,
+        applied: &mut Applied,
+    ) -> ApplyResult {
+        if self.member(by).is_none_or(|it| !it.is_live() || it.status == MemberStatus::Leaving) {
+            return Err(Refusal::InUse("this node has been removed itself".into()));
+        }
+        self.set_member_status(node, MemberStatus::Leaving, applied)
+    }
+
     /// Two members can each be told to leave, or to remove the other, at the same moment.
     fn check_member_stays(&self, node: NodeId) -> Result<(), Refusal> {
         let mut others = self.live_members().filter(|(id, _)| *id != node);

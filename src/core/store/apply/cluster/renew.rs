@@ -158,8 +158,11 @@ impl State {
         self.core.join_lanes = None;
         self.rise_to(PREVIOUS_LEVEL);
         self.renew_history(renewal.elapsed);
-        self.events.forget_below(renewal.first_event);
+        if self.supports(crate::Feature::NarrowChanges) {
+            self.core.ancestors.push((id, booted_at.saturating_add(renewal.elapsed)));
+        }
         let mut applied = Applied::default();
+        self.forget_events_below(renewal.first_event, &mut applied);
         let connected: BTreeSet<NodeId> =
             self.client_sessions.values().filter_map(|session| session.node).collect();
         for node in connected {

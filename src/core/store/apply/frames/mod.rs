@@ -9,7 +9,7 @@ mod late_device_mode;
 mod late_uplink;
 mod local_join;
 mod local_queue;
-mod queue;
+pub(super) mod queue;
 mod ranges_ahead;
 mod relay;
 mod unchecked_f_cnt;

@@ -230,13 +230,13 @@ impl State {
         let AcceptUplink { session_epoch, f_cnt, digest, .. } = *uplink;
         let mut context = Tags::from([("f_cnt".to_owned(), f_cnt.to_string())]);
         let has_details = !self.is_under(OldRule::ShortLogContext);
-        let mut events = EventWriter::of(self, applied, &device);
         if has_details {
             let source = EventSource::Uplink { session_epoch, f_cnt, digest };
-            let id = events.id_of(EventKind::Up, &source);
+            let id = self.event_id(uplink.dev_eui, EventKind::Up, &source, uplink.received_at);
             context.insert("deduplication_id".to_owned(), id.to_string());
             context.insert("f_cnt_up".to_owned(), f_cnt.to_string());
         }
+        let mut events = EventWriter::of(self, applied, &device);
         events.log(LogLevel::Error, LogCode::UplinkFCntReset, Notice::FCntConflict, context);
     }
 }

@@ -66,6 +66,7 @@ impl State {
         object: &str,
     ) -> Option<()> {
         let now = self.supports(Feature::Excursions).then(|| self.time());
+        let knows_codecs = self.supports(Feature::NarrowChanges);
         let device = Arc::make_mut(self.devices.get_mut(&dev_eui)?);
         let profile = self.device_profiles.get(&device.device_profile_id)?;
         if profile.is_package_port(f_port) {
@@ -78,7 +79,10 @@ impl State {
             at,
             f_port: f_port.unwrap_or(0),
             is_late,
-            codec_at: profile.updated_at.max(device.updated_at),
+            codec_at: match knows_codecs {
+                true => self.codec_changes.get(&profile.id).copied().unwrap_or_default(),
+                false => profile.updated_at.max(device.updated_at),
+            },
         };
         let is_named = |key: &str| profile.measurement(key).is_some();
         let values = device.values.get_or_insert_default();

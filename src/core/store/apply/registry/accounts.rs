@@ -172,9 +172,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Creates or updates an MQTT account. If the account's permissions (its scope or its rules)
-    /// change, all of the account's persistent sessions are ended. The sessions must end because
-    /// they might have queued messages that the account is no longer allowed to read.
+    /// Creates or updates an MQTT account. Its sessions keep their queues, because the broker
+    /// checks the account's rights again when it delivers.
     pub(crate) fn put_mqtt_account(
         &mut self,
         put: &Put<MqttAccount>,
@@ -199,7 +198,9 @@ impl State {
         let created_at = old.as_ref().map_or(now, |old| old.created_at);
         let changed = old.as_ref().filter(|_| !self.is_under(OldRule::NoObjectVersions));
         let updated_at = changed.map(|old| self.next_updated_at(Some(old.changed_at())));
-        if old.is_some_and(|old| old.scope != put.value.scope || old.rules != put.value.rules) {
+        let has_other_rights =
+            old.is_some_and(|old| old.scope != put.value.scope || old.rules != put.value.rules);
+        if has_other_rights && !self.supports(crate::Feature::NarrowChanges) {
             self.end_sessions_of(name, applied);
         }
         let account = MqttAccount { created_at, updated_at, ..put.value.clone() };

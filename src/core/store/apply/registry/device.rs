@@ -79,7 +79,12 @@ impl State {
                     self.leave_multicast_groups(dev_eui);
                     self.remove_fuota_device(dev_eui, applied);
                 }
-                let old = old.as_ref().clone();
+                let mut old = old.as_ref().clone();
+                let codec =
+                    |one: &Device| self.device_profile(one.device_profile_id)?.codec.as_ref();
+                if codec(&old) != codec(value) && self.supports(crate::Feature::NarrowChanges) {
+                    old.values.iter_mut().for_each(|values| values.note_other_codec(now));
+                }
                 Device {
                     created_at: old.created_at,
                     updated_at: self.next_updated_at(Some(old.updated_at)),
@@ -108,7 +113,7 @@ impl State {
     /// another tenant.
     ///
     /// * Returns the tenant that owns the device.
-    pub(super) fn check_registration(&self, value: &Device) -> Result<Id, Refusal> {
+    pub fn check_registration(&self, value: &Device) -> Result<Id, Refusal> {
         let tenant = self.check_references(value)?;
         let old = self.device(value.dev_eui);
         let moved_from = old.and_then(|old| self.tenant_of(old.application_id));

@@ -96,6 +96,9 @@ impl State {
         let updated_at = self.next_updated_at(old.as_ref().map(|old| old.updated_at));
         if let Some(old) = old {
             self.index.profile_names.remove(&(old.tenant_id, old.name.clone(), id));
+            if old.codec != value.codec && self.supports(crate::Feature::NarrowChanges) {
+                self.codec_changes.insert(id, updated_at);
+            }
         }
         let mut profile = DeviceProfile { created_at, updated_at, ..value.clone() };
         if let Some(plan) = plan {
@@ -126,6 +129,7 @@ impl State {
     }
 
     pub(super) fn remove_device_profile(&mut self, id: Id) {
+        self.codec_changes.remove(&id);
         if let Some(profile) = self.device_profiles.remove(&id) {
             self.index.profile_names.remove(&(profile.tenant_id, profile.name.clone(), id));
         }

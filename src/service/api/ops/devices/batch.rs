@@ -39,7 +39,8 @@ async fn move_devices(cx: RequestContext, request: wire::DevicesMove) -> ApiResu
     let changes = |one: &Device| {
         if moves(state, one, application, profile)? { is_in(one, source) } else { Ok(false) }
     };
-    let (devices, report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
+    let (devices, mut report) = cx.sort_batch(&request.dev_euis, request.dry_run, changes);
+    report.warnings = application.map(|new| cx.left_behind(&devices, new)).unwrap_or_default();
     let (application_id, device_profile_id) =
         (application.map(|one| one.id), profile.map(|one| one.id));
     finish(&cx, Command::MoveDevices { devices, application_id, device_profile_id }, report).await

@@ -5,6 +5,7 @@ pub(super) mod batch;
 mod class;
 pub(super) mod join_server_context;
 pub(super) mod keys;
+mod left_behind;
 mod link_state;
 pub(super) mod list;
 pub(super) mod queue;

@@ -174,6 +174,7 @@ fn target_of_wire(one: &wire::Integration) -> ApiResult<Target> {
         timeout_s: one.timeout_seconds,
         is_strict: one.is_strict,
         is_home_assistant: one.is_home_assistant,
+        array_max: one.events_per_request,
     };
     target.check().map_err(|(field, why)| ApiError::invalid(field, why))?;
     Ok(target)
@@ -246,6 +247,9 @@ impl RequestContext {
         let old = self.state.integration(id).and_then(|old| old.site);
         let site = one.site.as_deref().map(str::trim).map_or(Ok(old), SiteName::optional);
         let site = site.map_err(|why| ApiError::invalid("site", why.to_string()))?;
+        if target.array_max > 0 && !self.state.supports(store::Feature::EventArrays) {
+            return Err(ApiError::invalid("eventsPerRequest", store::levels::FINISH_FIRST));
+        }
         let nonce = self.random_bytes();
         Ok(Integration {
             id,
@@ -305,6 +309,7 @@ impl RequestContext {
             timeout_seconds: target.timeout_s,
             is_strict: target.is_strict,
             is_home_assistant: target.is_home_assistant,
+            events_per_request: target.array_max,
             site: Some(one.site.map(|site| site.to_string()).unwrap_or_default()),
             is_paused: one.is_paused,
         };

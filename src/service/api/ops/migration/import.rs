@@ -293,7 +293,16 @@ impl RequestContext {
             return Ok(None);
         }
         let device = self.merged_device(core::mem::take(&mut given.device), old, options, verdict);
-        let new = self.device_of_wire(dev_eui, device)?;
+        let mut new = self.device_of_wire(dev_eui, device)?;
+        let (tenant, default) = (state.tenant_of(new.application_id), &options.device_profile_id);
+        let is_foreign = self.profile_of(&new)?.tenant_id.is_some_and(|it| Some(it) != tenant);
+        if is_foreign && old.is_none() && !default.is_empty() {
+            verdict.notes.push("its profile is another tenant's: not used".to_owned());
+            new.device_profile_id = self.profile(default, tenant)?.id;
+        }
+        state
+            .check_registration(&new)
+            .map_err(|why| ApiError::invalid("device", why.to_string()))?;
         let profile = &self.profile_of(&new)?.mac;
         if let Some(plan) = given.region.as_deref().filter(|plan| !plan.trim().is_empty()) {
             let note = frequency_plan::check(plan, &profile.region, profile.channels);

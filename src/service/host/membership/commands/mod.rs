@@ -232,7 +232,12 @@ impl MembershipApi {
     ) -> Result<(), ApiError> {
         let mut request = [0; 16];
         request.copy_from_slice(&self.world.seed()[..16]);
-        let command = Command::SetMemberStatus { node, status: MemberStatus::Leaving };
+        let removal = Command::RemoveMember { node, by: NodeId(context.identity.raft_id) };
+        let command = context.with_state(move |state| match state.may_propose(&removal) {
+            true => removal,
+            false => Command::SetMemberStatus { node, status: MemberStatus::Leaving },
+        });
+        let command = command.await.ok_or_else(starting)?;
         let reply = context.commit(RequestId(request), command).await;
         let going = context.with_state(move |state| {
             state.member(node).is_none_or(|one| {

@@ -427,7 +427,9 @@ impl Member {
             holdings: None,
             history: Feed::new(history.clone(), identity.raft_id, peers.hello().boot),
             load: Arc::clone(&load),
+            event_tails: Arc::default(),
         };
+        let event_tails = Arc::clone(&event_loop.event_tails);
         detach(event_loop.run());
         let raft = of_member(raft, &identity, &*disk)?;
         let consensus =
@@ -448,6 +450,7 @@ impl Member {
             parent: ParentCluster::default(),
             load: Arc::clone(&load),
             history,
+            event_tails,
         });
         rpc.context.set(Arc::clone(&context)).ok();
         address_gossip::spawn(&peers, listed, first_failure.clone());

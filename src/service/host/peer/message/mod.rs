@@ -265,6 +265,14 @@ pub(crate) enum Request {
         #[n(1)]
         to: u64,
     },
+    /// Like `Events`, for a range of which the log keeps only the spared events.
+    #[n(91)]
+    SparedEvents {
+        #[n(0)]
+        from: u64,
+        #[n(1)]
+        to: u64,
+    },
     /// Asks the other node to join the sender's cluster. The invited node accepts only if its own
     /// cluster has no other members, and holds nothing or may be given up.
     #[n(12)]
@@ -380,6 +388,15 @@ pub(crate) enum Response {
         /// no later record is available.
         #[n(0)]
         next: Option<u64>,
+    },
+    /// The response to [`Request::SparedEvents`].
+    #[n(91)]
+    SparedEvents {
+        #[n(0)]
+        records: Vec<EventRecord>,
+        /// Up to this sequence number, the log keeps no others.
+        #[n(1)]
+        end: u64,
     },
     /// The response to [`Request::Lags`]: each member's replication lag in log entries, keyed by
     /// raft id.

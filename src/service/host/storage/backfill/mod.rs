@@ -105,7 +105,7 @@ impl Backfill {
     ///   caller passes 1, which is the first sequence number of the event log. The recorded gap
     ///   excludes events that are already on disk.
     pub(crate) fn jump(&self, before: u64, state: &State) -> Result<(), StorageError> {
-        self.jump_to(before, state.first_event(), state.next_event())
+        self.jump_to(before, state.oldest_event(), state.next_event())
     }
 
     fn jump_to(&self, before: u64, first: u64, to: u64) -> Result<(), StorageError> {
@@ -141,14 +141,21 @@ impl Backfill {
         self.missing().remove(0, first);
     }
 
-    fn next(&self) -> Option<(u64, u64)> {
-        self.missing().0.first().copied()
+    /// Returns the range to fetch next. MQTT clients wait for the whole part of the log, which
+    /// begins with `whole_from`, so the spared events come last.
+    fn next(&self, whole_from: u64) -> Option<(u64, u64)> {
+        let missing = self.missing();
+        let whole = missing.0.iter().find(|(_, to)| *to > whole_from);
+        whole.map(|(from, to)| (whole_from.max(*from), *to)).or(missing.0.first().copied())
     }
 
-    /// Writes consecutive events to this node's event log. Returns false if there are none.
-    async fn store(&self, records: Vec<EventRecord>) -> Result<bool, StorageError> {
-        let (Some(first), Some(last)) = (records.first(), records.last()) else { return Ok(false) };
-        let (from, to) = (first.sequence, last.sequence + 1);
+    /// Writes all that the log keeps of the range `from..to`.
+    async fn store(
+        &self,
+        from: u64,
+        to: u64,
+        records: Vec<EventRecord>,
+    ) -> Result<(), StorageError> {
         let commit = {
             // This batch replaces the list of gaps on disk. Hold the lock until the batch is
             // submitted. Without the lock, another task could save a newer list first, and this
@@ -165,7 +172,7 @@ impl Backfill {
         };
         commit.await?;
         self.missing().remove(from, to);
-        Ok(true)
+        Ok(())
     }
 
     /// Some events that are marked as missing might already be on disk. This method scans the range
@@ -175,31 +182,47 @@ impl Backfill {
         let records = self.disk.database().events(from, SCAN_EVENTS)?;
         let present = (from..to).zip(records).take_while(|(wanted, (found, _))| wanted == found);
         let end = from + u64::try_from(present.count()).unwrap_or(0);
-        self.missing().remove(from, end);
+        if end > from {
+            self.remove(from, end);
+        }
         Ok(end > from)
     }
 
     fn give_up(&self, from: u64, to: u64) {
         tracing::error!(from, to, "events are lost: no member has them");
+        self.remove(from, to);
+    }
+
+    fn remove(&self, from: u64, to: u64) {
         let mut missing = self.missing();
         missing.remove(from, to);
         drop(self.disk.commit(Batch::new().with(missing.note()).lazily()));
     }
 }
 
+/// Returns whether a member has sent readable events of the range `from..to`, in their order.
+fn are_sound(records: &[EventRecord], from: u64, to: u64) -> bool {
+    let is_sound = |record: &EventRecord| {
+        let decoded = store::decode_event_record(&record.record);
+        (from..to).contains(&record.sequence)
+            && decoded.is_ok_and(|decoded| decoded.sequence == record.sequence)
+    };
+    records.is_sorted_by(|a, b| a.sequence < b.sequence) && records.iter().all(is_sound)
+}
+
 /// Validates the events that a member has sent in response to a request for the range `from..to`.
 /// Returns the events that precede the first gap or invalid event.
 fn validate(records: Vec<EventRecord>, from: u64, to: u64) -> Vec<EventRecord> {
     let fits = |(wanted, record): &(u64, EventRecord)| {
-        let decoded = store::decode_event_record(&record.record);
-        record.sequence == *wanted && decoded.is_ok_and(|decoded| decoded.sequence == *wanted)
+        are_sound(core::slice::from_ref(record), *wanted, wanted + 1)
     };
     (from..to).zip(records).take_while(fits).map(|(_, record)| record).collect()
 }
 
 /// The result of asking the other members for one chunk of the event log.
 enum FetchOutcome {
-    Events(Vec<EventRecord>),
+    /// All that the log keeps, up to this sequence number.
+    Events(Vec<EventRecord>, u64),
     /// All other members have responded that they lack the event at the start of the requested
     /// range. The field is the sequence number of the next event that at least one member can
     /// supply. It is `None` if no member has a later event.
@@ -238,14 +261,12 @@ impl Fetcher {
         let mut logged: Option<(Instant, Duration)> = None;
         let mut barren: Option<(u64, Instant)> = None;
         loop {
-            let Some(look) =
-                self.context.with_state(|state| (state.first_event(), live(state))).await
-            else {
+            let look = |state: &State| (state.oldest_event(), state.first_event(), live(state));
+            let Some((oldest, whole_from, members)) = self.context.with_state(look).await else {
                 return;
             };
-            let (first, members) = look;
-            self.backfill.trim(first);
-            let Some((from, to)) = self.backfill.next() else {
+            self.backfill.trim(oldest);
+            let Some((from, to)) = self.backfill.next(whole_from) else {
                 if logged.take().is_some() {
                     tracing::info!("no events are missing any more");
                 }
@@ -256,8 +277,12 @@ impl Fetcher {
                 continue;
             };
             self.log_progress(&mut logged, to - from);
-            let pause = match self.step(from, to, &members).await {
-                Ok(FetchOutcome::Events(_)) => CHUNK_PAUSE,
+            let request = match from < whole_from {
+                true => Request::SparedEvents { from, to },
+                false => Request::Events { from, to },
+            };
+            let pause = match self.step((from, to), &request, &members).await {
+                Ok(FetchOutcome::Events(..)) => CHUNK_PAUSE,
                 Ok(FetchOutcome::Nobody(next)) => {
                     let now = self.peers.now();
                     let known = barren.filter(|(at, _)| *at == from);
@@ -283,45 +308,54 @@ impl Fetcher {
 
     async fn step(
         &mut self,
-        from: u64,
-        to: u64,
+        (from, to): (u64, u64),
+        request: &Request,
         members: &BTreeSet<u64>,
     ) -> Result<FetchOutcome, StorageError> {
         if self.backfill.skip_present(from, to)? {
-            return Ok(FetchOutcome::Events(Vec::new()));
+            return Ok(FetchOutcome::Events(Vec::new(), from));
         }
         // Stop fetching old events while the disk is nearly full, because the remaining space is
         // reserved for essential writes.
         if self.context.consensus.is_full() {
             return Ok(FetchOutcome::Later);
         }
-        Ok(match self.fetch(from, to, members).await {
-            FetchOutcome::Events(records) => match self.backfill.store(records).await? {
-                true => FetchOutcome::Events(Vec::new()),
-                false => FetchOutcome::Later,
-            },
-            other @ (FetchOutcome::Nobody(_) | FetchOutcome::Later) => other,
-        })
+        let mut outcome = self.fetch((from, to), request, members).await;
+        if let FetchOutcome::Events(records, end) = &mut outcome {
+            self.backfill.store(from, *end, core::mem::take(records)).await?;
+        }
+        Ok(outcome)
     }
 
-    async fn fetch(&mut self, from: u64, to: u64, members: &BTreeSet<u64>) -> FetchOutcome {
+    async fn fetch(
+        &mut self,
+        (from, to): (u64, u64),
+        request: &Request,
+        members: &BTreeSet<u64>,
+    ) -> FetchOutcome {
         let own = self.context.consensus.status().id;
         let others = members.iter().copied().filter(|id| *id != own);
         let (mut all, mut nearest) = (true, None::<u64>);
         let first = self.source.filter(|id| members.contains(id));
         for id in first.into_iter().chain(others.filter(|id| Some(*id) != first)) {
             let response = match self.peers.link(id) {
-                Some(link) => link.request(&Request::Events { from, to }, CHUNK_TIMEOUT).await.ok(),
+                Some(link) => link.request(request, CHUNK_TIMEOUT).await.ok(),
                 None => None,
             };
             match response {
                 Some(Response::Events(records)) => {
                     let records = validate(records, from, to);
-                    if !records.is_empty() {
+                    if let Some(end) = records.last().map(|last| last.sequence + 1) {
                         self.source = Some(id);
-                        return FetchOutcome::Events(records);
+                        return FetchOutcome::Events(records, end);
                     }
                     all = false;
+                }
+                Some(Response::SparedEvents { records, end })
+                    if (from + 1..=to).contains(&end) && are_sound(&records, from, end) =>
+                {
+                    self.source = Some(id);
+                    return FetchOutcome::Events(records, end);
                 }
                 Some(Response::EventsMissing { next }) => {
                     nearest = nearest.into_iter().chain(next).min();

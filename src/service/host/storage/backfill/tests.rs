@@ -11,6 +11,7 @@ use crate::env::disk::Commit;
 use crate::env::runtime::Runtime;
 use crate::storage::Database;
 use crate::storage::faulty_disk::{Fault as DiskFault, Rng, TornDisk};
+use crate::storage::missing_events::read_kept;
 
 #[derive(Clone)]
 struct Inline(Arc<Database>);
@@ -46,6 +47,10 @@ fn backfill(disk: &Inline) -> Backfill {
 
 fn records(range: std::ops::Range<u64>) -> Vec<EventRecord> {
     range.map(|sequence| EventRecord { sequence, record: b"row".to_vec() }).collect()
+}
+
+fn store(backfill: &Backfill, range: std::ops::Range<u64>) -> Result<(), StorageError> {
+    Runtime::run(backfill.store(range.start, range.end, records(range)))
 }
 
 /// Calls [`Backfill::jump_to`] with the given event sequence numbers.
@@ -100,7 +105,7 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
             disk.0.commit_one(Batch::new()).unwrap();
         }
         if cut_after > 2 {
-            assert!(Runtime::run(before.store(records(10..20))).unwrap());
+            store(&before, 10..20).unwrap();
         }
         torn.cut();
         drop((before, disk));
@@ -118,9 +123,9 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
             let is_missing = missing.iter().any(|(from, to)| (*from..*to).contains(&sequence));
             assert!(is_missing || known.contains(&sequence), "{cut_after}: {sequence} {missing:?}");
         }
-        while let Some((from, to)) = after.next() {
+        while let Some((from, to)) = after.next(0) {
             if !after.skip_present(from, to).unwrap() {
-                assert!(Runtime::run(after.store(records(from..to.min(from + 7)))).unwrap());
+                store(&after, from..to.min(from + 7)).unwrap();
             }
         }
         assert!(disk.0.events(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..60));
@@ -136,13 +141,13 @@ fn events_that_are_fetched_while_the_disk_is_full_are_kept() {
     torn.arm(DiskFault::Full(0));
     let large = Op::PutLocalRecord { key: "x".into(), value: vec![7; 1 << 20].into() };
     assert_eq!(disk.0.commit_one(Batch::new().with(large)), Err(StorageError::Full));
-    assert_eq!(Runtime::run(backfill.store(records(1..10))), Ok(true));
+    assert_eq!(store(&backfill, 1..10), Ok(()));
     assert_eq!(backfill.ranges(), [(10, 20)]);
     torn.free_space();
     disk.0.commit_one(Batch::new()).unwrap();
-    while let Some((from, to)) = backfill.next() {
+    while let Some((from, to)) = backfill.next(0) {
         if !backfill.skip_present(from, to).unwrap() {
-            assert!(Runtime::run(backfill.store(records(from..to.min(from + 5)))).unwrap());
+            store(&backfill, from..to.min(from + 5)).unwrap();
         }
     }
     assert!(disk.0.events(1, 100).unwrap().iter().map(|(at, _)| *at).eq(1..20));
@@ -165,4 +170,23 @@ fn a_response_counts_up_to_its_first_gap_or_lie() {
     // These test records do not contain validly encoded events, so all of them must be rejected.
     assert!(validate(records(5..9), 5, 9).is_empty());
     assert!(validate(records(6..9), 5, 9).is_empty());
+}
+
+#[test]
+fn a_reader_passes_the_gaps_between_spared_events_only_where_none_is_missing() {
+    let disk = Inline::open(&TornDisk::default());
+    let read = |from, whole_from| {
+        let kept = read_kept(&disk.0, from, 99, whole_from).unwrap();
+        (kept.records.iter().map(|(sequence, _)| *sequence).collect::<Vec<_>>(), kept.end)
+    };
+    let backfill = backfill(&disk);
+    jump(&backfill, 1, 3, 22);
+    assert_eq!(backfill.next(20), Some((20, 22)), "the whole part comes first");
+    store(&backfill, 20..22).unwrap();
+    assert_eq!((backfill.next(20), read(3, 20)), (Some((3, 20)), (vec![], 3)));
+    Runtime::run(backfill.store(3, 10, records(5..7))).unwrap();
+    assert_eq!(read(3, 20), (vec![5, 6], 10));
+    Runtime::run(backfill.store(10, 20, Vec::new())).unwrap();
+    assert_eq!(read(3, 20), (vec![5, 6, 20, 21], 22));
+    assert_eq!(read(7, 15), (vec![], 15), "the whole part has no gaps");
 }

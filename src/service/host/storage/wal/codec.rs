@@ -36,7 +36,8 @@ pub(in crate::storage) fn encode<'a>(batches: impl Iterator<Item = &'a Batch>) -
             | Op::PurgeLogThrough { .. }
             | Op::PutSnapshotChunk { .. }
             | Op::DropSnapshotChunks { .. }
-            | Op::DropSnapshotsExcept { .. } => unreachable!("these need a checkpoint"),
+            | Op::DropSnapshotsExcept { .. }
+            | Op::ThinEvents(_) => unreachable!("these need a checkpoint"),
         }
     }
     out

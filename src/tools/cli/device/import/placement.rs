@@ -110,7 +110,7 @@ fn choose(
     for name in named.into_iter().filter(|name| name != given) {
         let quoted = shown(&name);
         if !here.is_empty() && parent.exists(client, &name)? {
-            reading.note(format!("the file's {word} `{quoted}` exists here: it is used"));
+            reading.note(format!("the file's {word} `{quoted}` exists here, and comes first"));
         } else {
             reading.note(format!("the file's {word} `{quoted}` does not exist here: not used"));
             foreign.insert(name);

@@ -1,0 +1,136 @@
+#!/usr/bin/env python3
+"""Measure how fast a distant web hook is served, and what idle integrations cost an uplink.
+
+Usage: benches/deliveries.py hook|idle PROGRAM..
+
+`hook` lets events wait, and then counts how many a second reach a web hook that answers after
+50 ms. `idle` compares the CPU time of an uplink with and without 100 integrations of other
+applications. The programs take turns. The package `cryptography` must be installed.
+"""
+
+import argparse
+import asyncio
+import re
+import secrets
+import socket
+import tempfile
+import time
+from pathlib import Path
+
+import overload
+from overload import GATEWAYS, HOST, Fleet, Ledger, Node, UdpGateway
+
+ANSWER_AFTER_S = 0.05
+HOOK_EVENTS = 20_000
+IDLE_INTEGRATIONS = 100
+RATE = 1_000
+IDLE_EVENTS = 5 * RATE
+
+
+class Hook(asyncio.Protocol):
+    """One connection of the web hook."""
+
+    def __init__(self, arrivals: list[float]) -> None:
+        self.arrivals, self.data = arrivals, b""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        assert isinstance(transport, asyncio.Transport)
+        self.transport = transport
+
+    def data_received(self, data: bytes) -> None:
+        self.data += data
+        head, _, body = self.data.partition(b"\r\n\r\n")
+        length = re.search(rb"content-length: (\d+)", head)
+        if length and len(body) >= int(length[1]):
+            self.data = b""
+            self.arrivals.append(time.monotonic())
+            answer = b"HTTP/1.1 204 No Content\r\n\r\n"
+            asyncio.get_running_loop().call_later(ANSWER_AFTER_S, self.transport.write, answer)
+
+
+def send(node: Node, fleet: Fleet, frames: list[bytes]) -> None:
+    """Send uplinks on schedule, and wait until their events are stored."""
+    gateways = [UdpGateway(node, Ledger(), fleet, it) for it in range(GATEWAYS)]
+    overload.connect(gateways)
+    datagrams = [gateways[it % GATEWAYS].encode(frame, 0, it) for it, frame in enumerate(frames)]
+    begun, offered = time.monotonic(), 0
+    while offered < len(frames):
+        due = min(len(frames), int((time.monotonic() - begun) * RATE))
+        for number in range(offered, due):
+            gateways[number % GATEWAYS].uplinks.append(datagrams[number])
+        offered = due
+        overload.tick(gateways)
+    time.sleep(1)
+
+
+def add_hook(node: Node, name: str, application: str, port: int) -> None:
+    """Add an integration for the uplinks of an application."""
+    options = [f"--application={application}", f"--endpoint=http://{HOST}:{port}/", "--events=up"]
+    node.command("integration", "add", name, *options)
+
+
+async def receive(node: Node, listener: socket.socket) -> list[float]:
+    """Resume the integration, and return when its events have arrived."""
+    arrivals: list[float] = []
+    loop = asyncio.get_running_loop()
+    await loop.create_server(lambda: Hook(arrivals), sock=listener, backlog=4_096)
+    await asyncio.to_thread(node.command, "integration", "resume", "hook")
+    async with asyncio.timeout(120):
+        while len(arrivals) < HOOK_EVENTS:
+            await asyncio.sleep(0.1)
+    return arrivals
+
+
+def hook(node: Node, fleet: Fleet) -> str:
+    """Return the rate at which waiting events reach the web hook."""
+    with socket.create_server((HOST, 0)) as listener:
+        add_hook(node, "hook", fleet.file["applicationId"], listener.getsockname()[1])
+        node.command("integration", "pause", "hook")
+        send(node, fleet, fleet.frames(HOOK_EVENTS))
+        arrivals = asyncio.run(receive(node, listener))
+    return f"{len(arrivals) / (arrivals[-1] - arrivals[0]):.0f} events a second"
+
+
+def cpu_s(node: Node) -> float:
+    """Return the CPU time of the node's threads."""
+    threads = Path(f"/proc/{node.pid}/task").iterdir()
+    return sum(int((it / "schedstat").read_text().split()[0]) for it in threads) / 1e9
+
+
+def idle(node: Node, fleet: Fleet) -> str:
+    """Return the CPU time of an uplink without idle integrations, with them, and without again."""
+    frames, names = fleet.frames(3 * IDLE_EVENTS), [f"a{it}" for it in range(IDLE_INTEGRATIONS)]
+
+    def micros(part: int) -> int:
+        time.sleep(3)
+        before = cpu_s(node)
+        send(node, fleet, frames[part * IDLE_EVENTS : (part + 1) * IDLE_EVENTS])
+        return round((cpu_s(node) - before) * 1e6 / IDLE_EVENTS)
+
+    without = micros(0)
+    for name in names:
+        node.command("application", "add", name, f"--tenant={fleet.file['tenantId']}")
+        add_hook(node, name, name, 9)
+    with_them = micros(1)
+    for name in names:
+        node.command("integration", "delete", name)
+    return f"{without} µs without, {with_them} µs with, {micros(2)} µs without"
+
+
+def main() -> None:
+    """Measure one case for each program, several times."""
+    cases = {"hook": hook, "idle": idle}
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("case", choices=cases)
+    parser.add_argument("programs", type=Path, nargs="+")
+    parser.add_argument("--runs", type=int, default=3)
+    args = parser.parse_args()
+    for program in args.runs * args.programs:
+        with tempfile.TemporaryDirectory() as folder:
+            node = Node(Path(folder), program.resolve(), 1)
+            with node.running(secrets.token_hex(32)):
+                print(f"{program}: {cases[args.case](node, Fleet(node))}", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,175 @@
+//! Only evidence makes an event delivered, a refused command says so, and nobody's events make room
+//! for another's.
+
+use std::net::{TcpStream, UdpSocket};
+use std::time::Duration;
+
+use mqtt::Qos::AtLeastOnce;
+use mqtt::{ClientConfig, Version};
+use serde_json::json;
+use tests::mqtt_client::MqttClient;
+use tests::webhook::Webhook;
+use tests::{Tern, eventually, traffic};
+
+use super::integrations::{GATEWAY, add, has_error, provision, send, single, status_when};
+use super::{SOON, members_are, name, prepared};
+
+#[test]
+fn a_redirect_counts_as_delivered_only_if_it_leads_to_a_result() {
+    let (node, hook) = (single(), Webhook::start(|_| 302));
+    add(&node, "hook", &hook.url(), &[]);
+    send(&node, 1, 1);
+    status_when(&node, "hook", |status| status["delivered"] == 1);
+    assert_eq!(hook.endpoint().requests, 1);
+    for (delivered, page, error) in
+        [(2, (503, "text/plain"), "status 503"), (3, (200, "text/html"), "a web page")]
+    {
+        hook.endpoint().page = page;
+        send(&node, 1, delivered);
+        assert_eq!(status_when(&node, "hook", has_error(error))["delivered"], delivered - 1);
+        hook.endpoint().page = (200, "application/json");
+        status_when(&node, "hook", |status| status["delivered"] == delivered);
+    }
+}
+
+#[test]
+fn a_hook_that_has_moved_to_another_host_gets_no_secret_and_needs_a_public_address() {
+    let (mut node, old, new) = (single(), Webhook::start(|_| 308), Webhook::start(|_| 200));
+    old.endpoint().location = format!("http://localhost:{}/new", new.port);
+    add(&node, "hook", &old.url(), &["--header", "Authorization: Bearer abc"]);
+    send(&node, 1, 1);
+    status_when(&node, "hook", has_error("which is a private address"));
+    node.stop();
+    node.set("integrations.private_targets", "on");
+    node.start_again();
+    let post = eventually("the event", SOON, || new.endpoint().taken.pop());
+    assert!(post.line.starts_with("POST /new ") && post.body["fCnt"] == 1, "{post:?}");
+    assert!(!post.headers.contains_key("authorization"), "{post:?}");
+}
+
+#[test]
+fn a_hook_can_get_arrays_in_the_order_of_a_device() {
+    let (node, hook) = (single(), Webhook::start(|_| 200));
+    add(&node, "hook", &hook.url(), &["--events-per-request", "2"]);
+    node.ok(&["integration", "pause", "hook"]);
+    (1..=3).for_each(|f_cnt| send(&node, 1, f_cnt));
+    node.ok(&["integration", "resume", "hook"]);
+    status_when(&node, "hook", |status| status["delivered"] == 3);
+    let posts = hook.endpoint().taken.clone();
+    let items: Vec<_> = posts.iter().flat_map(|post| post.body.as_array().unwrap()).collect();
+    assert_eq!(items.iter().map(|it| &it["body"]["fCnt"]).collect::<Vec<_>>(), [1, 2, 3]);
+    assert!(posts.len() == 2 && posts[0].line.contains("&event=array "), "{posts:?}");
+    assert_eq!(items[0]["event"], "up");
+    assert_eq!(items[0]["id"], items[0]["body"]["deduplicationId"]);
+}
+
+#[test]
+fn a_refused_command_of_mqtt_3_is_an_event_with_its_id() {
+    let node = single();
+    let made = node.json(&["mqtt-user", "add", "app", "--application", "load", "--publish"]);
+    let config = ClientConfig::new(Version::V311, "c");
+    let config = config.account("app", made["password"].as_str().unwrap());
+    let application = node.json(&["application", "get", "load"])["application"]["id"].take();
+    let (application, device) = (application.as_str().unwrap(), traffic::dev_eui(0));
+    let topic = format!("application/{application}/device/{device}/command/down");
+    let mut client = MqttClient::connect(node.mqtt(), &config);
+    let id = "539f1aac-e912-41c5-b46c-46c5ea04ce46";
+    for (f_port, data) in [(0, "AQ=="), (1, "not base64!")] {
+        let command = json!({"id": id, "fPort": f_port, "data": data}).to_string();
+        client.publish(&topic, &command, AtLeastOnce).unwrap();
+    }
+    let events = eventually("two events", SOON, || {
+        let (_, page) = node.call("GET", "/api/v1/events?event=log", "");
+        page["events"].as_array().filter(|events| events.len() == 2).cloned()
+    });
+    assert!(events.iter().all(|it| it["body"]["context"]["queue_item_id"] == id), "{events:?}");
+}
+
+#[test]
+fn a_move_says_first_what_the_devices_leave_behind() {
+    let node = single();
+    add(&node, "billing", "http://127.0.0.1:9/", &[]);
+    node.ok(&["threshold", "add", "load", "leak", "--above", "0"]);
+    node.ok(&["application", "add", "district"]);
+    let moved = ["device", "move", "--from", "load", "--application", "district", "--dry-run"];
+    let said = String::from_utf8(node.run(&moved).stderr).unwrap();
+    assert!(said.contains("integration billing") && said.contains("threshold for leak"), "{said}");
+}
+
+#[test]
+fn an_import_for_another_tenant_takes_the_profile_that_it_is_given() {
+    let node = single();
+    for tenant in ["east", "west"] {
+        node.ok(&["tenant", "add", tenant]);
+        node.ok(&["profile", "add", tenant, "--tenant", tenant]);
+    }
+    node.ok(&["application", "add", "meters", "--tenant", "west"]);
+    let device = json!({"devEui": "70b3d57ed0001a01", "name": "m", "deviceProfileId": "east"});
+    let action = |profile: &str| {
+        let body = json!({"applicationId": "meters", "deviceProfileId": profile, "dryRun": true,
+            "devices": [{"device": device}]});
+        node.call("POST", "/api/v1/devices/import-many", &body.to_string()).1.to_string()
+    };
+    assert!(action("").contains("belongs to another tenant"), "{}", action(""));
+    assert!(action("west").contains("CREATED"), "{}", action("west"));
+}
+
+#[test]
+fn more_mqtt_clients_than_descriptors_leave_the_command_and_the_probes_alone() {
+    let node = single();
+    let limit = rustix::process::Rlimit { current: Some(256), maximum: Some(256) };
+    let pid = rustix::process::Pid::from_raw(node.pid().cast_signed());
+    rustix::process::prlimit(pid, rustix::process::Resource::Nofile, limit).unwrap();
+    let _crowd: Vec<_> = (0..300).map(|_| TcpStream::connect(node.mqtt()).unwrap()).collect();
+    eventually("it says why", SOON, || node.log().contains("limit on open files").then_some(()));
+    assert_eq!(node.get("/health/ready").unwrap().0, 200);
+    send(&node, 1, 1);
+}
+
+fn first_event(node: &Tern) -> Option<u64> {
+    node.call("GET", "/api/v1/events?after=0&limit=1", "").1["events"][0]["sequence"].as_u64()
+}
+
+/// Moves the first device to an application of its own, whose events fill the smallest event log.
+fn overflow_the_log(node: &Tern) {
+    let device = traffic::dev_eui(0).to_string();
+    node.ok(&["cluster", "set", "--max-event-bytes", "64MiB"]);
+    let tags: Vec<_> = (0..8).map(|tag| format!("--tag=t{tag}={}", "x".repeat(1_000))).collect();
+    let tags = tags.iter().map(String::as_str);
+    node.ok(&["application", "add", "busy"].into_iter().chain(tags).collect::<Vec<_>>());
+    node.ok(&["device", "move", &device, "--application", "busy"]);
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for f_cnt in (10..20_000).take_while(|it| it % 100 > 0 || first_event(node) < Some(10)) {
+        let datagram =
+            traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, f_cnt, false));
+        socket.send_to(&datagram, node.udp()).unwrap();
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    assert!(first_event(node) > Some(10));
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn awaited_events_outlast_the_event_log_and_reach_a_new_member() {
+    let ([mut n1, mut n2], hook) = ([1, 2].map(prepared), Webhook::start(|_| 503));
+    n1.start_again();
+    provision(&n1, 1);
+    add(&n1, "hook", &hook.url(), &[]);
+    (1..=5).for_each(|f_cnt| send(&n1, 1, f_cnt));
+    overflow_the_log(&n1);
+    // A member that gets a snapshot must fetch the events.
+    let made = n1.json(&["mqtt-user", "add", "writer", "--all", "--publish"]);
+    let writer = ClientConfig::new(Version::V5, "writer");
+    let writer = writer.account("writer", made["password"].as_str().unwrap());
+    MqttClient::connect(n1.mqtt(), &writer).cause_a_snapshot();
+    n2.set("cluster.join", &n1.peers().to_string());
+    n2.start_again();
+    members_are(&n2, &[1, 2]);
+    eventually("the new member has all", 4 * SOON, || {
+        n2.log().contains("no events are missing any more").then_some(())
+    });
+    n2.ok(&["cluster", "remove", &name(1)]);
+    members_are(&n2, &[2]);
+    hook.endpoint().rule = |_| 200;
+    assert_eq!(status_when(&n2, "hook", |status| status["delivered"] == 5)["lost"], 0);
+}
