@@ -74,6 +74,7 @@ impl Types {
                 (object, values) = (None, None);
             } else if let (Some(object), Some(field)) =
                 (&object, inner.and_then(|line| line.strip_prefix("pub ")))
+                && !attributes.contains("serde(skip)")
             {
                 let (name, rust) = field.split_once(": ").expect("a field has a type");
                 self.objects.entry(object.clone()).or_default().push(Field {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clock::WallTime;
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use user_text::tolerant_json;
@@ -216,6 +217,25 @@ impl Params {
         let mut value: T = self.needed(part)?;
         set(&mut value, self.path(name));
         Ok(value)
+    }
+
+    /// Returns whether the object `part` of the body has this field.
+    pub(crate) fn has_field(&self, part: &str, field: &str) -> bool {
+        self.body.get(part).is_some_and(|object| object.get(field).is_some())
+    }
+
+    /// Like [`Self::whole`], for a body of optional fields, where a misspelt one would do nothing.
+    pub(crate) fn whole_without_unknown<T>(&self) -> Result<T, ApiError>
+    where
+        T: DeserializeOwned + JsonSchema,
+    {
+        let schema = schemars::schema_for!(T);
+        let is_known =
+            |name: &&String| schema.get("properties").is_some_and(|it| it.get(name).is_some());
+        match self.body.keys().find(|name| !is_known(name)) {
+            Some(name) => Err(ApiError::invalid(name, "there is no such field")),
+            None => self.whole(),
+        }
     }
 
     /// Deserializes the entire request body as one value.

@@ -74,6 +74,9 @@ pub struct Gateway {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub site: Option<String>,
+    /// Set for a request that has none of `antennaGain`, `maxEirp` and `downlinkRfChain`.
+    #[serde(skip)]
+    pub keeps_radio: bool,
 }
 
 /// Whether a gateway is online.

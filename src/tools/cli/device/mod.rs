@@ -432,23 +432,22 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Printer) -> Result<
     }
     keys.check()?;
     let is_1_1 = is_1_1(&profile_of(device, client)?);
-    // A lone --app-key is the only root key, whatever the profile says.
-    let note_single_key = || {
-        if is_1_1 && keys.nwk_key.is_none() && keys.app_key.is_some() {
-            eprintln!("note: a single root key sets the NwkKey; for 1.1 give both in one command");
-        }
-    };
+    let is_single_key = is_1_1 && keys.nwk_key.is_none() && keys.app_key.is_some();
     let updated = client.update(get, |read| {
         let has_app_key = read.device_keys.app_key.contains(|digit| digit != '0');
-        if !has_app_key {
-            note_single_key();
+        if is_single_key && !has_app_key {
+            let why = "this LoRaWAN 1.1 device has only a NwkKey: give --nwk-key to replace it, or \
+                       both keys to add the AppKey";
+            return Err(CliError::Usage(why.into()));
         }
         let changed = keys.applied_to(read.device_keys, is_1_1 && has_app_key)?;
         Ok(ops::UpdateDeviceKeys(changed, read.updated_at))
     });
     let reply = match updated {
         Err(CliError::Refused { status: 404, .. }) => {
-            note_single_key();
+            if is_single_key {
+                eprintln!("note: a single root key sets the NwkKey; for 1.1 give both at once");
+            }
             client.call(ops::CreateDeviceKeys(keys.first_keys(device)?))?
         }
         updated => updated?,

@@ -60,7 +60,7 @@ async fn get_cluster_settings(cx: RequestContext) -> ApiResult<ClusterSettings> 
     summary: "Change settings of the whole cluster at once; fields that are absent stay.",
     body: schema::<ClusterSettings>,
     example: r#"{"autoclean": "10m", "minMembers": 2}"#,
-    parse: |params| Ok(Self(params.whole()?)),
+    parse: |params| Ok(Self(params.whole_without_unknown()?)),
 })]
 async fn set_cluster_settings(
     cx: RequestContext,

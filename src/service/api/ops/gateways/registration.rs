@@ -154,6 +154,7 @@ async fn get_gateway(cx: RequestContext, id: String) -> ApiResult<wire::GatewayD
             enforce_duty_cycle: Some(one.enforce_duty_cycle.unwrap_or(true)),
             is_location_locked: Some(one.is_location_locked.is_some()),
             site: Some(one.site.map(|site| site.to_string()).unwrap_or_default()),
+            keeps_radio: false,
         },
         created_at: Some(one.created_at),
         updated_at: Some(one.updated_at),
@@ -168,12 +169,15 @@ async fn get_gateway(cx: RequestContext, id: String) -> ApiResult<wire::GatewayD
 /// Change the registration of a gateway.
 /// `version` is `ifUpdatedAt`.
 #[endpoint(PerObject, Write, PUT "/api/gateways/{gatewayId}" {
-    summary: "Change a gateway.",
+    summary: "Change a gateway. Gain, EIRP and RF chain stay if all three are left out.",
     body: wrapped::<wire::Gateway>,
     query: &["ifUpdatedAt"],
     parse: |params| {
         let set = |gateway: &mut wire::Gateway, id| gateway.gateway_id = id;
-        Ok(Self(params.with_path("gateway", "gatewayId", set)?, params.if_updated_at()?))
+        let mut gateway = params.with_path("gateway", "gatewayId", set)?;
+        let radio = ["antennaGain", "maxEirp", "downlinkRfChain"];
+        gateway.keeps_radio = !radio.iter().any(|field| params.has_field("gateway", field));
+        Ok(Self(gateway, params.if_updated_at()?))
     },
 })]
 async fn update_gateway(
@@ -299,6 +303,10 @@ fn gateway_of_wire(one: wire::Gateway, old: Gateway) -> ApiResult<Gateway> {
     }
     #[expect(clippy::cast_possible_truncation, reason = "rounded and within -300..=300")]
     let antenna_gain_ddbi = gain as i16;
+    let (antenna_gain_ddbi, max_eirp_dbm, downlink_rf_chain) = match one.keeps_radio {
+        true => (old.antenna_gain_ddbi, old.max_eirp_dbm, old.downlink_rf_chain),
+        false => (antenna_gain_ddbi, one.max_eirp, one.downlink_rf_chain),
+    };
     Ok(Gateway {
         name: checked_name("name", &one.name)?,
         description: one.description,
@@ -311,8 +319,8 @@ fn gateway_of_wire(one: wire::Gateway, old: Gateway) -> ApiResult<Gateway> {
             one.stats_interval
         },
         antenna_gain_ddbi,
-        max_eirp_dbm: one.max_eirp,
-        downlink_rf_chain: one.downlink_rf_chain,
+        max_eirp_dbm,
+        downlink_rf_chain,
         ..old
     })
 }
