@@ -35,6 +35,7 @@ pub(crate) const SETTING: Setting = Setting {
     dwell_time: false,
     moves_rx1: false,
     class_c: false,
+    confirmed_retries: 0,
     duty_cycle: false,
     nonces_rise: false,
     resets: ResettingDevices { last: None },

@@ -10,7 +10,8 @@
 //! * All transmissions of a queued downlink have the same frame counter. A node is allowed to
 //!   resend an identical downlink in RX2, through another gateway, or in response to a
 //!   retransmitted uplink. If a queued downlink is lost, the server does not resend it with a new
-//!   frame counter. Only a confirmed downlink in class B or C is sent up to three times.
+//!   frame counter. Only a confirmed downlink is sent again: up to three times in all in class B
+//!   or C, and in class A as often as its profile says.
 //!   A frame that all its gateways have refused was never sent, and does not count.
 //! * Downlinks are sent in the order in which clients enqueued them. If two enqueue requests
 //!   overlapped in time, their downlinks are allowed to be sent in either order. An enqueue request
@@ -42,12 +43,6 @@ use super::old_uplinks::OldUplinks;
 use super::{Cases, Invariant, Rule, Violation, violation};
 use crate::oracle::{CallOutcome, DeviceFact, Fact, Observation, Permits, PullRespId};
 
-/// The maximum number of attempts to deliver one queued downlink. A new attempt begins whenever the
-/// payload is sent with a new frame counter. The server makes only one attempt, even for a
-/// confirmed downlink. If a device does not acknowledge a confirmed downlink, the application
-/// receives an event with `acknowledged: false`. It is up to the application to enqueue the
-/// downlink again (see `mac::transition::confirm`).
-const TRIES_MAX: usize = 1;
 /// A confirmed item in class B or C is repeated after its timeout.
 const CLASS_C_TRIES_MAX: usize = 3;
 
@@ -78,6 +73,7 @@ struct Item {
 #[derive(Debug, Default)]
 pub struct DownlinkQueue {
     class_c: bool,
+    confirmed_retries: usize,
     old_uplinks: OldUplinks,
     capabilities: BTreeMap<DevEui, Capabilities>,
     items: BTreeMap<(DevEui, Bytes), Item>,
@@ -157,7 +153,11 @@ impl DownlinkQueue {
         let what = format!("{payload:02x?} for {device}, sent as {f_cnt:?},");
         let repeats = self.class_c
             || self.capabilities.get(&device).is_some_and(|can| can.class_b || can.class_c);
-        let tries_max = if repeats && item.confirmed { CLASS_C_TRIES_MAX } else { TRIES_MAX };
+        let tries_max = match (item.confirmed, repeats) {
+            (false, _) => 1,
+            (true, false) => 1 + self.confirmed_retries,
+            (true, true) => CLASS_C_TRIES_MAX,
+        };
         if item.f_cnts.len() > tries_max {
             return Some(format!("{what} was sent before: {:?}", item.f_cnts));
         }
@@ -247,6 +247,7 @@ impl Invariant for DownlinkQueue {
         let wrong = match &seen.fact {
             Fact::Begins(setting) => {
                 self.class_c = setting.class_c;
+                self.confirmed_retries = setting.confirmed_retries.into();
                 None
             }
             Fact::EnqueueRequested { device, payload, confirmed } => {

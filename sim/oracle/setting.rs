@@ -56,6 +56,8 @@ pub struct Setting {
     pub moves_rx1: bool,
     /// Whether downlinks need no uplink.
     pub class_c: bool,
+    /// How often a confirmed downlink is sent again in class A.
+    pub confirmed_retries: u8,
     /// Whether gateways must stay within their duty cycle.
     pub duty_cycle: bool,
     /// The true time at which the run begins.

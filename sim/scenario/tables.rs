@@ -341,6 +341,8 @@ pub struct Devices {
     pub moves_rx1: bool,
     /// Whether the profiles have local downlinks. Applications then mostly call their site's node.
     pub local_downlinks: bool,
+    /// How often the profiles send a confirmed downlink again in class A (0 to 3).
+    pub confirmed_retries: u8,
     /// The devices that lower the data rate of a confirmed uplink which gets no answer, and then
     /// enable all channels, as LoRaMac-node 4.4 does. `"2..4"` means `dev2`, `dev3` and `dev4`.
     pub old_firmware: Option<NumberRange>,
@@ -375,6 +377,7 @@ impl Default for Devices {
             dwell_time: false,
             moves_rx1: false,
             local_downlinks: false,
+            confirmed_retries: 0,
             old_firmware: None,
             incomplete_firmware: None,
             behind_relay: 0,

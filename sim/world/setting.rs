@@ -23,6 +23,7 @@ pub(super) fn setting(scenario: &Scenario) -> Setting {
     let last_resetting =
         scenario.devices.abp.checked_sub(1).filter(|_| scenario.devices.skip_fcnt_check);
     Setting {
+        confirmed_retries: scenario.devices.confirmed_retries,
         region: fleet::device_setup::region(scenario),
         nonces_rise: scenario.devices.version == scenario::DeviceVersion::V1_0_4,
         resets: ResettingDevices { last: last_resetting.map(fleet::device_setup::dev_eui) },

@@ -11,8 +11,10 @@ use tests::mqtt_client::MqttClient;
 use tests::webhook::Webhook;
 use tests::{Tern, eventually, traffic};
 
-use super::integrations::{GATEWAY, add, has_error, provision, send, single, status_when};
-use super::{SOON, members_are, name, prepared};
+use super::integrations::{
+    GATEWAY, add, await_alert, has_error, provision, send, single, status_when,
+};
+use super::{SOON, members_are, name, prepared, refused};
 
 #[test]
 fn a_redirect_counts_as_delivered_only_if_it_leads_to_a_result() {
@@ -172,4 +174,58 @@ fn awaited_events_outlast_the_event_log_and_reach_a_new_member() {
     members_are(&n2, &[2]);
     hook.endpoint().rule = |_| 200;
     assert_eq!(status_when(&n2, "hook", |status| status["delivered"] == 5)["lost"], 0);
+}
+
+#[test]
+fn a_confirmed_downlink_is_sent_again_and_its_failure_is_an_alert() {
+    let (node, device) = (single(), traffic::dev_eui(0).to_string());
+    let profile = node.json(&["device", "get", &device])["device"]["deviceProfileId"].clone();
+    node.ok(&["profile", "update", profile.as_str().unwrap(), "--confirmed-retries", "1"]);
+    node.ok(&["queue", "push", &device, "--fport", "12", "--hex", "01", "--confirmed"]);
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_read_timeout(Some(SOON)).unwrap();
+    let gateway: lorawan::GatewayEui = GATEWAY.parse().unwrap();
+    socket.send_to(&[&[2, 0, 1, 2][..], &gateway.to_be_bytes()].concat(), node.udp()).unwrap();
+    let mut datagram = [0; 1_024];
+    socket.recv(&mut datagram).unwrap();
+    for f_cnt in 1..=2 {
+        let push = traffic::push(gateway, 1, f_cnt * 5_000_000, traffic::data(0, f_cnt, false));
+        UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&push, node.udp()).unwrap();
+        socket.recv(&mut datagram).expect("a PULL_RESP");
+        let tx_ack = [&datagram[..3], &[5], &gateway.to_be_bytes()].concat();
+        socket.send_to(&tx_ack, node.udp()).unwrap();
+        let sent =
+            || node.call("GET", "/api/v1/events?event=txack&limit=9", "").1["events"].clone();
+        eventually("a txack event", SOON, || sent().get(f_cnt as usize - 1).cloned());
+    }
+    send(&node, 1, 3);
+    let acks = node.call("GET", "/api/v1/events?event=ack&limit=9", "").1["events"].clone();
+    assert_eq!(
+        (acks.as_array().unwrap().len(), &acks[0]["body"]["acknowledged"]),
+        (1, &json!(false))
+    );
+    await_alert(&node, "commands_failing", true);
+}
+
+#[test]
+fn a_change_touches_only_what_it_names() {
+    let (node, path) = (single(), format!("/api/gateways/{GATEWAY}"));
+    let put = |gateway: serde_json::Value| {
+        assert_eq!(node.call("PUT", &path, &json!({"gateway": gateway}).to_string()).0, 200);
+        let stored = &node.call("GET", &path, "").1["gateway"];
+        json!([stored["antennaGain"], stored["maxEirp"]])
+    };
+    assert_eq!(put(json!({"name": "roof", "antenna_gain": 6.5, "maxEirp": 14})), json!([6.5, 14]));
+    assert_eq!(put(json!({"name": "mast"})), json!([6.5, 14]));
+    assert_eq!(put(json!({"name": "mast", "antennaGain": 2.5})), json!([2.5, null]));
+
+    let (status, body) = node.call("PUT", "/api/v1/cluster/settings", r#"{"autoclaen": "1m"}"#);
+    assert!(status == 400 && body.to_string().contains("autoclaen"), "{body}");
+
+    let (device, key) = ("0102030405060708", "01".repeat(16));
+    node.ok(&["profile", "add", "new", "--mac-version", "1.1"]);
+    node.ok(&["device", "add", device, "--profile", "new", "--nwk-key", &key]);
+    let why = refused(&node, &["device", "keys", device, "--app-key", &"02".repeat(16)]);
+    assert!(why.contains("only a NwkKey"), "{why}");
+    assert_eq!(node.json(&["device", "keys", device])["deviceKeys"]["nwkKey"], key);
 }

@@ -14,10 +14,14 @@ const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
 /// Returns a node, and a device that has joined and has sent no uplink.
 fn start(timeout_s: &str) -> (Tern, Site) {
+    start_with(timeout_s, "5")
+}
+
+fn start_with(timeout_s: &str, rx2_dr: &str) -> (Tern, Site) {
     let tern = Tern::start(env!("CARGO_BIN_EXE_tern").as_ref(), "EU868", &[]);
     tern.ok(&["gateway", "add", GATEWAY]);
     tern.ok(&["application", "add", "street"]);
-    tern.ok(&["channel-plan", "add", "fast", "--from", "eu868", "--rx2-dr", "5"]);
+    tern.ok(&["channel-plan", "add", "fast", "--from", "eu868", "--rx2-dr", rx2_dr]);
     let class_c = ["--class-c", "true", "--class-c-timeout", timeout_s];
     tern.ok(&[&["profile", "add", "lamp", "--channel-plan", "fast"], &class_c[..]].concat());
     tern.ok(&["device", "add", DEVICE, "--app-key", APP_KEY]);
@@ -57,6 +61,17 @@ fn items_arrive_in_their_order_and_an_uplink_acknowledges_the_confirmed_one() {
     assert_eq!(ack["deviceInfo"]["deviceClassEnabled"], "CLASS_C");
     tern.ok(&["profile", "update", "lamp", "--class-c", "false"]);
     assert_eq!(class(), "CLASS_A");
+}
+
+#[test]
+fn an_item_that_is_too_long_for_class_c_goes_with_the_next_uplink() {
+    let (tern, site) = start_with("60", "0");
+    uplink(&site);
+    tern.ok(&["queue", "push", DEVICE, "--fport", "12", "--hex", &"07".repeat(80)]);
+    // Class C would begin 4 s after the uplink.
+    std::thread::sleep(Duration::from_secs(5));
+    site.fleet.send(DEVICE.parse().unwrap(), AppUplink::unconfirmed(2, "on")).unwrap();
+    assert_eq!(site.delivered().payload, [7; 80].as_slice());
 }
 
 #[test]

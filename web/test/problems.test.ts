@@ -34,6 +34,7 @@ const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
   certificate: /The certificate of .* is near its end/,
   clock: /The clock of .* is wrong/,
   codec_failing: /1 codec of .* keeps failing/,
+  commands_failing: /1 device of .* has missed a command/,
   data_dropped: /Messages were dropped/,
   device_silent: /Device .* is silent/,
   device_without_keys: /1 device of .* has no keys/,
@@ -214,6 +215,9 @@ test('the problems of devices appear', async (world) => {
   });
   await pushFrame(node, gateway, frameOf(device, 1, false, 10));
   await radio.send(silent);
+  const slow = await site.activeDevice();
+  await node.run('queue', 'push', slow.devEui, '--fport', '1', '--hex', '00'.repeat(60));
+  await pushFrame(node, gateway, frameOf(slow, 1), { datr: 'SF12BW125' });
   const joinThrice = async () => {
     for (const fCnt of [1, 2, 3]) {
       await pushFrame(node, gateway, `${frameOf(rekeyed, fCnt).slice(0, -8)}00000000`);
@@ -221,6 +225,7 @@ test('the problems of devices appear', async (world) => {
     }
   };
   await Promise.all([
+    appears(page, 'commands_failing'),
     appears(page, 'device_without_keys'),
     appears(page, 'battery_low'),
     appears(page, 'device_silent'),

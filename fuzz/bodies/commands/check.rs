@@ -102,7 +102,7 @@ fn devices(model: &Model, state: &State) {
     assert!(seen.keys().eq(model.devices.keys()), "devices: {:?}", seen.keys());
     for (dev_eui, device) in seen {
         let essence = |mut device: super::model::Device| {
-            (device.earlier_replies, device.recent_uplinks) = (None, None);
+            (device.earlier_replies, device.recent_uplinks, device.failures) = (None, None, None);
             let sessions = device.session.iter_mut().chain(device.pending_session.as_deref_mut());
             for session in sessions.chain(&mut device.replaced_sessions) {
                 *session = without_negotiation(session);
@@ -311,6 +311,7 @@ fn identity(device: &Device) -> impl PartialEq {
         ..keys.clone()
     };
     let registration = Device {
+        failures: None,
         keys: device.keys.as_ref().map(without_nonces),
         sessions: Default::default(),
         local_queues: None,

@@ -104,6 +104,7 @@ fn profile(scenario: &Scenario, can: Capabilities, is_abp: bool) -> DeviceProfil
         relay_enabled: can.relay,
         is_relay_ed: can.behind_relay,
         local_downlinks: scenario.devices.local_downlinks.then_some(true),
+        confirmed_retries: Some(scenario.devices.confirmed_retries),
         payload_codec_runtime: codec.to_owned(),
         payload_codec_script: codec.to_owned(),
         rejoin: max_count_n.map(|_| RejoinSettings { max_time_n: Some(15), max_count_n }),

@@ -49,6 +49,10 @@ pub struct LinkState {
     /// `None` until something concerns relays.
     #[n(11)]
     pub relay: Option<Box<crate::RelayState>>,
+    /// Whether a later uplink may be faster: the device has used ADR, or a faster data rate.
+    #[n(12)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
+    pub dr_may_rise: bool,
 }
 
 /// What the server needs to send to a device without an uplink.

@@ -38,6 +38,10 @@ pub struct RadioSettings {
     /// `None` if the devices neither are relays nor use them.
     #[n(9)]
     pub relay: Option<crate::RelaySettings>,
+    /// How often a confirmed downlink is sent again in class A.
+    #[n(10)]
+    #[cbor(with = "crate::cbor_default", has_nil)]
+    pub confirmed_retries: u8,
 }
 
 /// Names a channel plan.

@@ -75,6 +75,8 @@ pub enum AlertKind {
     RelayUnknownDevice,
     /// Calls to some roaming partners fail.
     RoamingFailing,
+    /// Queued downlinks of some devices of a tenant have failed, or are too long to be sent.
+    CommandsFailing,
 }
 
 /// How urgent an alert is.

@@ -6,7 +6,7 @@ use store::alerts::{Alert, AlertChannel, AlertKey, AlertKind, AlertSubject};
 use crate::AlertSeverity;
 
 /// Every kind of alert, with its name in ids, topics and metrics, and on the wire.
-pub const KINDS: [(AlertKind, &str, crate::AlertKind); 31] = [
+pub const KINDS: [(AlertKind, &str, crate::AlertKind); 32] = [
     (AlertKind::NoMajority, "no_majority", crate::AlertKind::NoMajority),
     (AlertKind::MemberDown, "member_down", crate::AlertKind::MemberDown),
     (AlertKind::Disk, "disk", crate::AlertKind::Disk),
@@ -46,6 +46,7 @@ pub const KINDS: [(AlertKind, &str, crate::AlertKind); 31] = [
     (AlertKind::RelayGatewaySilent, "relay_gateway_silent", crate::AlertKind::RelayGatewaySilent),
     (AlertKind::RelayUnknownDevice, "relay_unknown_device", crate::AlertKind::RelayUnknownDevice),
     (AlertKind::RoamingFailing, "roaming_failing", crate::AlertKind::RoamingFailing),
+    (AlertKind::CommandsFailing, "commands_failing", crate::AlertKind::CommandsFailing),
 ];
 
 /// Returns the name of a kind, like `gateway_silent`.
@@ -130,6 +131,9 @@ fn title_of(alert: &Alert) -> String {
         (AlertKind::Overloaded, _) => format!("Node {name} is overloaded"),
         (AlertKind::FramesDropped, _) => format!("Node {name} has dropped frames"),
         (AlertKind::CodecFailing, _) => some("codec", ["keeps failing", "keep failing"]),
+        (AlertKind::CommandsFailing, _) => {
+            some("device", ["has missed a command", "have missed commands"])
+        }
         (AlertKind::Clock, _) => format!("The clock of {name} is wrong"),
         (AlertKind::Certificate, _) => format!("The certificate of {name} is near its end"),
         (AlertKind::HistoryCopies, _) => "The history has too few copies".to_owned(),

@@ -33,6 +33,10 @@ pub enum Feature {
     NarrowChanges,
     /// A web hook can get arrays of events.
     EventArrays,
+    /// A downlink waits until it fits, is sent again in class A, and its failure is an alert.
+    DownlinkOutcomes,
+    /// A firmware update asks a device for its count of fragments before it sends any.
+    FirstFragmentCounts,
 }
 
 impl Feature {
@@ -46,6 +50,8 @@ impl Feature {
         Self::RefusedDownlinks,
         Self::NarrowChanges,
         Self::EventArrays,
+        Self::DownlinkOutcomes,
+        Self::FirstFragmentCounts,
     ];
 
     /// What `tern cluster upgrade status` lists while the feature is switched off.
@@ -60,6 +66,8 @@ impl Feature {
             Self::RefusedDownlinks => "events about refused downlink commands",
             Self::NarrowChanges => "sessions, values and event ids that outlast other changes",
             Self::EventArrays => "arrays of events for web hooks",
+            Self::DownlinkOutcomes => "downlinks that wait until they fit, or are sent again",
+            Self::FirstFragmentCounts => "firmware updates that disregard an earlier one's status",
         }
     }
 

@@ -91,6 +91,9 @@ pub enum Notice {
     #[n(17)]
     #[error("FCnt {0}: {1}")]
     MulticastMissed(#[n(0)] u32, #[n(1)] String),
+    #[n(18)]
+    #[error("Device queue-item waits for a faster data rate, and so do those behind it")]
+    ItemWaitsToFit,
 
     // Clock synchronisation, in `log` events.
     #[n(30)]
@@ -194,6 +197,12 @@ pub enum Notice {
     #[n(76)]
     #[error("after {0} repair rounds the device has not finished its set-up")]
     NotSetUpAfter(#[n(0)] u8),
+    #[n(77)]
+    #[error(
+        "it is unknown whether the device has the image: it reports {0} fragments, as it did \
+         before the update. A restart of the device clears that count"
+    )]
+    CountUnchanged(#[n(0)] u16),
 }
 
 /// A request of a firmware update that a device must answer.

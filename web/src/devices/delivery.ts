@@ -42,6 +42,8 @@ export function deliveries(
     told.delete(id);
     if (local) return { id, local, stage: isPending ? 'sending' : 'waiting' };
     if (last.stage === 'dropped') return { ...last, stage: isPending ? 'sending' : 'waiting' };
+    // It has gone unacknowledged, and is queued again.
+    if (last.stage === 'sent' && confirmed && !isPending) return { ...last, stage: 'waiting' };
     return last.stage === 'sent' && confirmed ? { ...last, stage: 'awaitsAck' } : last;
   });
   return [...told.values(), ...queued].reverse();

@@ -227,6 +227,12 @@ function ProfileFields({ form, base }: Props) {
             {...field('deviceStatusReqInterval')}
           />
           <NumberField min={0} hint="0: until the next uplink" {...field('confirmedTimeout')} />
+          <NumberField
+            min={0}
+            max={3}
+            hint="Of a confirmed downlink."
+            {...field('confirmedRetries')}
+          />
         </div>
         <CheckField {...field('flushQueueOnActivate')} />
         <CheckField hint="A node that is cut off still sends them." {...field('localDownlinks')} />

@@ -216,6 +216,7 @@ function Settings({ profile }: { profile: Profile }) {
           [LABELS.abpRx2Freq, isAbp && or(profile.abpRx2Freq, 'default')],
           [LABELS.deviceStatusReqInterval, or(profile.deviceStatusReqInterval, 'none')],
           [LABELS.confirmedTimeout, or(profile.confirmedTimeout, 'until the next uplink')],
+          [LABELS.confirmedRetries, profile.confirmedRetries > 0 && profile.confirmedRetries],
           [LABELS.flushQueueOnActivate, profile.flushQueueOnActivate ? 'yes' : 'no'],
           [LABELS.allowRoaming, profile.allowRoaming && 'allowed'],
           [LABELS.localDownlinks, profile.localDownlinks && 'yes'],

@@ -71,6 +71,7 @@ export const LABELS = {
   rx1Delay: 'RX1 delay (s)',
   deviceStatusReqInterval: 'Status requests a day',
   confirmedTimeout: 'ACK timeout (s)',
+  confirmedRetries: 'Retries in class A',
   flushQueueOnActivate: 'Activation empties the queue',
   allowRoaming: 'Roaming',
   localDownlinks: 'Downlinks without a quorum',
@@ -151,6 +152,7 @@ export const BLANK: Omit<Draft, 'region'> = {
   rx1Delay: 1,
   deviceStatusReqInterval: 0,
   confirmedTimeout: 0,
+  confirmedRetries: 0,
   supportsClassC: false,
   classCTimeout: 0,
   flushQueueOnActivate: false,
@@ -208,6 +210,7 @@ export function spellingsOf(draft: Draft) {
     allowRoaming: (isOn) => ({ roaming: String(isOn) }),
     localDownlinks: (isOn) => ({ 'local-downlinks': String(isOn) }),
     classCTimeout: option('class-c-timeout'),
+    confirmedRetries: option('confirmed-retries'),
     adr: (adr = ADR_DEFAULTS, old = ADR_DEFAULTS) =>
       adr.maxDr === null && old.maxDr !== null
         ? undefined

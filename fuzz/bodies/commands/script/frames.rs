@@ -338,6 +338,7 @@ impl Script<'_> {
             },
             created_at: WallTime::UNIX_EPOCH,
             timeouts: None,
+            too_long_since: None,
             lifetime: None,
         };
         Command::Enqueue { dev_eui, item }

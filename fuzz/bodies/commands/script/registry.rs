@@ -253,7 +253,7 @@ impl Script<'_> {
             earlier_replies: None,
             created_at: WallTime::UNIX_EPOCH,
             updated_at: WallTime::UNIX_EPOCH,
-            codec_failures: None,
+            failures: None,
             recent_uplinks: None,
             outside_nonces: None,
             relay_devices: None,

@@ -283,6 +283,7 @@ impl Broker {
             state: ItemState::Queued,
             created_at: view.now.wall,
             timeouts: None,
+            too_long_since: None,
             lifetime: None,
         })
     }

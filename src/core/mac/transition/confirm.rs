@@ -5,16 +5,19 @@
 //! uplink has the ACK bit set, the confirmed downlink is acknowledged. If an uplink lacks the ACK
 //! bit, the confirmed downlink is considered lost as soon as the profile's timeout
 //! (`confirmed_timeout_s`) has expired. With a timeout of 0, the downlink is considered lost as
-//! soon as an uplink arrives without the ACK bit. Tern does not automatically retransmit a lost
-//! confirmed downlink. The application receives an event with `acknowledged: false` and decides
-//! what to do.
+//! soon as an uplink arrives without the ACK bit. It is then queued again, as often as the profile
+//! says. After the last try, the application receives an event with `acknowledged: false`.
 
 use clock::{Duration, WallTime};
 use lorawan::TxStatus;
 
+use super::class_b_c::CLASS_B_C_TRIES_MAX;
 use super::f_cnt_range::note_received;
 use super::plan::{ItemState, QueueItem};
 use crate::{DeviceSession, MacProfile, RecordTxAck};
+
+/// An item whose try is to be its last has [`CLASS_B_C_TRIES_MAX`] timeouts, in every class.
+pub const CONFIRMED_RETRIES_MAX: u8 = CLASS_B_C_TRIES_MAX;
 
 /// The possible outcomes of an item in the downlink queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,9 +29,11 @@ pub enum ItemOutcome {
     Lost,
     /// The queue item required no acknowledgement, so there is no `ack` event.
     Finished,
+    /// The device did not acknowledge the queue item, and it has a try left. There is no event.
+    Repeated,
 }
 
-/// The final outcome of a queued downlink. The caller must remove the item from the queue.
+/// The outcome of a downlink. The caller removes its item from the queue, or queues it again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Confirmation {
     /// Identifies the queue item.
@@ -62,20 +67,26 @@ pub fn confirm(
     let unreported = session.n_f_cnt_down.range.map_or(session.n_f_cnt_down.next, |g| g.lo);
     // An uplink can cross a class B or C downlink, so only its timeout tells that it is lost.
     let is_class_b_c = session.class_b_c().is_some() && !session.is_behind_mesh();
+    let retries = profile.radio.as_ref().map_or(0, |radio| radio.confirmed_retries);
     let mut settled = Vec::new();
     for item in queue {
+        // Ciphertext is bound to its frame counter.
+        let missed = match item.timeouts < retries && item.encrypted_f_cnt.is_none() {
+            true => ItemOutcome::Repeated,
+            false => ItemOutcome::Lost,
+        };
         let (outcome, f_cnt_down) = match item.state {
             ItemState::Queued => continue,
             ItemState::Assigned if is_class_b_c && !item.confirmed => continue,
             ItemState::AwaitsAck { .. } if is_class_b_c && !ack => continue,
             ItemState::Assigned if !item.confirmed => (ItemOutcome::Finished, 0),
             ItemState::Assigned if ack => (ItemOutcome::Acknowledged, unreported.saturating_sub(1)),
-            ItemState::Assigned => (ItemOutcome::Lost, unreported.saturating_sub(1)),
+            ItemState::Assigned => (missed, unreported.saturating_sub(1)),
             ItemState::AwaitsAck { f_cnt_down, .. } if ack => {
                 (ItemOutcome::Acknowledged, f_cnt_down)
             }
             ItemState::AwaitsAck { since, .. } if now.since(since) < timeout => continue,
-            ItemState::AwaitsAck { f_cnt_down, .. } => (ItemOutcome::Lost, f_cnt_down),
+            ItemState::AwaitsAck { f_cnt_down, .. } => (missed, f_cnt_down),
         };
         if outcome == ItemOutcome::Acknowledged {
             let counter = if session.mac_version.is_1_1() {

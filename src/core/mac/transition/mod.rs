@@ -51,7 +51,7 @@ pub use class_b_c::{
     CLASS_B_C_TRIES_MAX, ClassBCStep, class_b_c_step, forget_gateways, is_channel_in_doubt,
     note_assigned, note_device_mode, note_gateways, note_gps_lost,
 };
-pub use confirm::{Confirmation, ItemOutcome, confirm, record_tx_ack};
+pub use confirm::{CONFIRMED_RETRIES_MAX, Confirmation, ItemOutcome, confirm, record_tx_ack};
 pub use f_cnt_range::ahead::with_ranges_ahead;
 pub use f_cnt_range::{raise_next, reserve_range, void_ranges};
 pub use gaps::{GapHorizon, date_gap, fill_gap, gap_of, note_gap};

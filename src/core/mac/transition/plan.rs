@@ -9,7 +9,7 @@
 //! this function must only be called while applying a Raft log entry.
 
 use bytes::Bytes;
-use clock::WallTime;
+use clock::{Duration, WallTime};
 use minicbor::{Decode, Encode};
 
 use super::class_b::awaits_ping_slot;
@@ -17,7 +17,7 @@ use super::f_cnt_range::{own_part, raise_next, reserve_range, reserve_with_plan,
 use super::lost_answer::holds_items_back;
 use super::requests::{
     CID_DEV_STATUS, CID_NEW_CHANNEL, CID_TX_PARAM_SETUP, PORT_0_LEN_MAX, awaits_tx_params,
-    never_gives_up, wanted,
+    downlink_dwell_time, never_gives_up, wanted,
 };
 use crate::{
     AssignedItem, DeviceSession, DownlinkCounter, MacProfile, NodeId, PendingRequest, PlanDownlink,
@@ -28,6 +28,8 @@ use crate::{
 /// application chooses a frame counter that lies ahead of the server's, the server skips forward by
 /// at most this amount.
 const ENCRYPTED_SKIP_MAX: u32 = 1_024;
+/// For so long, an item that is too long and never expires may hold up the items behind it.
+const HOLDS_UP_MAX: Duration = Duration::from_hours(24);
 
 /// The state of an item in the downlink queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,8 +68,10 @@ pub struct QueueItem<'a> {
     pub expires_at: Option<WallTime>,
     /// State of the queue item.
     pub state: ItemState,
-    /// How often it has timed out in class B or C.
+    /// How often it has gone without an acknowledgement.
     pub timeouts: u8,
+    /// Since when it waits for receive windows that carry it.
+    pub too_long_since: Option<WallTime>,
 }
 
 /// The reason why a queue item is discarded without being sent. Each reason is reported to the
@@ -120,15 +124,23 @@ pub struct Plan {
     pub item: Option<AssignedItem>,
     /// The queue items to discard, each with a reason.
     pub discarded: Vec<([u8; 16], DiscardReason)>,
+    /// The queue item that begins to wait for receive windows that carry it.
+    pub too_long: Option<[u8; 16]>,
     /// Whether the device's downlink queue has more items.
     pub f_pending: bool,
 }
 
 impl Plan {
-    /// Returns true if there is no MAC request to send, and no queue item to send or discard.
+    /// Returns true if there is no MAC request to send, and the queue stays as it is.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.requests.is_empty() && self.item.is_none() && self.discarded.is_empty()
+        self.requests.is_empty() && !self.changes_queue()
+    }
+
+    /// Returns true if an item is sent, is discarded or begins to wait.
+    #[must_use]
+    pub fn changes_queue(&self) -> bool {
+        self.item.is_some() || self.too_long.is_some() || !self.discarded.is_empty()
     }
 
     /// Leaves NewChannelReq for later if the other requests then fit into `space` bytes. At SF10
@@ -187,7 +199,7 @@ pub fn plan(
             break;
         }
         if proposal.f_cnt_only || in_flight || has_one || is_held || plan.item.is_some() {
-            plan.f_pending = true;
+            plan.f_pending = item.too_long_since.is_none();
             break;
         }
         // The windows can grow when the device has answered its TxParamSetupReq.
@@ -195,6 +207,13 @@ pub fn plan(
             || !proposal.class_b_c && awaits_tx_params(session, profile, now);
         let reason = discard_reason(session, item, proposal, now);
         match reason.filter(|reason| !may_fit || *reason != DiscardReason::TooLarge) {
+            Some(DiscardReason::TooLarge)
+                if !proposal.class_b_c && waits_to_fit(session, profile, (item, queue), now) =>
+            {
+                // FPending stays off, or the device would ask again and again at this data rate.
+                plan.too_long = item.too_long_since.is_none().then_some(item.id);
+                break;
+            }
             Some(reason) => plan.discarded.push((item.id, reason)),
             None => {
                 let len = usize::from(proposal.answers_len) + item.data.len();
@@ -302,6 +321,24 @@ fn move_to(
             None
         }
     }
+}
+
+/// Returns whether an item that is too long for these receive windows waits for later ones.
+fn waits_to_fit(
+    session: &DeviceSession,
+    profile: &MacProfile,
+    (item, queue): (&QueueItem<'_>, &[QueueItem<'_>]),
+    now: WallTime,
+) -> bool {
+    let Ok(region) = profile.region_table() else { return false };
+    let dwell_time = downlink_dwell_time(session, region) == Some(true);
+    let mut rooms = (0..=15).filter_map(|dr| region.max_payload(dr, dwell_time));
+    let gives_way = item.expires_at.is_none()
+        && queue.last().is_some_and(|last| last.id != item.id)
+        && item.too_long_since.is_some_and(|since| now.since(since) >= HOLDS_UP_MAX);
+    session.link.as_ref().is_some_and(|link| link.dr_may_rise)
+        && rooms.any(|room| item.data.len() <= room.frm_payload.into())
+        && !gives_way
 }
 
 /// The reason why a queue item can never be sent; `None` if it can be sent.

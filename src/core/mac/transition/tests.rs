@@ -98,6 +98,7 @@ fn item(id: u8, data: &Bytes) -> QueueItem<'_> {
         expires_at: None,
         state: ItemState::Queued,
         timeouts: 0,
+        too_long_since: None,
     }
 }
 

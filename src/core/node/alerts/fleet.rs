@@ -31,6 +31,8 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(300);
 const RELAY_REPORT_KEPT: Duration = Duration::from_secs(7 * 86_400);
 /// A gateway may have heard the very frame that a relay reports so much later.
 const RELAY_REPORT_DELAY: Duration = Duration::from_secs(30);
+/// For so long, a failed downlink is a problem, unless the device acknowledges a later one.
+const COMMAND_FAILURE_COUNTS_FOR: Duration = Duration::from_hours(24);
 
 /// What the leader knows about gateways and devices.
 #[derive(Clone, Debug)]
@@ -143,6 +145,7 @@ impl Search<'_> {
             let is_low = battery_of(device) == BatteryState::Low;
             self.count_codec_failures(device);
             self.values(device);
+            self.commands(device);
             self.unknown_to_relay(device);
             if !is_silent && !is_low {
                 continue;
@@ -170,6 +173,21 @@ impl Search<'_> {
                 });
             }
         }
+    }
+
+    fn commands(&mut self, device: &Device) {
+        let is_recent = |at| self.now.since(at) < COMMAND_FAILURE_COUNTS_FOR;
+        let what = if device.queue.iter().any(|item| item.too_long_since.is_some()) {
+            "is too long for the data rate, and waits"
+        } else if device.downlink_failed_at().is_some_and(is_recent) {
+            "has failed"
+        } else {
+            return;
+        };
+        let tenant = self.state.tenant_of(device.application_id);
+        self.add_to_group(AlertKind::CommandsFailing, tenant, || {
+            format!("A downlink for {} {what}. Its events say more.", device.name)
+        });
     }
 
     fn values(&mut self, device: &Device) -> Option<()> {

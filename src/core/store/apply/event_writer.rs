@@ -9,7 +9,7 @@ use mac::{EventKind, EventSource, event_id};
 use super::Applied;
 use crate::model::{Device, Tags};
 use crate::raft_log::codec;
-use crate::{DeviceInfo, Event, EventRecord, Id, LogCode, LogLevel, Notice, State, Text};
+use crate::{DeviceInfo, Event, EventRecord, Feature, Id, LogCode, LogLevel, Notice, State, Text};
 
 /// A helper that appends records to the event log. An `EventWriter` value is used for one device
 /// while one Raft proposal is applied.
@@ -41,7 +41,28 @@ impl<'a> EventWriter<'a> {
     /// * `source`: identifies the cause of the event. The event's unique ID is derived from
     ///   `source`, the DevEUI and the kind of event.
     pub(super) fn write(&mut self, source: &EventSource, time: WallTime, event: Event) {
+        use LogCode::{DownlinkPayloadSize, Expired, FCntDown};
+        if let Event::Ack { acknowledged, .. } = event {
+            self.note_downlink_outcome(acknowledged);
+        } else if let Event::Log { level: LogLevel::Error, code, .. } = event
+            && matches!(code, DownlinkPayloadSize | Expired | FCntDown)
+        {
+            self.note_downlink_outcome(false);
+        }
         self.append(self.record(source, time, event, 0));
+    }
+
+    /// Remembers the failure of a queued downlink for its alert, until a later one has arrived.
+    pub(super) fn note_downlink_outcome(&mut self, has_arrived: bool) {
+        let (dev_eui, failed_at) = (self.device.dev_eui, (!has_arrived).then(|| self.now()));
+        let is_new = |device: &Arc<Device>| device.downlink_failed_at() != failed_at;
+        if self.state.supports(Feature::DownlinkOutcomes)
+            && self.state.devices.get(&dev_eui).is_some_and(is_new)
+        {
+            self.state.change_device(dev_eui, |device| {
+                device.failures.get_or_insert_default().downlink_at = failed_at;
+            });
+        }
     }
 
     /// Makes a record that has no sequence number yet. See [`crate::EventHistory::lost`].

@@ -100,7 +100,7 @@ fields! {
         tags: "tags";
         dev_eui, keys, sessions, queue, status, last_seen_at, last_reply, earlier_replies,
         last_owner, last_join_eui, heard_by, local_queues, values, created_at, updated_at,
-        codec_failures, recent_uplinks, outside_nonces, relay_devices
+        failures, recent_uplinks, outside_nonces, relay_devices
     }
     Gateway {
         name: "name", description: "description", location: "location", tags: "tags",

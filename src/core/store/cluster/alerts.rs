@@ -116,6 +116,9 @@ pub enum AlertKind {
     /// Calls to some roaming partners fail.
     #[n(30)]
     RoamingFailing = 30,
+    /// Queued downlinks of some devices of a tenant have failed, or are too long to be sent.
+    #[n(31)]
+    CommandsFailing = 31,
 }
 
 /// What an alert is about.

@@ -7,7 +7,7 @@
 use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
-use clock::{Duration, WallTime};
+use clock::Duration;
 use lorawan::DevEui;
 use mac::Decoded;
 use minicbor::{Decode, Encode};
@@ -15,6 +15,7 @@ use planted_bugs::Bug;
 
 use crate::apply::{ApplyResult, EventWriter};
 use crate::legacy::OldRule;
+use crate::model::Failures;
 use crate::model::{Device, Tags};
 use crate::{Applied, Event, EventRecord, Id, LogCode, LogLevel, Notice, Reply, State, Text};
 
@@ -65,15 +66,6 @@ pub const fn keys_of(tenant: Id) -> RangeInclusive<HeldKey> {
 
 const fn keys_of_device((tenant, dev_eui, _): HeldKey) -> RangeInclusive<HeldKey> {
     (tenant, dev_eui, 0)..=(tenant, dev_eui, u64::MAX)
-}
-
-/// The failures of a device's codec. A success does not end them, because their values still lack.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct CodecFailures {
-    #[n(0)]
-    count: u32,
-    #[n(1)]
-    last_at: WallTime,
 }
 
 impl State {
@@ -173,20 +165,23 @@ impl State {
 
     fn count_codec_failure(&mut self, dev_eui: DevEui) {
         let before = self.device(dev_eui).map_or(0, |device| self.codec_failures(device));
-        let after = CodecFailures { count: before.saturating_add(1), last_at: self.time() };
+        let now = self.time();
         if !self.is_under(OldRule::NoHeldEvents) {
-            self.change_device(dev_eui, |device| device.codec_failures = Some(Box::new(after)));
+            self.change_device(dev_eui, |device| {
+                let failures = device.failures.get_or_insert_default();
+                (failures.codec_count, failures.codec_at) = (before.saturating_add(1), now);
+            });
         }
     }
 
     /// Returns on how many of a device's uplinks the codec has failed lately. What has failed
     /// before the profile was last changed may be mended.
     pub fn codec_failures(&self, device: &Device) -> u32 {
-        let counts = |failures: &&CodecFailures| {
+        let counts = |failures: &&Failures| {
             let profile = self.device_profile(device.device_profile_id);
-            self.time().since(failures.last_at) < FAILURES_COUNT_FOR
-                && profile.is_some_and(|profile| profile.updated_at <= failures.last_at)
+            self.time().since(failures.codec_at) < FAILURES_COUNT_FOR
+                && profile.is_some_and(|profile| profile.updated_at <= failures.codec_at)
         };
-        device.codec_failures.as_deref().filter(counts).map_or(0, |failures| failures.count)
+        device.failures.as_deref().filter(counts).map_or(0, |failures| failures.codec_count)
     }
 }

@@ -21,6 +21,7 @@ impl DeploymentDevice {
         use DeviceState as S;
         match self.exchange.state {
             _ if self.exchange.needs_clock => Some(Request::ForceDeviceResync),
+            _ if self.exchange.needs_count => Some(Request::FragSessionStatus),
             S::McGroupSetup => Some(Request::McGroupSetup),
             S::FragSessionSetup => Some(Request::FragSessionSetup),
             S::McSession => Some(Request::McSession),
@@ -41,6 +42,7 @@ impl DeploymentDevice {
         let exchange = &mut self.exchange;
         (exchange.state, exchange.needs_clock, exchange.room) = (state, false, None);
         (exchange.attempts, exchange.asked_at, exchange.item) = (0, None, None);
+        exchange.needs_count = false;
     }
 
     pub(super) fn fail(&mut self, why: Notice) {
@@ -115,7 +117,11 @@ impl DeploymentDevice {
 
     /// An answer to anything but the open request is a duplicate, or not meant for the deployment.
     fn awaits(&self, state: DeviceState) -> bool {
-        self.exchange.state == state && self.exchange.attempts > 0 && !self.exchange.needs_clock
+        let exchange = &self.exchange;
+        exchange.state == state
+            && exchange.attempts > 0
+            && !exchange.needs_clock
+            && !exchange.needs_count
     }
 
     pub(super) fn handle_multicast_answer(
@@ -179,6 +185,10 @@ impl DeploymentDevice {
         use fragmentation::Answer as A;
         match answer {
             A::Setup(error) if self.awaits(DeviceState::FragSessionSetup) => match error {
+                None if run.target.asks_first_count => {
+                    self.enter(DeviceState::FragSessionSetup);
+                    self.exchange.needs_count = true;
+                }
                 None => {
                     self.frag_session_setup_completed_at = Some(at);
                     self.continue_setup();
@@ -191,6 +201,11 @@ impl DeploymentDevice {
                 }
                 Some(error) => self.fail(Notice::SetupRefused(error)),
             },
+            A::Status(status) if self.exchange.needs_count && self.exchange.attempts > 0 => {
+                self.exchange.first_count = Some(status.received);
+                self.frag_session_setup_completed_at = Some(at);
+                self.continue_setup();
+            }
             A::Status(status) if self.awaits(DeviceState::FragStatus) => {
                 self.handle_status(run, status, at)
             }
@@ -200,7 +215,9 @@ impl DeploymentDevice {
     }
 
     fn handle_status(&mut self, run: &Run, status: Status, at: WallTime) {
-        let (all, received) = (run.target.fragments, status.received);
+        // What the device has said before the first fragment proves nothing.
+        let is_stale = self.exchange.first_count == Some(status.received) && status.missing == 0;
+        let (all, received) = (run.target.fragments, if is_stale { 0 } else { status.received });
         let missing = u16::from(status.missing).max(all.saturating_sub(received));
         // LoRaMac-node reports the fragments that it lost, even when it has restored them, and
         // SWL2001 one if it lost none. They stop counting then, which shows after a repair round.
@@ -213,7 +230,9 @@ impl DeploymentDevice {
         let parity =
             u32::from(run.round.content.parity_before) + u32::from(run.round.content.parity);
         let sent_max = (u32::from(all) + parity) * (u32::from(run.round.number) + 1);
-        if received == 0 && self.exchange.was_empty {
+        if is_stale && status.received == all && self.exchange.was_empty {
+            self.fail(Notice::CountUnchanged(all));
+        } else if received == 0 && self.exchange.was_empty {
             self.fail(Notice::NoFragmentTwice { is_1_1: run.target.is_1_1 });
         } else if received == 0 {
             self.exchange.was_empty = true;

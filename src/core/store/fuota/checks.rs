@@ -8,10 +8,10 @@ use lorawan::app_layer::multicast_setup::TIMEOUT_MAX;
 use mac::Sealed;
 use mac::multicast::MulticastChannel;
 
-use super::model::Settings;
+use super::model::{Settings, StatusRequest};
 use super::run::TargetProfile;
 use crate::model::Device;
-use crate::{Id, Refusal, State};
+use crate::{Feature, Id, Refusal, State};
 
 /// Maximum number of devices in a deployment. The end of a phase visits each in one log entry.
 pub const DEPLOYMENT_DEVICES_MAX: usize = 2_000;
@@ -151,6 +151,9 @@ impl State {
             is_1_1: profile.mac.mac_version.is_1_1(),
             fragment_size,
             fragments,
+            asks_first_count: ts004.version == 1
+                && settings.status_request != StatusRequest::NoRequest
+                && self.supports(Feature::FirstFragmentCounts),
         })
     }
 

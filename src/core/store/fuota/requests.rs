@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use super::model::{Deployment, DeploymentDevice};
 use super::run::{DeviceState, Run};
 use crate::model::{ItemState, QueueItem};
-use crate::{Applied, Change, Id, Notice, State};
+use crate::{Applied, Change, Id, Notice, Request, State};
 
 /// Returns FPort and payload of the request that a device is to answer.
 fn encode(deployment: &Deployment, run: &Run, device: &DeploymentDevice) -> Option<(u8, Vec<u8>)> {
@@ -19,6 +19,7 @@ fn encode(deployment: &Deployment, run: &Run, device: &DeploymentDevice) -> Opti
     let (ts004, ts005, channel) = (target.ts004.f_port, target.ts005.f_port, &target.channel);
     Some(match device.exchange.state {
         _ if device.exchange.needs_clock => (target.ts003?.f_port, FORCE_DEVICE_RESYNC_REQ.into()),
+        _ if device.exchange.needs_count => (ts004, deployment.fragmentation(run).status_req()),
         S::McGroupSetup => {
             (ts005, group_setup_req(mc_addr, &keys.mc_key_encrypted, run.fragments_before))
         }
@@ -66,6 +67,7 @@ impl State {
             state: ItemState::Queued,
             created_at: self.time(),
             timeouts: None,
+            too_long_since: None,
             lifetime: None,
         }
     }
@@ -88,7 +90,7 @@ impl State {
         mut wait: Duration,
     ) -> bool {
         let exchange = &device.exchange;
-        if exchange.state == DeviceState::FragStatus {
+        if device.request() == Some(Request::FragSessionStatus) {
             wait += deployment.status_delay();
         }
         device.request().is_some()

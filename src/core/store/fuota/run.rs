@@ -57,6 +57,11 @@ pub(super) struct TargetProfile {
     /// Fragments of the image.
     #[n(7)]
     pub(super) fragments: u16,
+    /// Whether the set-up asks for the status. In version 1 of TS004, LoRaMac-node reports the last
+    /// fragment that it has heard, even if that was of an earlier session.
+    #[n(8)]
+    #[cbor(with = "mac::cbor_default", has_nil)]
+    pub(super) asks_first_count: bool,
 }
 
 /// One multicast session with its set-up and status.
@@ -269,6 +274,13 @@ pub struct Exchange {
     /// The bytes that its receive windows carried, if the last attempt was too long for them.
     #[n(11)]
     pub(super) room: Option<u8>,
+    /// Whether it has accepted the fragmentation session, and is yet to tell `first_count`.
+    #[n(12)]
+    #[cbor(with = "mac::cbor_default", has_nil)]
+    pub(super) needs_count: bool,
+    /// NbFragReceived before the first fragment of the session.
+    #[n(13)]
+    pub(super) first_count: Option<u16>,
 }
 
 /// What the leader makes of a device's root key. None of it is secret.

@@ -114,7 +114,7 @@ impl<'a> Planner<'a> {
         let (now, channel) = (self.state.time(), &self.target.channel);
         // After a session, LoRaMac-node is in class A.
         let is_class_c = number == 0 && self.is_class_c();
-        let mut setup = self.window(now, &SETUP_FRAMES, SETUP_PERIODS, is_class_c);
+        let mut setup = self.setup_window(now, is_class_c);
         let session_start = round_up(setup.closes_at, self.session_len(0));
         setup.closes_at = session_start;
         let transfer = self.lead() + interval * content.len().into();
@@ -152,6 +152,16 @@ impl<'a> Planner<'a> {
             went_out: false,
         };
         Plan { round, setup, estimate }
+    }
+
+    fn setup_window(&self, opens_at: WallTime, is_class_c: bool) -> Window {
+        if !self.target.asks_first_count {
+            return self.window(opens_at, &SETUP_FRAMES, SETUP_PERIODS, is_class_c);
+        }
+        let frames = [&SETUP_FRAMES[..], &STATUS_FRAMES].concat();
+        let window = self.window(opens_at, &frames, SETUP_PERIODS + 1, is_class_c);
+        let closes_at = window.closes_at.saturating_add(self.deployment.status_delay());
+        Window { closes_at, ..window }
     }
 
     /// In class B a device may have to find the beacon first.

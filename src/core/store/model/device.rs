@@ -61,8 +61,8 @@ pub struct Device {
     pub last_join_eui: Option<JoinEui>,
     /// The gateways of the last uplink.
     pub heard_by: Option<Vec<mac::HeardBy>>,
-    /// The latest failures of its codec.
-    pub codec_failures: Option<Box<crate::held_events::CodecFailures>>,
+    /// `None` until its codec or a downlink fails.
+    pub failures: Option<Box<super::Failures>>,
     /// Kept only with `skip_f_cnt_check`.
     pub recent_uplinks: Option<Box<super::RecentUplinks>>,
     /// `None` unless the device has had local downlinks.
@@ -224,10 +224,13 @@ pub struct QueueItem {
     /// When the item was queued.
     #[n(7)]
     pub created_at: WallTime,
-    /// How often it has timed out in class B or C. The count outlasts a change of class or session.
+    /// How often it has gone unacknowledged. The count outlasts a change of class or session.
     #[n(8)]
     pub timeouts: Option<u8>,
     /// The duration from which `expires_at` was computed, if it was.
     #[n(9)]
     pub lifetime: Option<crate::Lifetime>,
+    /// Since when it waits for receive windows that carry it.
+    #[n(10)]
+    pub too_long_since: Option<WallTime>,
 }

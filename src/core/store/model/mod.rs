@@ -7,6 +7,7 @@ mod application;
 mod device;
 mod earlier_replies;
 mod excursion;
+mod failures;
 mod gateway;
 mod gateway_credentials;
 mod last_reply;
@@ -26,6 +27,7 @@ pub use application::Application;
 pub use device::{Device, DeviceKeys, DeviceStatus, ItemState, QueueItem, UsedNonces};
 pub use earlier_replies::EarlierReplies;
 pub use excursion::Excursion;
+pub use failures::Failures;
 pub use gateway::{Gateway, GatewayPlan, GatewayReport};
 pub use gateway_credentials::{
     Credential, CredentialChange, CredentialCheck, CredentialKind, GatewayCredentials,

@@ -42,6 +42,8 @@ struct Update {
     f_cnt: u32,
     fragment_end: ItemEnd,
     max_payload: u8,
+    /// What the device reports before it has a fragment.
+    first_count: u8,
 }
 
 impl Update {
@@ -61,7 +63,8 @@ impl Update {
             app_key: None,
             gen_app_key: Some(sealed(2)),
         });
-        let mut update = Self { log, f_cnt: 10, fragment_end: ItemEnd::Sent, max_payload: 242 };
+        let (fragment_end, max_payload) = (ItemEnd::Sent, 242);
+        let mut update = Self { log, f_cnt: 10, fragment_end, max_payload, first_count: 0 };
         update.create(UPDATE, settings());
         update
     }
@@ -159,6 +162,15 @@ impl Update {
         self.send(MULTICAST, &[2, 0])
     }
 
+    fn accept_fragmentation(&mut self) -> Vec<u8> {
+        match self.send(FRAGMENTS, &[2, 0]) {
+            request if request == [FRAGMENTS, 1, 1] => {
+                self.send(FRAGMENTS, &[1, self.first_count, 0, 0, 0])
+            }
+            request => request,
+        }
+    }
+
     fn accept_session(&mut self, clock_error_s: u64) -> Vec<u8> {
         let left = self.progress().session_starts_at.unwrap().since(wall(self.log.now));
         let [low, mid, high, ..] = (left.as_secs() + clock_error_s).to_le_bytes();
@@ -169,7 +181,7 @@ impl Update {
     fn round(&mut self, answer: [u8; 5]) -> Vec<u16> {
         let request = if self.device().mc_group_setup_completed_at.is_none() {
             assert_eq!(self.accept_group()[..2], [FRAGMENTS, 2]);
-            self.send(FRAGMENTS, &[2, 0])
+            self.accept_fragmentation()
         } else {
             self.send(1, &[])
         };
@@ -247,6 +259,31 @@ fn a_decoder_that_has_stopped_counting_has_the_image() {
             assert_eq!(update.progress().devices_completed, completed);
         }
     }
+}
+
+#[test]
+fn the_count_of_an_earlier_session_proves_nothing() {
+    for (first_count, last_count, error) in
+        [(20, 20, "it is unknown whether"), (23, 23, "twice had no fragment"), (23, 20, "")]
+    {
+        let mut update = Update { first_count, ..Update::started(1) };
+        update.round([1, first_count, 0, 0, 0]);
+        assert_eq!(update.progress().devices_completed, 0);
+        assert_eq!(update.round([1, last_count, 0, 0, 0])[0], 1, "the image is sent again");
+        assert!(update.device().error.to_string().contains(error), "{:?}", update.device());
+        assert_eq!(update.log.device().tags.contains_key("firmware"), error.is_empty());
+    }
+}
+
+#[test]
+#[ignore = "known fault: a device that misses a whole repair round can pass for one with the image"]
+fn known_fault_an_unchanged_status_is_no_evidence_of_the_image() {
+    let mut update = Update::started(1);
+    // It has lost 2 fragments and has heard only the second of parity. Then it hears nothing.
+    for _ in 0..2 {
+        update.round([1, 22, 0, 2, 0]);
+    }
+    assert_eq!(update.progress().devices_completed, 0);
 }
 
 #[test]
@@ -415,6 +452,7 @@ fn a_class_c_device_is_set_up_at_once_but_after_the_session_asked_with_its_uplin
     assert_eq!(requests(&update), 1);
     update.send(MULTICAST, &[2, 0]);
     update.send(FRAGMENTS, &[2, 0]);
+    update.send(FRAGMENTS, &[1, 0, 0, 0, 0]);
     update.accept_session(0);
     let before = requests(&update);
     update.run_until(Phase::Status);
@@ -449,7 +487,7 @@ fn a_request_that_fits_no_window_is_named_as_the_cause() {
 #[test]
 fn a_device_that_was_never_heard_does_not_slow_the_set_up() {
     let estimate = Update::created(1).log.state.fuota_estimate(UPDATE).unwrap();
-    assert_eq!(estimate.setup.as_secs(), 5 * 60);
+    assert_eq!(estimate.setup.as_secs(), 6 * 60 + 16);
 }
 
 #[test]

@@ -69,6 +69,8 @@ fn many_at_once_are_what_they_are_one_by_one() {
     assert_eq!(frames::kinds(&applied), ["log"]);
     one_by_one.state.events = at_once.state.events.clone();
     one_by_one.state.event_shares = at_once.state.event_shares.clone();
+    let failures = at_once.device().failures.clone();
+    one_by_one.state.change_device(DEVICE, |one| one.failures = failures);
     // The audit log has one record of the import, and one of each command.
     one_by_one.state.audit_records = at_once.state.audit_records.clone();
     one_by_one.state.core.last_audit_record = at_once.state.core.last_audit_record;

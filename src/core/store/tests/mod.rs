@@ -12,6 +12,7 @@ mod codec;
 mod codes;
 mod command_bytes;
 mod dissolve;
+mod downlink_outcomes;
 mod f_cnt_ranges;
 mod frames;
 mod fuota;
@@ -442,6 +443,7 @@ fn item(number: u8, confirmed: bool, bytes: usize) -> QueueItem {
         state: ItemState::Queued,
         created_at: WallTime::UNIX_EPOCH,
         timeouts: None,
+        too_long_since: None,
         lifetime: None,
     }
 }

@@ -183,8 +183,16 @@ pub struct DeviceProfile {
     pub max_duty_cycle: Option<u8>,
     /// Timeout in seconds after which an unacknowledged confirmed downlink is considered lost. The
     /// value 0 means that the device must acknowledge a confirmed downlink in its very next uplink,
-    /// or the downlink is considered lost. ChirpStack's API does not have this field.
-    pub confirmed_timeout: u32,
+    /// or the downlink is considered lost. If it is left out, a stored profile keeps its timeout.
+    /// ChirpStack's API does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32", !skip_serializing_if)]
+    pub confirmed_timeout: Option<u32>,
+    /// How often a confirmed downlink is sent again in class A, up to 3. If it is left out, a
+    /// stored profile keeps its number. ChirpStack's API does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u8", !skip_serializing_if)]
+    pub confirmed_retries: Option<u8>,
     /// The application layer packages of the devices. If it is left out, a stored profile keeps
     /// them.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -124,6 +124,7 @@ async fn enqueue(
         state: ItemState::Queued,
         created_at: world.now().wall,
         timeouts: None,
+        too_long_since: None,
         lifetime: None,
     };
     let commands = vec![Command::Enqueue { dev_eui, item }];

@@ -635,11 +635,12 @@ pub(crate) fn bare(
     context: &DownlinkContext<'_>,
     body: &DataBody,
 ) -> DownlinkContent {
-    let is_queued = |item: &QueueItem<'_>| item.state == ItemState::Queued;
+    let queue = devices.queue(body.accept.dev_eui);
+    let next = queue.iter().find(|item| item.state == ItemState::Queued);
     DownlinkContent {
         mac_commands: context.answers.bytes.clone(),
         item: None,
-        f_pending: devices.queue(body.accept.dev_eui).iter().any(is_queued),
+        f_pending: next.is_some_and(|item| item.too_long_since.is_none()),
         ack: body.accept.confirmed.then_some(body.accept.f_cnt),
         a_range: None,
     }

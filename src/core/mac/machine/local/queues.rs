@@ -130,7 +130,8 @@ impl Mac {
         self.local.sendable(view.dev_eui).min(left as usize)
     }
 
-    /// Returns the item to send next, after it has ended those that are expired or too large.
+    /// Returns the item to send next, after it has ended those that are expired. One that is too
+    /// long waits for other windows, or for the log.
     pub(super) fn next_local_item(
         &mut self,
         now: WallTime,
@@ -139,16 +140,12 @@ impl Mac {
         payload_max: u8,
     ) -> Option<AssignedItem> {
         self.time_out_local(now, view.dev_eui, None);
-        while self.buffer.quorum_since.is_none() && self.local_capacity(devices, view) > 0 {
-            let queue = self.local.unfrozen(view.dev_eui)?;
-            let item = queue.first_open().filter(|item| item.state == LocalState::Queued)?;
-            if item.content.data.len() <= usize::from(payload_max) {
-                return Some(item.content.clone());
-            }
-            item.end(LocalState::TooLarge);
-            self.effects.push_back(Effect::PersistQueue { key: queue.key(), token: None });
+        if self.buffer.quorum_since.is_some() || self.local_capacity(devices, view) == 0 {
+            return None;
         }
-        None
+        let item = self.local.unfrozen(view.dev_eui)?.first_open()?;
+        let fits = item.content.data.len() <= usize::from(payload_max);
+        (item.state == LocalState::Queued && fits).then(|| item.content.clone())
     }
 
     pub(super) fn time_out_local(&mut self, now: WallTime, dev_eui: DevEui, ack: Option<Duration>) {

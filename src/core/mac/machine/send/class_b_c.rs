@@ -353,17 +353,18 @@ impl Mac {
         let next = NextWindow::next(time, &view, len)?;
         let max_payload = next.window.payload_max;
         if step == ClassBCStep::Send {
-            let may_use_rx1 = next.ping_slot.is_some()
-                && view.profile.class_b().is_some_and(|one| !one.downlink_only);
-            // The answer to the TxParamSetupReq may make room, and its uplink wakes the device.
+            let may_use_rx1 = next.ping_slot.is_none()
+                || view.profile.class_b().is_some_and(|one| !one.downlink_only);
+            let is_expired = item.expires_at.is_some_and(|at| at <= time.wall);
+            // RX1 or the answer to a TxParamSetupReq may have room. The uplink wakes the device.
             if len > max_payload.into()
+                && !is_expired
                 && (may_use_rx1 || downlink_dwell_time(session, region).is_none())
             {
                 return None;
             }
             // An item that is to be discarded needs no gateway.
-            let is_lost =
-                len > max_payload.into() || item.expires_at.is_some_and(|at| at <= time.wall);
+            let is_lost = len > max_payload.into() || is_expired;
             if !is_lost
                 && let Some(next) = self.await_turn(time, devices, &view, (next, len), stage)
             {

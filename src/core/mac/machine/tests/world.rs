@@ -237,6 +237,7 @@ impl Device {
             expires_at: None,
             state: item.state,
             timeouts: 0,
+            too_long_since: None,
         });
         items.collect()
     }

@@ -123,6 +123,7 @@ fn a_range_is_of_n_f_cnt_down_alone() {
         expires_at: None,
         state: ItemState::Queued,
         timeouts: 0,
+        too_long_since: None,
     };
     let seen = plan(&s, &p, &[item], &plan_request(51), at(1));
     let (reply, f_cnt) = assign(&mut s, &seen, &plan_request(51), at(1));
@@ -278,6 +279,7 @@ fn too_many_skipped_counters_end_ranges_until_a_downlink_is_received() {
         expires_at: None,
         state: ItemState::AwaitsAck { f_cnt_down, since: at(0) },
         timeouts: 0,
+        too_long_since: None,
     };
     confirm(&mut early, &p, &[item], true, at(1));
     assert_eq!(early.n_f_cnt_down.skipped, None);
@@ -407,6 +409,7 @@ impl Script {
             expires_at: None,
             state: ItemState::Queued,
             timeouts: 0,
+            too_long_since: None,
         };
         let queue = if encrypted.is_some() { vec![item] } else { vec![] };
         let next_f_cnt = self.nodes[owner].current.map(|current| current.1);

@@ -38,6 +38,7 @@ pub(super) fn item_view(item: &QueueItem) -> transition::QueueItem<'_> {
         expires_at: item.expires_at,
         state,
         timeouts: item.timeouts.unwrap_or(0),
+        too_long_since: item.too_long_since,
     }
 }
 
@@ -108,18 +109,32 @@ impl State {
         let Some((reply, plan, queue, became_single_f_cnt)) = planned.flatten() else {
             return gone;
         };
-        if plan.item.is_some() || !plan.discarded.is_empty() {
+        if plan.changes_queue() {
             applied.changes.push(Change::DeviceQueue(proposal.dev_eui));
         }
-        for (item, _) in plan.discarded.iter().filter(|(_, why)| *why == DiscardReason::TooLarge) {
-            self.note_too_long_for_fuota(proposal.dev_eui, Id(*item), proposal.max_payload);
+        let too_large = plan.discarded.iter().filter(|(_, why)| *why == DiscardReason::TooLarge);
+        for item in too_large.map(|(item, _)| *item).chain(plan.too_long) {
+            self.note_too_long_for_fuota(proposal.dev_eui, Id(item), proposal.max_payload);
         }
         self.fill_ranges(proposal.dev_eui, None);
         self.write_discarded(proposal, (&plan, &queue), applied);
+        if let Some(item_id) = plan.too_long {
+            self.write_too_long(proposal, Id(item_id), applied);
+        }
         if became_single_f_cnt && let Some(device) = self.devices.get(&proposal.dev_eui).cloned() {
             EventWriter::of(self, applied, &device).warn_single_f_cnt_ranges();
         }
         reply
+    }
+
+    fn write_too_long(&mut self, proposal: &PlanDownlink, item_id: Id, applied: &mut Applied) {
+        let Some(device) = self.devices.get(&proposal.dev_eui).cloned() else { return };
+        let Some(item) = device.queue.iter().find(|item| item.id == item_id) else { return };
+        let details = discard_details(&device, proposal, item, DiscardReason::TooLarge);
+        let details = details.into_iter().map(|(name, it)| (name.into(), it.to_string()));
+        let context = details.chain([("queue_item_id".into(), item_id.to_string())]).collect();
+        let (code, notice) = (LogCode::DownlinkPayloadSize, Notice::ItemWaitsToFit);
+        EventWriter::of(self, applied, &device).log(LogLevel::Warning, code, notice, context);
     }
 
     /// * `queue`: the items before the plan.
@@ -227,6 +242,10 @@ pub(super) fn write_failed(events: &mut EventWriter<'_>, record: &RecordTxAck, i
         ("queue_item_id".to_owned(), item.id.to_string()),
     ]);
     events.log(LogLevel::Error, LogCode::DownlinkGateway, notice, context);
+    // After a silence, the downlink may have been sent.
+    if record.status.is_some() {
+        events.note_downlink_outcome(false);
+    }
     if item.confirmed {
         let source = events.next_source();
         let (queue_item_id, f_cnt_down) = (item.id, record.f_cnt_down);
@@ -241,11 +260,15 @@ pub(super) fn write_failed(events: &mut EventWriter<'_>, record: &RecordTxAck, i
 /// `plan.discarded` from the queue.
 fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, f_cnt: Option<u32>, now: clock::WallTime) {
     queue.retain(|item| plan.discarded.iter().all(|(id, _)| *id != item.id.0));
+    if let Some(item) = queue.iter_mut().find(|item| Some(item.id.0) == plan.too_long) {
+        item.too_long_since = Some(now);
+    }
     let Some(handed) = &plan.item else { return };
     if planted_bugs::planted(Bug::ItemSentTwice) && !handed.confirmed {
         return;
     }
     if let Some(item) = queue.iter_mut().find(|item| item.id.0 == handed.item_id) {
+        item.too_long_since = None;
         item.state = match f_cnt {
             Some(f_cnt_down) if item.confirmed => ItemState::AwaitsAck { f_cnt_down, since: now },
             Some(_) | None => ItemState::Assigned,

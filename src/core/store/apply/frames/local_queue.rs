@@ -33,6 +33,7 @@ impl From<&LocalItem> for QueueItem {
             created_at: local.created_at,
             // The acknowledgement may have come during the hand-over, so the log does not repeat.
             timeouts: sent.map(|_| CLASS_B_C_TRIES_MAX).or(tries),
+            too_long_since: None,
             lifetime: None,
         }
     }

@@ -28,7 +28,7 @@ use crate::model::{
     Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, GapHorizon, ItemState,
     LastReply, QueueItem, Tags,
 };
-use crate::{Event, Id, LogCode, LogLevel, Notice, Reply, State, Text, UpEvent};
+use crate::{Event, Feature, Id, LogCode, LogLevel, Notice, Reply, State, Text, UpEvent};
 
 /// The changes that an accepted uplink made to the device's state.
 pub(crate) struct Accepted {
@@ -191,7 +191,7 @@ impl State {
             let acknowledged = match settled.outcome {
                 ItemOutcome::Acknowledged => true,
                 ItemOutcome::Lost => false,
-                ItemOutcome::Finished => continue,
+                ItemOutcome::Finished | ItemOutcome::Repeated => continue,
             };
             let (queue_item_id, f_cnt_down) = (Id(settled.item_id), settled.f_cnt_down);
             events.write(&ack_source, time, Event::Ack { queue_item_id, acknowledged, f_cnt_down });
@@ -364,7 +364,7 @@ pub(crate) fn accept(
         transition::confirm(session, &profile.mac, &queue, uplink.ack, now)
     };
     remove_settled(device, &mut settled);
-    let queue_changed = device.queue.len() != items_before;
+    let queue_changed = device.queue.len() != items_before || !settled.is_empty();
     if let Some(transition::DeviceStatus { battery, margin_db }) = outcome.status {
         let is_dated = uplink.late && horizon.is_some_and(|it| it.keeps_backlogs);
         let at = if is_dated { uplink.received_at.min(now) } else { now };
@@ -447,6 +447,12 @@ fn follow_link(
     }
     transition::note_for_adr(session, profile, uplink, (previous.dr, outcome.accepts_link_adr()));
     transition::steer(session, profile, now);
+    if Feature::DownlinkOutcomes.is_in(time.level)
+        && profile.radio.is_some()
+        && (uplink.adr || uplink.dr < previous.dr)
+    {
+        session.link.get_or_insert_default().dr_may_rise = true;
+    }
     let pauses = transition::review_requests(session, profile, uplink, &commands, now);
     transition::note_gateways(session, profile, uplink);
     let not_applied = session.link.as_ref().map_or(0, |link| link.adr.not_applied);
@@ -475,16 +481,18 @@ fn skipped_before(session: &mac::DeviceSession, f_cnt: u32) -> i32 {
     i32::try_from(skipped).unwrap_or(i32::MAX)
 }
 
-/// Removes the items listed in `settled` from the device's downlink queue. Each of these downlinks
-/// was acknowledged, was reported as unacknowledged, or needed no acknowledgement.
-fn remove_settled(device: &mut Device, settled: &mut Vec<Confirmation>) {
+/// Removes the items listed in `settled` from the device's downlink queue, or queues them again.
+fn remove_settled(device: &mut Device, settled: &mut [Confirmation]) {
     if planted_bugs::planted(Bug::ConfirmedWithoutEnd) {
-        let lost =
-            settled.extract_if(.., |one| one.outcome == ItemOutcome::Lost).collect::<Vec<_>>();
-        let is_lost = |item: &&mut QueueItem| lost.iter().any(|one| one.item_id == item.id.0);
-        device.queue.iter_mut().filter(is_lost).for_each(|item| item.state = ItemState::Queued);
+        let lost = settled.iter_mut().filter(|one| one.outcome == ItemOutcome::Lost);
+        lost.for_each(|one| one.outcome = ItemOutcome::Repeated);
     }
-    device.queue.retain(|item| settled.iter().all(|one| one.item_id != item.id.0));
+    device.queue.retain_mut(|item| {
+        let Some(one) = settled.iter().find(|one| one.item_id == item.id.0) else { return true };
+        item.state = ItemState::Queued;
+        item.timeouts = Some(item.timeouts.unwrap_or(0).saturating_add(1));
+        one.outcome == ItemOutcome::Repeated
+    });
     if device.queue.is_empty() {
         device.queue = Vec::new();
     }

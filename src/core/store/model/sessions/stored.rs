@@ -74,7 +74,7 @@ stored_in_this_order! {
     sessions.ended,
     heard_by,
     sessions.replaced,
-    codec_failures,
+    failures,
     recent_uplinks,
     sessions.local,
     local_queues,

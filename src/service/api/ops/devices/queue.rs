@@ -220,6 +220,7 @@ impl RequestContext {
             state: ItemState::Queued,
             created_at: self.now.wall,
             timeouts: None,
+            too_long_since: None,
         })
     }
 }

@@ -299,7 +299,7 @@ impl RequestContext {
             channels: self.channels_of_wire(one, region)?,
             extra_channels_hz,
             status_requests_per_day: one.device_status_req_interval,
-            confirmed_timeout_s: one.confirmed_timeout,
+            confirmed_timeout_s: one.confirmed_timeout.unwrap_or(0),
             abp_rx1_delay_s: boot_delay_s.transpose()?,
             radio: None,
         };
@@ -467,6 +467,7 @@ pub(crate) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         channel_plan: Some(mac.plan().map_or_else(String::new, |plan| plan.name.clone())),
         adr: Some(radio.adr.into()),
         max_duty_cycle: Some(radio.max_duty_cycle),
+        confirmed_retries: Some(radio.confirmed_retries),
         supports_class_b: radio.class_b.is_some(),
         class_b_timeout: class_b.timeout_s,
         class_b_ping_slot_periodicity: class_b.periodicity.into(),
@@ -480,7 +481,7 @@ pub(crate) fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         }),
         supports_class_c: radio.class_c_timeout_s.is_some(),
         class_c_timeout: radio.class_c_timeout_s.unwrap_or(0),
-        confirmed_timeout: mac.confirmed_timeout_s,
+        confirmed_timeout: Some(mac.confirmed_timeout_s),
         device_id: model_of(one).map(|it| it.id.to_string()).unwrap_or_default(),
         firmware_version: model_of(one).map(|it| it.firmware_version.clone()).unwrap_or_default(),
         model: model_of(one)

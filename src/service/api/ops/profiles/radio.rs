@@ -41,6 +41,8 @@ impl RequestContext {
             Some(chosen) => self.with_plan(one, stored, chosen)?,
             None => self.without_plan(one, stored)?,
         };
+        let kept = stored.map_or(0, |mac| mac.confirmed_timeout_s);
+        mac.confirmed_timeout_s = one.confirmed_timeout.unwrap_or(kept);
         let before = stored.map(|mac| mac.radio.clone().unwrap_or_default());
         let text = revision_text(one, &mac);
         let is_same_table = old.is_some_and(|old| {
@@ -61,6 +63,8 @@ impl RequestContext {
         if radio.max_duty_cycle > 15 {
             return Err(ApiError::invalid("maxDutyCycle", "0 to 15"));
         }
+        let kept = before.as_ref().map_or(0, |radio| radio.confirmed_retries);
+        radio.confirmed_retries = self.checked_retries(one.confirmed_retries.unwrap_or(kept))?;
         let adr = one.adr.or(before.map(|radio| radio.adr.into())).unwrap_or_default();
         let region =
             mac.region_table().map_err(|why| ApiError::invalid("region", why.to_string()))?;
@@ -72,6 +76,13 @@ impl RequestContext {
         crate::rx_windows::check(mac.windows(region), region, crate::rx_windows::PROFILE_FIELDS)?;
         mac.radio.take_if(|radio| **radio == mac::RadioSettings::default());
         Ok(mac)
+    }
+
+    fn checked_retries(&self, retries: u8) -> Result<u8, ApiError> {
+        if retries > 0 && !self.state.supports(store::Feature::DownlinkOutcomes) {
+            return Err(ApiError::invalid("confirmedRetries", store::levels::FINISH_FIRST));
+        }
+        small("confirmedRetries", retries.into(), mac::transition::CONFIRMED_RETRIES_MAX)
     }
 
     fn choose_plan(

@@ -39,6 +39,9 @@ pub(crate) struct ProfileArgs {
     /// Let a device send for at most 1 / 2^N of the time; 0 sets no limit.
     #[arg(long, value_name = "N")]
     max_duty_cycle: Option<u8>,
+    /// How often a confirmed downlink is sent again in class A, up to 3.
+    #[arg(long, value_name = "N")]
+    confirmed_retries: Option<u8>,
     /// Whether the devices listen all the time, so that downlinks need no uplink.
     #[arg(long, value_name = "BOOL")]
     class_c: Option<bool>,
@@ -97,6 +100,7 @@ impl ProfileArgs {
         set(&mut profile.channel_plan, self.channel_plan);
         set(&mut profile.reg_params_revision, self.revision);
         set(&mut profile.max_duty_cycle, self.max_duty_cycle);
+        set(&mut profile.confirmed_retries, self.confirmed_retries);
         set(&mut profile.supports_class_c, self.class_c);
         set(&mut profile.class_c_timeout, self.class_c_timeout);
         set(&mut profile.rx1_delay, self.rx1_delay);
