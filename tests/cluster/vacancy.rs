@@ -33,8 +33,7 @@ fn the_first_node_returns_empty_and_takes_its_old_place() {
 }
 
 #[test]
-#[ignore = "known fault: a node that has lost its data folder loses its frames if it restarts"]
-fn known_fault_the_frames_of_an_empty_node_outlast_its_restart() {
+fn the_frames_of_an_empty_node_outlast_its_restarts() {
     let [mut n1, n2, n3] = cluster_of();
     provision(&n1, 1);
     n1.kill();
@@ -44,7 +43,12 @@ fn known_fault_the_frames_of_an_empty_node_outlast_its_restart() {
     push(&n1, &traffic::push(GATEWAY.parse().unwrap(), 1, 1, traffic::data(0, 1, false)));
     n1.stop();
     n1.start_again();
+    push(&n1, &traffic::push(GATEWAY.parse().unwrap(), 1, 2, traffic::data(0, 2, false)));
+    // A frame is on the disk after half a second.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    n1.kill();
+    n1.start_again();
     [&n2, &n3].iter().for_each(|node| node.signal("CONT"));
     members_are(&n1, &[1, 2, 3]);
-    eventually("the frame", SOON, || uplinks(&n1).pop());
+    eventually("both frames", SOON, || (uplinks(&n1).len() == 2).then_some(()));
 }
