@@ -226,6 +226,7 @@ impl RequestContext {
 }
 
 fn run_handler(cx: RequestContext, operation: Operation) -> BoxFuture<'static, CallResult> {
+    let cx = Box::new(cx);
     if !planted_bugs::planted(Bug::StaleRead) || operation.kind() == Kind::Write {
         return operation.handle(cx);
     }

@@ -77,8 +77,12 @@ macro_rules! operations {
                 }
             }
 
-            /// Runs the handler.
-            pub(crate) fn handle(self, mut cx: RequestContext) -> BoxFuture<'static, CallResult> {
+            /// Runs the handler. The context is boxed, because an unoptimised build gives each arm
+            /// its own copy on the stack.
+            pub(crate) fn handle(
+                self,
+                mut cx: Box<RequestContext>,
+            ) -> BoxFuture<'static, CallResult> {
                 match self {
                     $($(Self::$name(operation) => boxed(cx, operation),)+)+
                     Self::Locally(operation) => operation.handle(cx),

@@ -34,8 +34,8 @@ use crate::endpoint::{Access, Endpoint, Kind};
 use crate::http::Route;
 use crate::wire::{self, List};
 
-fn boxed<E: Endpoint>(cx: RequestContext, operation: E) -> BoxFuture<'static, CallResult> {
-    Box::pin(async move { E::handle(cx, operation).await.map(Into::into) })
+fn boxed<E: Endpoint>(cx: Box<RequestContext>, operation: E) -> BoxFuture<'static, CallResult> {
+    Box::pin(async move { E::handle(*cx, operation).await.map(Into::into) })
 }
 
 // The manual shows the routes in this order.
