@@ -185,7 +185,11 @@ impl Mac {
             return Err(UplinkError::Overloaded);
         }
         let taken = self.take(devices, received);
-        if let Some(error) = taken.as_ref().err().filter(|error| !error.concerns_one_copy()) {
+        // The inbox hands a frame in again as soon as there is room, so a lack of it is not kept.
+        if let Err(error) = &taken
+            && !error.concerns_one_copy()
+            && *error != UplinkError::Overloaded
+        {
             let until = now.instant + self.config.dedup;
             self.refusals.insert(until, rx.phy_payload.clone(), error.clone());
         }

@@ -44,3 +44,16 @@ fn a_full_buffer_keeps_the_uplinks_that_were_taken_and_lets_further_ones_wait() 
     world.mac.return_overflow(world.now(), &overflow[0].frame);
     assert_eq!(world.mac.buffer_stats().frames, 1);
 }
+
+#[test]
+fn a_frame_that_has_found_no_room_is_taken_as_soon_as_there_is_some() {
+    let mut world = World::new("EU868");
+    (world.no_quorum, world.mac.buffer) = (true, UplinkBuffer::new(0));
+    world.hear_868(1_000, &plain_up(10));
+    world.run_to(2_000);
+    let channel = (868_100_000, lora(12, 125));
+    assert_eq!(world.hear(2_000, GATEWAY, 0, channel, &plain_up(11)), Err(UplinkError::Overloaded));
+    world.mac.take_overflow();
+    assert!(world.mac.has_room());
+    assert_eq!(world.hear(2_000, GATEWAY, 0, channel, &plain_up(11)), Ok(()));
+}
