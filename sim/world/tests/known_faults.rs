@@ -88,3 +88,42 @@ fn known_fault_class_c_commands_arrive_beside_malformed_datagrams() {
 fn known_fault_a_cleaned_member_serves_soon_after_its_return() {
     passes_with(include_str!("cleaned_member_returns.toml"), 3220);
 }
+
+#[test]
+#[ignore = "known fault: a node whose data folder is replaced counts the datagrams that waited \
+            twice"]
+fn known_fault_a_datagram_that_has_waited_is_counted_once() {
+    passes_with(include_str!("counted_twice.toml"), 4479);
+}
+
+#[test]
+#[ignore = "known fault: after power cuts and a restored folder, a local downlink never reaches \
+            the log"]
+fn known_fault_a_local_downlink_reaches_the_log_after_a_restored_folder() {
+    passes_with(include_str!("local_item_stays.toml"), 4207);
+}
+
+#[test]
+#[ignore = "known fault: after kills and a partition healed by reboot, a node can take over 10 \
+            s to serve"]
+fn known_fault_a_node_serves_soon_after_a_heal_by_reboot() {
+    passes_with(include_str!("slow_to_serve.toml"), 4219);
+}
+
+#[test]
+#[ignore = "known fault: after a kill, a shared subscription can miss a message or get it twice"]
+fn known_fault_a_shared_subscription_gets_each_message_once_after_a_kill() {
+    passes_with(include_str!("shared_group_misses.toml"), 4260);
+}
+
+#[test]
+#[ignore = "known fault: after stalled streams and a hung disk, a device can stay unacknowledged"]
+fn known_fault_a_device_is_acknowledged_after_stalled_streams() {
+    passes_with(include_str!("unacknowledged_after_stall.toml"), 4383);
+}
+
+#[test]
+#[ignore = "known fault: after a clock jump and a misdirected write, a device can get no commands"]
+fn known_fault_a_device_gets_commands_after_a_clock_jump() {
+    passes_with(include_str!("no_command_after_jump.toml"), 4401);
+}
