@@ -17,9 +17,6 @@ pub const DATAGRAM_LEN_MAX: usize = 65_507;
 const UPSTREAM_HEADER_LEN: usize = 12;
 /// Length of the header in a server's datagram, in bytes.
 const DOWNSTREAM_HEADER_LEN: usize = 4;
-/// Maximum nesting depth of brackets in the JSON text. Real packet forwarders nest their JSON at
-/// most five levels deep, in the per-antenna `rsig` entries of an `rxpk`.
-pub(crate) const NESTING_MAX: u32 = 16;
 
 const PUSH_DATA: u8 = 0x00;
 const PUSH_ACK: u8 = 0x01;
@@ -58,9 +55,6 @@ pub enum DatagramError {
     /// The body begins with a byte order mark, which JSON forbids (RFC 8259 §8.1).
     #[error("the body begins with a byte order mark")]
     ByteOrderMark,
-    /// The JSON brackets are nested more than 16 deep.
-    #[error("the JSON is nested too deeply")]
-    Nesting,
     /// The body is not JSON. For example, JSON does not allow the value `NaN`.
     #[error("not JSON: {0}")]
     Json(String),
@@ -87,7 +81,6 @@ impl DatagramError {
             Self::Eui(_) => "gateway_eui",
             Self::Utf8 => "utf8",
             Self::ByteOrderMark => "byte_order_mark",
-            Self::Nesting => "nesting",
             Self::Json(_) => "json",
             Self::Shape(_) => "shape",
             Self::Empty => "empty",
@@ -285,36 +278,14 @@ fn upstream_header(header: Header, kind: u8) -> Vec<u8> {
     bytes
 }
 
-/// Converts the body of a datagram from the server to a string. Rejects invalid UTF-8, a byte order
-/// mark, and JSON that is nested too deeply.
+/// Converts the body of a datagram from the server to a string. Rejects invalid UTF-8 and a byte
+/// order mark.
 pub(crate) fn json_text(body: &[u8]) -> Result<&str, DatagramError> {
     let text = core::str::from_utf8(body).map_err(|_| DatagramError::Utf8)?;
     if text.starts_with('\u{FEFF}') {
         return Err(DatagramError::ByteOrderMark);
     }
-    if nesting(text) > NESTING_MAX {
-        return Err(DatagramError::Nesting);
-    }
     Ok(text)
-}
-
-/// The maximum depth of brackets in a JSON text. Brackets inside strings do not count.
-pub(crate) fn nesting(text: &str) -> u32 {
-    let (mut depth, mut deepest, mut in_string, mut escaped) = (0_u32, 0, false, false);
-    for byte in text.bytes() {
-        match byte {
-            _ if escaped => escaped = false,
-            b'\\' if in_string => escaped = true,
-            b'"' => in_string = !in_string,
-            b'[' | b'{' if !in_string => {
-                depth += 1;
-                deepest = deepest.max(depth);
-            }
-            b']' | b'}' if !in_string => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-    }
-    deepest
 }
 
 /// Decodes a JSON object. This function explicitly rejects JSON arrays, because Serde would

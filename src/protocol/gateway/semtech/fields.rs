@@ -9,40 +9,45 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ffi::CStr;
 use std::fmt;
 
 use planted_bugs::Bug;
-use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::datagram::{DatagramError, NESTING_MAX, nesting};
+use super::datagram::{DatagramError, json_error};
 use super::radio::rounded;
 
 /// Largest accepted absolute value of a number. Up to this value, an `f64` represents every whole
 /// number exactly.
 const REAL_MAX: f64 = 9_007_199_254_740_992.0;
 
-/// The fields of a JSON object. The map's keys are the names of the fields, and its values are
-/// their JSON texts. If a field occurs twice in the object with different values, the map contains
-/// `None` for this field.
+/// The fields of a JSON object, each with its name and its JSON text.
 #[derive(Debug)]
-pub(crate) struct Fields<'a>(BTreeMap<Cow<'a, str>, Option<&'a RawValue>>);
+pub(crate) struct Fields<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
 
 impl<'a> Fields<'a> {
     /// Decodes a JSON object.
     pub(crate) fn parse(json: &'a str) -> serde_json::Result<Self> {
-        serde_json::from_str(json)
+        let shape: Shape<'a> = serde_json::from_str(json)?;
+        shape.into_object().ok_or_else(|| serde::de::Error::custom("expected an object"))
     }
 
-    /// The JSON text of a field; `None` if the field is missing or null.
+    fn occurrences(&self, name: &str) -> impl Iterator<Item = &'a str> {
+        self.0.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.get())
+    }
+
+    /// The JSON text of a field; `None` if the field is missing, null or ambiguous.
     pub(crate) fn json(&self, name: &str) -> Option<&'a str> {
-        let json = self.0.get(name).copied().flatten()?.get();
-        (json != "null").then_some(json)
+        let mut all = self.occurrences(name);
+        all.next().filter(|first| *first != "null" && all.all(|other| other == *first))
     }
 
     /// Whether the object contains the field `name` twice, with different values.
     pub(crate) fn is_ambiguous(&self, name: &str) -> bool {
-        matches!(self.0.get(name), Some(None))
+        let mut all = self.occurrences(name);
+        all.next().is_some_and(|first| all.any(|other| other != first))
     }
 
     /// Returns a field as text. For a JSON number, the result is the number's exact text from the
@@ -85,43 +90,87 @@ impl<'a> Fields<'a> {
         self.json(name).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
     }
 
-    /// Returns the elements of a field that is an array. If the field holds a single JSON object,
-    /// it is treated as an array with one element.
-    ///
-    /// * Errors: the field is neither an array nor an object.
-    pub(crate) fn list(&self, name: &str) -> serde_json::Result<Vec<&'a RawValue>> {
-        match self.json(name) {
-            None => Ok(Vec::new()),
-            Some(json) if json.starts_with('{') => Ok(vec![serde_json::from_str(json)?]),
-            Some(json) => serde_json::from_str(json),
+    /// Returns the objects in a field that is an array, or a single object.
+    pub(crate) fn objects(&self, name: &str) -> impl Iterator<Item = Self> {
+        let shape = self.json(name).and_then(|json| serde_json::from_str(json).ok());
+        shape.and_then(Shape::into_list).into_iter().flatten().filter_map(Shape::into_object)
+    }
+}
+
+/// Any JSON value, read in one pass down to the fields of its objects.
+#[derive(Debug)]
+pub(crate) enum Shape<'a> {
+    Object(Fields<'a>),
+    Array(Vec<Self>),
+    Scalar,
+}
+
+impl<'a> Shape<'a> {
+    pub(crate) fn into_object(self) -> Option<Fields<'a>> {
+        let Self::Object(fields) = self else { return None };
+        Some(fields)
+    }
+
+    /// Returns the elements of an array. An object counts as an array with one element.
+    pub(crate) fn into_list(self) -> Option<Vec<Self>> {
+        match self {
+            Self::Object(_) => Some(vec![self]),
+            Self::Array(elements) => Some(elements),
+            Self::Scalar => None,
         }
     }
 }
 
-impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
+impl<'de: 'a, 'a> Deserialize<'de> for Shape<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(ObjectVisitor)
+        deserializer.deserialize_any(ShapeVisitor)
     }
 }
 
-struct ObjectVisitor;
+struct ShapeVisitor;
 
-impl<'de> Visitor<'de> for ObjectVisitor {
-    type Value = Fields<'de>;
+impl<'de> Visitor<'de> for ShapeVisitor {
+    type Value = Shape<'de>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("an object")
+        formatter.write_str("a JSON value")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Fields<'de>, A::Error> {
-        let mut fields: BTreeMap<Cow<'de, str>, Option<&'de RawValue>> = BTreeMap::new();
-        while let Some((Text(name), value)) = map.next_entry::<Text<'de>, &'de RawValue>()? {
-            let known = fields.entry(name).or_insert(Some(value));
-            if known.map(RawValue::get) != Some(value.get()) {
-                *known = None;
-            }
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut fields = Vec::new();
+        while let Some((Text(name), value)) = map.next_entry()? {
+            fields.push((name, value));
         }
-        Ok(Fields(fields))
+        Ok(Shape::Object(Fields(fields)))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Self::Value, A::Error> {
+        let elements = core::iter::from_fn(|| array.next_element().transpose());
+        elements.collect::<Result<_, _>>().map(Shape::Array)
+    }
+
+    fn visit_str<E>(self, _: &str) -> Result<Self::Value, E> {
+        Ok(Shape::Scalar)
+    }
+
+    fn visit_u64<E>(self, _: u64) -> Result<Self::Value, E> {
+        Ok(Shape::Scalar)
+    }
+
+    fn visit_i64<E>(self, _: i64) -> Result<Self::Value, E> {
+        Ok(Shape::Scalar)
+    }
+
+    fn visit_f64<E>(self, _: f64) -> Result<Self::Value, E> {
+        Ok(Shape::Scalar)
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<Self::Value, E> {
+        Ok(Shape::Scalar)
+    }
+
+    fn visit_unit<E>(self) -> Result<Self::Value, E> {
+        Ok(Shape::Scalar)
     }
 }
 
@@ -130,26 +179,21 @@ impl<'de> Visitor<'de> for ObjectVisitor {
 #[derive(serde::Deserialize)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// Converts the body of a gateway's datagram to a string, and fixes common mistakes that would make
-/// JSON parsing fail.
+/// Decodes the body of a gateway's datagram with `parse`, despite common mistakes.
 ///
 /// The text ends at the first zero byte, because some forwarders also send the terminator of a C
-/// string. The function replaces bytes that are not valid UTF-8. The function also puts quotes
-/// around words that are invalid in JSON, such as `nan`.
-///
-/// * Errors: [`DatagramError::Nesting`].
-pub(crate) fn received_text(body: &[u8]) -> Result<Cow<'_, str>, DatagramError> {
+/// string. Bytes that are not UTF-8 are replaced, and words such as `nan` become texts.
+pub(crate) fn read_body<T>(
+    body: &[u8],
+    parse: impl Fn(&str) -> serde_json::Result<T>,
+) -> Result<T, DatagramError> {
     if planted_bugs::planted(Bug::PanicOnInput) {
-        return Ok(Cow::Borrowed(core::str::from_utf8(body).expect("JSON is UTF-8")));
+        core::str::from_utf8(body).expect("JSON is UTF-8");
     }
-    let body = body.split(|byte| *byte == 0).next().unwrap_or_default();
+    let body = CStr::from_bytes_until_nul(body).map_or(body, CStr::to_bytes);
     let body = body.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(body);
     let text = String::from_utf8_lossy(body);
-    if nesting(&text) > NESTING_MAX {
-        return Err(DatagramError::Nesting);
-    }
-    let is_json = serde_json::from_str::<IgnoredAny>(&text).is_ok();
-    Ok(if is_json { text } else { Cow::Owned(quote_bare_words(&text)) })
+    parse(&text).or_else(|_| parse(&quote_bare_words(&text))).map_err(|error| json_error(&error))
 }
 
 /// Puts quotes around words that are invalid in JSON, such as `nan`, `NONE` and `+5`. The contents
@@ -211,7 +255,7 @@ mod tests {
             assert_eq!((fields.real(name), fields.whole::<i64>(name)), (None, None), "{name}");
         }
         assert_eq!((fields.whole("m"), fields.whole("n")), (Some(3), Some(4)));
-        assert_eq!(fields.list("h").unwrap().len(), 1);
+        assert_eq!(fields.objects("h").count(), 0);
         assert!(Fields::parse("[]").unwrap_err().is_data());
     }
 
@@ -223,6 +267,7 @@ mod tests {
             r#""f":[-1.5e3,true,null,".5"]}"#
         );
         assert_eq!(quote_bare_words(text), quoted);
+        let received_text = |body| read_body(body, |text| Ok(text.to_owned()));
         assert_eq!(received_text(b"\xEF\xBB\xBF{\"a\":1}\0rest\xFF").unwrap(), r#"{"a":1}"#);
         assert_eq!(received_text(b"{\"a\":\"\xFC\"}").unwrap(), "{\"a\":\"\u{FFFD}\"}");
     }

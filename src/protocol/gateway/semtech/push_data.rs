@@ -1,7 +1,10 @@
 //! The body of a PUSH_DATA: received frames, statistics, or both.
 
-use super::datagram::{DatagramError, Header, json_error, push_data_header};
-use super::fields::{Fields, received_text};
+use serde::de::Error as _;
+use serde_json::value::RawValue;
+
+use super::datagram::{DatagramError, Header, from_object, push_data_header};
+use super::fields::{Shape, read_body};
 use super::rxpk::{Rxpk, RxpkError};
 use super::stat::Stat;
 
@@ -26,33 +29,43 @@ pub struct PushData {
     pub stat_refused: Option<DatagramError>,
 }
 
+#[derive(serde::Deserialize)]
+struct Body<'a> {
+    #[serde(borrow)]
+    rxpk: Option<Shape<'a>>,
+    stat: Option<&'a RawValue>,
+}
+
 impl PushData {
     /// Decodes the JSON body of a PUSH_DATA.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, DatagramError> {
-        let text = received_text(body)?;
-        let fields = Fields::parse(&text).map_err(|error| json_error(&error))?;
-        let stat = fields.json("stat");
-        if fields.json("rxpk").is_none() && stat.is_none() {
-            return Err(DatagramError::Empty);
+        read_body(body, Self::from_json)?.ok_or(DatagramError::Empty)
+    }
+
+    fn from_json(json: &str) -> serde_json::Result<Option<Self>> {
+        let Body { rxpk, stat } = from_object(json)?;
+        if rxpk.is_none() && stat.is_none() {
+            return Ok(None);
         }
-        let mut push = Self::default();
+        let rxpks = rxpk.map_or(Some(Vec::new()), Shape::into_list);
+        let rxpks = rxpks.ok_or_else(|| serde_json::Error::custom("`rxpk` is not an array"))?;
+        let (mut push, has_too_many) = (Self::default(), rxpks.len() > RXPK_MAX);
         // Each frame is decoded separately, so that one invalid frame does not affect the others.
-        let rxpks = fields.list("rxpk").map_err(|error| json_error(&error))?;
-        for json in rxpks.iter().take(RXPK_MAX) {
-            match Rxpk::parse(json.get()) {
+        for rxpk in rxpks.into_iter().take(RXPK_MAX) {
+            match rxpk.into_object().ok_or(RxpkError::NoObject).and_then(|it| Rxpk::parse(&it)) {
                 Ok(rxpk) => push.rxpks.push(rxpk),
                 Err(error) => push.refused.push(error),
             }
         }
-        if rxpks.len() > RXPK_MAX {
+        if has_too_many {
             push.refused.push(RxpkError::TooMany);
         }
-        match stat.map(Stat::parse) {
+        match stat.map(|json| Stat::parse(json.get())) {
             Some(Ok(stat)) => push.stat = Some(stat),
             Some(Err(error)) => push.stat_refused = Some(error),
             None => {}
         }
-        Ok(push)
+        Ok(Some(push))
     }
 
     /// Encodes a complete PUSH_DATA, as a packet forwarder does. The fields `refused` and

@@ -14,10 +14,8 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use clock::{GpsTime, Instant, WallTime};
 use lorawan::{CrcStatus, GatewayEui, Modulation, RxExtras, Uplink};
-use serde_json::value::RawValue;
 
 use super::context;
-use super::datagram::short;
 use super::fields::Fields;
 use super::radio::{
     PayloadFault, encode_modulation, encode_payload, megahertz, received_hertz,
@@ -42,8 +40,8 @@ pub enum RxpkError {
     #[error("the frame's checksum is wrong")]
     CrcBad,
     /// The `rxpk` is not a JSON object.
-    #[error("{0}")]
-    Fields(String),
+    #[error("an rxpk is not an object")]
+    NoObject,
     /// The `rxpk` has no usable value for a required field. An array, an object, or a duplicate
     /// field with conflicting values is treated as missing.
     #[error("{0} is missing")]
@@ -71,7 +69,7 @@ impl RxpkError {
     pub const fn reason(&self) -> &'static str {
         match self {
             Self::CrcBad => "crc_bad",
-            Self::Fields(_) | Self::Missing(_) => "fields",
+            Self::NoObject | Self::Missing(_) => "fields",
             Self::Frequency(_) => "frequency",
             Self::Modulation(_) => "modulation",
             Self::Base64 => "base64",
@@ -141,8 +139,7 @@ struct Signal {
 
 impl Rxpk {
     /// Decodes one object of the `rxpk` array.
-    pub(crate) fn parse(json: &str) -> Result<Self, RxpkError> {
-        let fields = Fields::parse(json).map_err(|error| RxpkError::Fields(short(&error)))?;
+    pub(crate) fn parse(fields: &Fields<'_>) -> Result<Self, RxpkError> {
         let crc = match fields.whole("stat") {
             Some(-1) => return Err(RxpkError::CrcBad),
             Some(1) => CrcStatus::Ok,
@@ -154,7 +151,7 @@ impl Rxpk {
         let frequency_hz = frequency_hz.ok_or_else(|| RxpkError::Frequency(quoted(&freq)))?;
         let modulation = received_modulation(&datr, fields.text("codr").as_deref())
             .ok_or_else(|| RxpkError::Modulation(quoted(&datr)))?;
-        let signal = best_signal(&fields, modulation);
+        let signal = best_signal(fields, modulation);
         let gps_millis = fields.whole::<u64>("tmms").filter(|millis| *millis <= TMMS_MAX);
         let fine_nanos = signal.fine_nanos.or(fields.whole("ftime"));
         let extras = RxExtras {
@@ -270,9 +267,6 @@ fn quoted(text: &str) -> String {
 /// per-antenna values in its `rsig` array.
 fn best_signal(fields: &Fields<'_>, modulation: Modulation) -> Signal {
     let has_snr = matches!(modulation, Modulation::Lora { .. });
-    let antennas = fields.list("rsig").unwrap_or_default();
-    let antennas =
-        antennas.into_iter().map(RawValue::get).map(Fields::parse).filter_map(Result::ok);
     let of_antenna = |antenna: Fields<'_>| Signal {
         channel: antenna.whole("chan"),
         antenna: antenna.whole("ant"),
@@ -280,7 +274,7 @@ fn best_signal(fields: &Fields<'_>, modulation: Modulation) -> Signal {
         ..Signal::new(antenna.real("rssic"), antenna.real("lsnr"), has_snr)
     };
     let own = Signal::new(fields.real("rssi"), fields.real("lsnr"), has_snr);
-    antennas.map(of_antenna).fold(own, |best, next| {
+    fields.objects("rsig").map(of_antenna).fold(own, |best, next| {
         let better = (next.snr_ddb, next.rssi_dbm) > (best.snr_ddb, best.rssi_dbm);
         if better { next } else { best }
     })

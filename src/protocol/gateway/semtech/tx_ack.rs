@@ -6,8 +6,8 @@
 
 use lorawan::TxStatus;
 
-use super::datagram::{DatagramError, Header, json_error, tx_ack_header};
-use super::fields::{Fields, received_text};
+use super::datagram::{DatagramError, Header, tx_ack_header};
+use super::fields::{Fields, read_body};
 
 /// A packet forwarder's response to a PULL_RESP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,13 +27,15 @@ impl TxReply {
 
     /// Decodes the body of a TX_ACK.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, DatagramError> {
-        let text = received_text(body)?;
+        read_body(body, Self::from_json)
+    }
+
+    fn from_json(text: &str) -> serde_json::Result<Self> {
         if text.trim().is_empty() {
             return Ok(Self::OK);
         }
-        let outer = Fields::parse(&text).map_err(|error| json_error(&error))?;
-        let fields = outer.json("txpk_ack").map_or(Ok(outer), Fields::parse);
-        let fields = fields.map_err(|error| json_error(&error))?;
+        let outer = Fields::parse(text)?;
+        let fields = outer.json("txpk_ack").map_or(Ok(outer), Fields::parse)?;
         let status = match fields.text("error") {
             Some(name) => status_from_name(&name),
             None if fields.is_ambiguous("error") => TxStatus::InternalError,

@@ -28,6 +28,11 @@ pub(crate) enum Upstream {
     Other,
 }
 
+#[derive(Deserialize)]
+struct Kind {
+    msgtype: String,
+}
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct UpInfo {
@@ -72,16 +77,17 @@ pub(crate) struct Frame {
 
 impl Upstream {
     pub(crate) fn parse(json: &[u8]) -> Result<Self, Failure> {
+        let Kind { msgtype } = serde_json::from_slice(json).map_err(Failure::unreadable)?;
+        if let "jreq" | "updf" | "propdf" = &*msgtype {
+            return serde_json::from_slice(json).map(Self::Frame).map_err(Failure::unreadable);
+        }
         let value: Value = serde_json::from_slice(json).map_err(Failure::unreadable)?;
         let number = |name: &str| value[name].as_i64().unwrap_or_default();
-        Ok(match value["msgtype"].as_str().ok_or_else(|| Failure::unreadable("no `msgtype`"))? {
+        Ok(match &*msgtype {
             "version" => {
                 let words =
                     ["station", "model"].map(|name| value[name].as_str().unwrap_or_default());
                 Self::Version(words.join(" ").trim().chars().take(80).collect())
-            }
-            "jreq" | "updf" | "propdf" => {
-                Self::Frame(Box::deserialize(&value).map_err(Failure::unreadable)?)
             }
             "dntxed" => Self::Sent { diid: number("diid"), xtime: number("xtime") },
             "timesync" => value["txtime"].as_number().cloned().map_or(Self::Other, Self::TimeSync),

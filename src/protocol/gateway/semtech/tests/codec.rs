@@ -302,7 +302,8 @@ fn size_and_payload_limits_are_exact() {
 
 #[test]
 fn hostile_bodies_are_refused_whole() {
-    let nested = |depth: usize| format!(r#"{{"x":{}1{}}}"#, "[".repeat(depth), "]".repeat(depth));
+    let nested =
+        |name, depth| format!(r#"{{"{name}":{}1{}}}"#, "[".repeat(depth), "]".repeat(depth));
     let table: Vec<(Vec<u8>, &str)> = vec![
         (vec![], "json"),
         (b"{".to_vec(), "json"),
@@ -312,12 +313,12 @@ fn hostile_bodies_are_refused_whole() {
         (br#"[[],{}]"#.to_vec(), "shape"),
         (br#"{"rxpk":null}"#.to_vec(), "empty"),
         (br#"{"rxpk":"x"}"#.to_vec(), "shape"),
-        (br#"{"rxpk":[],"rxpk":[0]}"#.to_vec(), "empty"),
+        (br#"{"rxpk":[],"rxpk":[0]}"#.to_vec(), "shape"),
         (br#"{"rxpk":[]} x"#.to_vec(), "json"),
         (b"{\"rxpk\":[\xFF]}".to_vec(), "json"),
-        (nested(16).into_bytes(), "nesting"),
-        (nested(30_000).into_bytes(), "nesting"),
-        (vec![b'['; DATAGRAM_LEN_MAX - 12], "nesting"),
+        (nested("x", 30_000).into_bytes(), "empty"),
+        (nested("rxpk", 30_000).into_bytes(), "json"),
+        (vec![b'['; DATAGRAM_LEN_MAX - 12], "shape"),
         (vec![b'"'; DATAGRAM_LEN_MAX - 12], "shape"),
         (vec![b' '; DATAGRAM_LEN_MAX - 11], "too_long"),
     ];
@@ -327,11 +328,6 @@ fn hostile_bodies_are_refused_whole() {
         assert_eq!(error.reason(), reason, "{shown}: {error}");
         assert!(error.to_string().len() < 300, "{shown}");
     }
-    assert_eq!(push(&nested(15)).unwrap_err(), DatagramError::Empty);
-    // Brackets inside a JSON string do not increase the nesting depth, and an escaped quote does
-    // not terminate the string.
-    let text = format!(r#"{{"stat":{{}},"x":"\"{}"}}"#, "[".repeat(100));
-    assert_eq!(push(&text).unwrap().stat, Some(Stat::default()));
     assert_eq!(push("{\"rxpk\":[]}\0").unwrap(), PushData::default());
 }
 
