@@ -325,9 +325,9 @@ impl Node {
         self.cx.mac.correct_clock(right_time);
     }
 
-    /// Returns the number of frames that this node has taken up and not yet forgotten.
-    pub fn frames_in_progress(&self) -> usize {
-        self.cx.mac.frames_in_progress()
+    /// Returns how many receptions have arrived at this node, whatever has become of them.
+    pub const fn receptions(&self) -> u64 {
+        self.receptions
     }
 
     /// Counts datagrams that the kernel has dropped before the I/O layer could read them.

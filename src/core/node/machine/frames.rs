@@ -32,6 +32,7 @@ pub(super) struct Received {
 impl Node {
     /// Takes a reception of a gateway, a partner or a relay that has just arrived.
     pub(super) fn handle_uplink(&mut self, now: Now, uplink: &Uplink) -> Received {
+        self.receptions += 1;
         if self.cx.takes_frames() && self.load != Load::Deferring {
             return self.receive(now, uplink, Arrival::Live);
         }

@@ -127,13 +127,18 @@ impl Stream for TcpConnection {
             }
             Layers::WebSocket(socket) => {
                 let (writer, messages) = (*socket).split();
-                let reader =
-                    Box::new(Messages { messages, rest: Bytes::new(), has_lines, end: None });
+                let reader = Box::new(Messages { messages, rest: Bytes::new(), has_lines });
                 (Layers::WebSocket(reader), Layers::WebSocket(Box::new(writer)))
             }
         };
         let first_line = self.first_line.unwrap_or_default();
-        let reader = TcpReader { half: reader, first_line, link: self.link.clone(), link_up: None };
+        let reader = TcpReader {
+            half: reader,
+            first_line,
+            link: self.link.clone(),
+            link_up: None,
+            end: None,
+        };
         (Box::new(reader), Box::new(TcpWriter { half: writer, link: self.link, has_lines }))
     }
 
@@ -154,32 +159,10 @@ struct Messages {
     /// The unread bytes of the most recent WebSocket message.
     rest: Bytes,
     has_lines: bool,
-    /// The end of the connection, until the bytes before it are read.
-    end: Option<io::Result<usize>>,
 }
 
 impl Messages {
-    /// Takes all messages that have come. With one for each turn of the node's loop, a busy node
-    /// would leave a station's frames in TCP.
     fn poll_read(
-        &mut self,
-        context: &mut Context<'_>,
-        buffer: &mut BytesMut,
-        limit: usize,
-    ) -> Poll<io::Result<usize>> {
-        let mut total = 0;
-        while self.end.is_none() && total < limit {
-            match self.poll_message(context, buffer, limit - total) {
-                Poll::Ready(Ok(bytes @ 1..)) => total += bytes,
-                Poll::Ready(end) => self.end = Some(end),
-                Poll::Pending if total == 0 => return Poll::Pending,
-                Poll::Pending => break,
-            }
-        }
-        Poll::Ready(self.end.take_if(|_| total == 0).unwrap_or(Ok(total)))
-    }
-
-    fn poll_message(
         &mut self,
         context: &mut Context<'_>,
         buffer: &mut BytesMut,
@@ -238,6 +221,8 @@ struct TcpReader {
     link: Option<Box<Link>>,
     /// Resolves when a link that is down is up again.
     link_up: Option<BoxFuture<'static, ()>>,
+    /// The end of the connection, until the bytes before it are read.
+    end: Option<io::Result<usize>>,
 }
 
 impl Reader for TcpReader {
@@ -260,7 +245,18 @@ impl Reader for TcpReader {
             ready!(link_up.as_mut().poll(context));
         }
         self.link_up = None;
-        self.half.poll_read(context, buffer, limit)
+        // With one message or TLS record for each turn of its loop, a busy node would leave the
+        // frames of a gateway in TCP.
+        let mut total = 0;
+        while self.end.is_none() && total < limit {
+            match self.half.poll_read(context, buffer, limit - total) {
+                Poll::Ready(Ok(bytes @ 1..)) => total += bytes,
+                Poll::Ready(end) => self.end = Some(end),
+                Poll::Pending if total == 0 => return Poll::Pending,
+                Poll::Pending => break,
+            }
+        }
+        Poll::Ready(self.end.take_if(|_| total == 0).unwrap_or(Ok(total)))
     }
 }
 

@@ -217,7 +217,6 @@ impl EventLoop {
     pub(crate) fn handle(&mut self, input: Input) {
         if let Input::StreamClosed { stream } = &input {
             self.controls.remove(stream);
-            self.gateway_streams.note_closed(*stream);
         }
         if let Input::Quorum { available: false, .. } = &input {
             // A node that restarts without a leader knows only what its disk says is committed.

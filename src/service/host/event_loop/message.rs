@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use backend::NodeJob;
 use broker::StreamId;
@@ -135,9 +137,10 @@ pub(crate) enum Event {
     Stream(Input),
     /// The bytes of a connection. The main loop drops `guard` when it has handled them.
     StreamRead {
-        input: Input,
-        /// Whether the reader has had to wait for them, so that nothing older is left in TCP.
-        was_awaited: bool,
+        stream: StreamId,
+        bytes: Bytes,
+        /// When the reader last had to wait for bytes. None of these has arrived before that.
+        since: clock::Instant,
         guard: OnceTx<()>,
     },
     /// The node has accepted a new MQTT connection.
@@ -162,6 +165,8 @@ pub(crate) struct StreamControl {
     pub(crate) outbox: Mailbox<Outgoing>,
     /// True while the task that reads from the connection must pause.
     pub(crate) pause: WatchTx<bool>,
+    /// True from the connection's first frame on.
+    pub(crate) is_gateway: Arc<AtomicBool>,
 }
 
 /// An instruction from the node's main loop to the task that writes to a connection.

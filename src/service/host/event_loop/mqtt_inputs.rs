@@ -5,8 +5,7 @@
 
 use std::collections::VecDeque;
 
-use broker::StreamId;
-use clock::Duration;
+use clock::{Duration, Instant};
 use node::Input;
 
 /// Size of the first part of each read, and of every part while the parts are slow.
@@ -19,8 +18,9 @@ const QUICK: Duration = Duration::from_micros(500);
 pub(crate) struct Waiting<T> {
     input: Input,
     part_bytes: usize,
-    /// Dropped when the input is handled to its end, which lets the connection's reader go on.
-    guard: Option<T>,
+    /// For a read: when its first bytes have arrived, and a guard. That is dropped when the read is
+    /// handled to its end, which lets the connection's reader go on.
+    read: Option<(Instant, T)>,
 }
 
 /// Each connection has at most one read in this queue.
@@ -35,15 +35,18 @@ impl<T> StreamInputs<T> {
         self.0.is_empty()
     }
 
-    pub(crate) fn push(&mut self, input: Input, guard: Option<T>) {
-        self.0.push_back(Waiting { input, part_bytes: PART_BYTES_MIN, guard });
+    pub(crate) fn push(&mut self, input: Input) {
+        self.0.push_back(Waiting { input, part_bytes: PART_BYTES_MIN, read: None });
     }
 
-    /// Moves the reads of the chosen connections to another queue.
-    pub(crate) fn move_to(&mut self, other: &mut Self, is_chosen: impl Fn(StreamId) -> bool) {
+    pub(crate) fn push_read(&mut self, input: Input, since: Instant, guard: T) {
+        self.0.push_back(Waiting { input, part_bytes: PART_BYTES_MIN, read: Some((since, guard)) });
+    }
+
+    /// Moves reads to another queue, chosen by the time of their first bytes.
+    pub(crate) fn move_to(&mut self, other: &mut Self, is_chosen: impl Fn(Instant) -> bool) {
         for waiting in core::mem::take(&mut self.0) {
-            let moves =
-                matches!(waiting.input, Input::StreamBytes { stream, .. } if is_chosen(stream));
+            let moves = waiting.read.as_ref().is_some_and(|(since, _)| is_chosen(*since));
             if moves { other.0.push_back(waiting) } else { self.0.push_back(waiting) }
         }
     }
@@ -58,7 +61,7 @@ impl<T> StreamInputs<T> {
             let (stream, bytes) = (*stream, bytes.split_to(first.part_bytes));
             return Some((Input::StreamBytes { stream, bytes }, Some(first)));
         }
-        drop(first.guard);
+        drop(first.read);
         Some((first.input, None))
     }
 
@@ -77,6 +80,8 @@ impl<T> StreamInputs<T> {
 mod tests {
     use std::sync::Arc;
 
+    use broker::StreamId;
+
     use super::*;
 
     /// The stream and the length of each part, if every part takes the time `took`.
@@ -84,7 +89,11 @@ mod tests {
         let (mut inputs, guard, mut parts) = (StreamInputs::new(), Arc::new(()), Vec::new());
         for (stream, length) in (1..).map(StreamId).zip(reads) {
             let bytes = vec![0; *length].into();
-            inputs.push(Input::StreamBytes { stream, bytes }, Some(Arc::clone(&guard)));
+            inputs.push_read(
+                Input::StreamBytes { stream, bytes },
+                Instant::ZERO,
+                Arc::clone(&guard),
+            );
         }
         while let Some((Input::StreamBytes { stream, bytes }, rest)) = inputs.pop() {
             parts.push((stream.0, bytes.len()));

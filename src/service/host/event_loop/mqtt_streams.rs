@@ -12,7 +12,8 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::task::Poll;
 
 use broker::{Origin, StreamId};
 use bytes::BytesMut;
@@ -26,10 +27,16 @@ use crate::env::runtime::{
     AsyncRuntime as _, MpscSender, Runtime, Select2, Tx, WatchReceiver, WatchRx, WatchSender,
     WatchTx, detach, once, watched,
 };
+use crate::env::world::World;
 use crate::event_loop::message::{Event, Outgoing, StreamControl};
 
 /// Maximum number of bytes to read from a connection at a time.
 const READ_MAX: usize = 16 * 1024;
+/// The same for a gateway. A busy loop takes ten reads a second, and a crash loses what is in TCP.
+const GATEWAY_READ_MAX: usize = 256 * 1024;
+/// A read that has waited so long for the loop takes along what has come in the meantime. That
+/// would otherwise wait for one more of the loop's long turns.
+const READ_ON_AFTER: Duration = Duration::from_millis(10);
 /// Timeout for flushing the remaining bytes to a client when the node closes the connection.
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
 /// Delay after a failed `accept` call. The most likely cause of the failure is too many open files.
@@ -37,6 +44,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The state that is shared by all of a node's MQTT connections.
 pub(crate) struct Connections {
+    world: Arc<dyn World>,
     events: Tx<Event>,
     next: AtomicU64,
     open: AtomicUsize,
@@ -45,8 +53,14 @@ pub(crate) struct Connections {
 
 impl Connections {
     /// * `first`: the id of the first connection.
-    pub(crate) fn new(events: Tx<Event>, first: StreamId, limit: usize) -> Arc<Self> {
-        Arc::new(Self { events, next: AtomicU64::new(first.0), open: AtomicUsize::new(0), limit })
+    pub(crate) fn new(
+        world: Arc<dyn World>,
+        events: Tx<Event>,
+        first: StreamId,
+        limit: usize,
+    ) -> Arc<Self> {
+        let (next, open) = (AtomicU64::new(first.0), AtomicUsize::new(0));
+        Arc::new(Self { world, events, next, open, limit })
     }
 
     /// Accepts MQTT connections until the node stops.
@@ -82,11 +96,12 @@ impl Connections {
         let (reader, writer) = stream.split();
         let (outbox, inbox) = mailbox();
         let (pause, paused) = watched::<bool>(false);
-        let control = StreamControl { outbox, pause };
+        let is_gateway = Arc::default();
+        let control = StreamControl { outbox, pause, is_gateway: Arc::clone(&is_gateway) };
         let event = Event::StreamOpened { stream: id, origin, control };
         self.events.send(event).await.map_err(|_| ())?;
         let (finished, ended) = watched::<bool>(false);
-        detach(Arc::clone(self).read(id, reader, ended, paused));
+        detach(Arc::clone(self).read(id, reader, ended, paused, is_gateway));
         detach(Arc::clone(self).write(id, writer, inbox, finished));
         Ok(())
     }
@@ -97,30 +112,44 @@ impl Connections {
         mut reader: Box<dyn Reader>,
         mut ended: WatchRx<bool>,
         mut paused: WatchRx<bool>,
+        is_gateway: Arc<AtomicBool>,
     ) {
         let mut buffer = BytesMut::new();
         let mut handled = None;
-        loop {
+        let mut since = self.world.now().instant;
+        let mut has_ended = false;
+        while !has_ended {
             while *paused.borrow_and_update() {
                 let changed = Runtime::select2(ended.changed(), paused.changed()).await;
                 let Select2::Second(Ok(())) = changed else { break };
             }
+            let limit =
+                if is_gateway.load(Ordering::Relaxed) { GATEWAY_READ_MAX } else { READ_MAX };
             let mut was_awaited = false;
             let read = poll_fn(|context| {
-                let polled = reader.poll_read(context, &mut buffer, READ_MAX);
+                let polled = reader.poll_read(context, &mut buffer, limit);
                 was_awaited |= polled.is_pending();
                 polled
             });
             let Select2::Second(Ok(1..)) = Runtime::select2(ended.changed(), read).await else {
                 break;
             };
-            let bytes = core::mem::take(&mut buffer).freeze();
+            let read_at = self.world.now().instant;
+            if was_awaited {
+                since = read_at;
+            }
             let (guard, next) = once::<()>();
             if let Some(last) = handled.replace(next) {
                 let _ = last.await;
             }
-            let input = Input::StreamBytes { stream, bytes };
-            if self.events.send(Event::StreamRead { input, was_awaited, guard }).await.is_err() {
+            let room = limit - buffer.len();
+            if room > 0 && self.world.now().instant.since(read_at) >= READ_ON_AFTER {
+                let more =
+                    poll_fn(|context| Poll::Ready(reader.poll_read(context, &mut buffer, room)));
+                has_ended = matches!(more.await, Poll::Ready(Ok(0) | Err(_)));
+            }
+            let bytes = core::mem::take(&mut buffer).freeze();
+            if self.events.send(Event::StreamRead { stream, bytes, since, guard }).await.is_err() {
                 break;
             }
         }

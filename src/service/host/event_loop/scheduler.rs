@@ -46,7 +46,7 @@ const LOCALS_TIME: Duration = Duration::from_millis(5);
 const STREAMS_TIME: Duration = Duration::from_millis(2);
 /// The same for reading gateways' connections into the inbox. That is a small part of a frame's
 /// work, and must keep up with all that they send.
-const DEFERRED_TIME: Duration = Duration::from_millis(20);
+const DEFERRED_TIME: Duration = Duration::from_millis(50);
 /// After an iteration that took so long, other tasks run even if inputs are waiting.
 const YIELD_AFTER: Duration = Duration::from_millis(1);
 /// A datagram that has waited so long in its socket has missed RX2, at the default RX1 delay.
@@ -365,17 +365,17 @@ impl EventLoop {
     ) {
         let begun = self.world.now().instant;
         let mut last = begun;
-        for _ in 0..INPUTS_PER_TURN {
-            let Some((input, rest)) = queue(self).pop() else { break };
+        while let Some((input, rest)) = queue(self).pop() {
             let read =
                 if let Input::StreamBytes { stream, .. } = input { Some(stream) } else { None };
-            let frames = self.node.frames_in_progress();
+            let receptions = self.node.receptions();
             self.handle(input);
             self.do_effects();
             let now = self.world.now().instant;
-            if let Some(stream) = read {
-                let has_frame = self.node.frames_in_progress() > frames;
-                self.gateway_streams.note_handled(now, stream, has_frame);
+            if self.node.receptions() > receptions
+                && let Some(control) = read.and_then(|stream| self.controls.get(&stream))
+            {
+                control.is_gateway.store(true, Ordering::Relaxed);
             }
             if let Some(rest) = rest {
                 queue(self).put_back(rest, now.since(last));
@@ -391,15 +391,14 @@ impl EventLoop {
         match event {
             Event::Datagram(datagram) => self.datagrams.push(datagram),
             Event::KernelDrops(count) => self.node.count_kernel_drops(self.world.now(), count),
-            Event::StreamRead { input, was_awaited, guard } => {
-                if self.gateway_streams.takes(&input) {
-                    let now = self.world.now().instant;
-                    self.gateway_streams.push(now, (input, was_awaited), Some(guard));
-                } else {
-                    self.streams.push(input, Some(guard));
-                }
+            Event::StreamRead { stream, bytes, since, guard } => {
+                let control = self.controls.get(&stream);
+                let is_gateway = control.is_some_and(|it| it.is_gateway.load(Ordering::Relaxed));
+                let queue =
+                    if is_gateway { &mut self.gateway_streams.reads } else { &mut self.streams };
+                queue.push_read(Input::StreamBytes { stream, bytes }, since, guard);
             }
-            Event::Stream(input) => self.streams.push(input, None),
+            Event::Stream(input) => self.streams.push(input),
             Event::StreamOpened { stream, origin, control } => {
                 self.controls.insert(stream, control);
                 self.handle(Input::StreamOpened { stream, origin });

@@ -498,7 +498,7 @@ impl Listeners {
             (self.mqtt, StreamId(1), self.connections_max),
             (self.stations, StreamId::FIRST_OF_STATIONS, self.stations_max),
         ] {
-            let connections = Connections::new(events.clone(), first, limit);
+            let connections = Connections::new(peers.shared_world(), events.clone(), first, limit);
             for (listener, socket) in (0..).zip(sockets) {
                 open(Arc::clone(&connections).serve(listener, socket).boxed());
             }
