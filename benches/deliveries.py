@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Measure how fast a distant web hook is served, and what idle integrations cost an uplink.
+"""Measure how fast a distant web hook is served, and what idle readers of events cost.
 
-Usage: benches/deliveries.py hook|idle PROGRAM..
+Usage: benches/deliveries.py hook|idle|stalled PROGRAM..
 
 `hook` lets events wait, and then counts how many a second reach a web hook that answers after
 50 ms. `idle` compares the CPU time of an uplink with and without 100 integrations of other
-applications. The programs take turns. The package `cryptography` must be installed.
+applications. `stalled` compares the memory with and without 200 subscribers that do not read. The
+programs take turns. The package `cryptography` must be installed.
 """
 
 import argparse
@@ -18,13 +19,15 @@ import time
 from pathlib import Path
 
 import overload
-from overload import GATEWAYS, HOST, Fleet, Ledger, Node, UdpGateway
+from overload import GATEWAYS, HOST, Fleet, Ledger, Node, Subscriber, UdpGateway
 
 ANSWER_AFTER_S = 0.05
 HOOK_EVENTS = 20_000
 IDLE_INTEGRATIONS = 100
 RATE = 1_000
 IDLE_EVENTS = 5 * RATE
+STALLED_SUBSCRIBERS = 200
+STALLED_EVENTS = 25 * RATE
 
 
 class Hook(asyncio.Protocol):
@@ -117,9 +120,39 @@ def idle(node: Node, fleet: Fleet) -> str:
     return f"{without} µs without, {with_them} µs with, {micros(2)} µs without"
 
 
+def stalled(node: Node, fleet: Fleet) -> str:
+    """Return the most memory before and with stalled subscribers, and what one gets afterwards."""
+    ledger, late = Ledger(), Ledger()
+    gateways: list[overload.Gateway] = [
+        UdpGateway(node, ledger, fleet, it) for it in range(GATEWAYS)
+    ]
+    quick = Subscriber(node, ledger, fleet)
+    frames = enumerate(fleet.frames(2 * STALLED_EVENTS))
+    uplinks = [gateways[it % GATEWAYS].encode(frame, 0, it * 1_000) for it, frame in frames]
+
+    def peak_mib(part: list[bytes]) -> int:
+        overload.offer(gateways, quick, part, RATE)
+        for _ in range(int(2 / overload.TICK_S)):
+            overload.tick([*gateways, quick])
+        return node.peak_rss_mib()
+
+    overload.connect([*gateways, quick])
+    without = peak_mib(uplinks[:STALLED_EVENTS])
+    slow = [Subscriber(node, late, fleet) for _ in range(STALLED_SUBSCRIBERS)]
+    overload.connect(slow)
+    with_them = peak_mib(uplinks[STALLED_EVENTS:])
+    late.last_event_at = time.monotonic()
+    while time.monotonic() - late.last_event_at < 2:
+        overload.tick(slow[:1])
+    return (
+        f"{without} MiB without, {with_them} MiB with; {len(ledger.events)} events for another; "
+        f"{len(late.events)} of {STALLED_EVENTS} for one that reads on"
+    )
+
+
 def main() -> None:
     """Measure one case for each program, several times."""
-    cases = {"hook": hook, "idle": idle}
+    cases = {"hook": hook, "idle": idle, "stalled": stalled}
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("case", choices=cases)
     parser.add_argument("programs", type=Path, nargs="+")

@@ -146,11 +146,7 @@ pub struct Broker {
     encodings: BTreeMap<Token, StreamId>,
     /// The clients that are not read until the log has caught up with the broker's proposals.
     throttled: BTreeSet<StreamId>,
-    /// The broker's progress in delivering the events that its MQTT clients have missed. A node
-    /// misses events when it installs a Raft snapshot instead of applying each log entry. `None` if
-    /// no missed events remain. Newer events are held back until the missed events have been
-    /// delivered.
-    backlog: Option<Backlog>,
+    backlog: Backlog,
     /// The connections that were closed while the broker was not accepting clients, for example
     /// during shutdown. The I/O layer might not have finished sending buffered data on these
     /// connections.
@@ -221,7 +217,7 @@ impl Broker {
             unflushed: Vec::new(),
             encodings: BTreeMap::new(),
             throttled: BTreeSet::new(),
-            backlog: None,
+            backlog: Backlog::default(),
             closing: BTreeSet::new(),
             serving: false,
             left: false,

@@ -42,6 +42,8 @@ struct Fixture {
     peers: BTreeMap<StreamId, Peer>,
     /// The unread bytes of each scripted client.
     scripted: BTreeMap<StreamId, Vec<u8>>,
+    /// The connections that take no bytes, with what waits for each.
+    stalled: BTreeMap<StreamId, Vec<u8>>,
     /// Proposals that have not been committed yet.
     proposed: Vec<Proposal>,
     /// Records of the event log that are on the node's disk.
@@ -66,6 +68,7 @@ impl Fixture {
             wall: WallTime::from_unix_secs(1_790_000_000),
             peers: BTreeMap::new(),
             scripted: BTreeMap::new(),
+            stalled: BTreeMap::new(),
             proposed: Vec::new(),
             events: Vec::new(),
         };
@@ -285,6 +288,9 @@ impl Fixture {
                 moved = true;
                 let view = BrokerView { now, state: &self.state };
                 match effect {
+                    Effect::Write { stream, bytes } if self.stalled.contains_key(&stream) => {
+                        self.stalled.entry(stream).or_default().extend_from_slice(&bytes);
+                    }
                     Effect::Write { stream, bytes } => {
                         if let Some(unread) = self.scripted.get_mut(&stream) {
                             unread.extend_from_slice(&bytes);

@@ -177,7 +177,9 @@ impl Broker {
 
     fn report(&mut self, view: BrokerView<'_>, query: &Query) -> QueryResponse {
         let mut report = QueryResponse::default();
-        let describe = |stream| describe(view.state, self.clients.get(stream)?);
+        let describe = |stream| {
+            describe(view.state, self.clients.get(stream)?, self.backlog.position(*stream))
+        };
         match query {
             Query::Clients { search, offset, limit } => {
                 let found = self
@@ -229,11 +231,13 @@ impl Broker {
     }
 }
 
-fn describe(state: &State, client: &Client) -> Option<ClientInfo> {
+/// * `position`: where the client is in the event log, if it is behind.
+fn describe(state: &State, client: &Client, position: Option<u64>) -> Option<ClientInfo> {
     let identity = client.identity.as_ref()?;
     let stored = state.client_session(&identity.name).filter(|_| client.fence.is_some());
     let own = client.session.state();
     let waiting = stored.map_or(0, |one| one.queue.len()).max(own.queue.len() + own.inflight.len());
+    let behind = position.map_or(0, |at| state.next_event().saturating_sub(at));
     Some(ClientInfo {
         user: identity.account.name.clone(),
         client_id: identity.client_id().to_owned(),
@@ -243,7 +247,7 @@ fn describe(state: &State, client: &Client) -> Option<ClientInfo> {
         persistent: client.expiry_s > 0,
         connected_at: client.connected_at,
         subscriptions: count(client.subscriptions.len()),
-        waiting: count(waiting),
+        waiting: count(waiting).saturating_add(behind.try_into().unwrap_or(u32::MAX)),
         dropped: client.dropped + stored.map_or(0, |one| one.dropped),
     })
 }

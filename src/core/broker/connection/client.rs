@@ -144,8 +144,6 @@ pub(crate) struct Client {
     pub(crate) dropped: u64,
     /// Position of the next message that the broker loads from the session's replicated queue.
     pub(crate) next_position: u64,
-    /// Sequence number of the first event that occurred after the client logged in.
-    pub(crate) events_from: u64,
     /// Whether a disk read is in progress to load the events that are queued for this client.
     pub(crate) loading: bool,
     /// Packet IDs of messages that the client has retransmitted and the broker has not acknowledged
@@ -213,7 +211,6 @@ impl Client {
             extra_inflight: 0,
             dropped: 0,
             next_position: 0,
-            events_from: 0,
             loading: false,
             retransmitted: BTreeSet::new(),
             acked: Vec::new(),

@@ -343,7 +343,6 @@ impl Broker {
         };
         if client.connection.accept(view.now.instant, accept).is_ok() {
             (client.phase, client.connected_at) = (LoginPhase::Open, Some(view.now.wall));
-            client.events_from = view.state.next_event();
             let window = client.connection.receive_maximum();
             client.session.connected(window);
             if session_present {
@@ -414,6 +413,7 @@ impl Broker {
         }
         let will = client.will.take();
         self.awaiting_acks.remove(&stream);
+        self.backlog.remove(stream);
         for (_, subscribed) in client.subscriptions.iter().filter(|(text, _)| !is_shared(text)) {
             self.remove_route(view, stream, &subscribed.filter);
         }

@@ -32,7 +32,8 @@ impl Broker {
     pub fn disconnect_for_drain(&mut self, view: BrokerView<'_>, all: bool) {
         let waiting = self.proposals.waiting_clients();
         let goes = |stream: &StreamId, client: &Client| {
-            all || !waiting.contains(stream) && is_idle(view, client)
+            let is_behind = self.backlog.position(*stream).is_some();
+            all || !waiting.contains(stream) && !is_behind && is_idle(view, client)
         };
         let leaving: Vec<StreamId> = self
             .clients

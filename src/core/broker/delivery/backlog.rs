@@ -1,153 +1,160 @@
-//! Lets MQTT clients catch up on events after this node has installed a Raft snapshot. A snapshot
-//! replaces the node's state. The node never applies the log entries that the snapshot covers, so
-//! its MQTT clients miss the events from those entries.
+//! Lets MQTT clients that are behind read the event log.
 //!
-//! The broker reads the missed events from the event log. Connected clients receive the missed
-//! events in order, without duplicates, and before any newer events. While clients are catching up,
-//! newer events stay on disk instead of being buffered in memory. If an event is not on this node's
-//! disk, the node must fetch it from another node before delivering it. If the event does not
-//! arrive within a time limit, the broker skips it. A client receives only events that occurred
-//! after it connected.
+//! A client falls behind when it has no room for a new event, or when this node installs a Raft
+//! snapshot and so never applies some entries. The broker then keeps only its position in the log.
+//! The clients that have room take turns, and those at the same position share a read. Each gets
+//! its events in order and once, and gets new ones at once again when it has reached the end.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use clock::{Duration, Instant};
-use mqtt::ReasonCode;
+use mqtt::{LOOKUP_BUDGET, ReasonCode, TopicName};
 use store::{EventRecord, MissingEvents};
 
-use crate::connection::client::LoginPhase;
+use crate::connection::client::{Client, LoginPhase};
 use crate::connection::connect::anonymous_account;
 use crate::delivery::deliver::{Source, is_full};
 use crate::delivery::events::{EventReader, RETRY_AFTER};
 use crate::message::Message;
-use crate::{Broker, BrokerView, EVENTS_PER_READ, Effect, StreamId, Token};
+use crate::{Broker, BrokerView, Effect, StreamId, Token};
 
 /// How long to hold back newer events while an older event is missing from this node's disk.
 const GAP_WAIT_MAX: Duration = Duration::from_secs(60);
-/// While clients catch up on missed events, the broker pauses this long between batches so that the
-/// node can do other work.
+/// The pause between two batches, in which the node does other work.
 const BATCH_PAUSE: Duration = Duration::from_millis(1);
-/// The interval at which the broker checks whether slow clients can accept another batch of events.
-const SLOW_PAUSE: Duration = Duration::from_millis(20);
-/// The broker waits at most this long for slow clients before it delivers the next batch of missed
-/// events.
-const SLOW_MAX: Duration = Duration::from_secs(1);
+/// Events in one batch. A busy node has few turns, and a client must still gain on the log.
+const BATCH_EVENTS: usize = 256;
 
-/// The broker's progress in delivering the events that its MQTT clients have missed. A node misses
-/// events when it installs a Raft snapshot instead of applying each log entry.
-#[derive(Debug)]
+/// The clients that are behind.
+#[derive(Debug, Default)]
 pub(crate) struct Backlog {
-    /// Sequence number of the next missed event to deliver.
-    next: u64,
-    reading: Option<Token>,
+    cursors: BTreeMap<StreamId, Cursor>,
+    /// Those of them that have room.
+    ready: BTreeSet<StreamId>,
+    /// The client whose turn comes next, or the first one after it.
+    turn: u64,
+    /// The running disk read, with its first event.
+    reading: Option<(Token, u64)>,
     resume_at: Option<Instant>,
-    slow_until: Instant,
-    gap_wait_until: Instant,
+    /// The lost events below this one are counted, however many clients come across them.
+    counted_below: u64,
 }
 
-/// What to do next about the missed events.
-enum Step {
-    Wait,
-    Deliver { from: u64 },
-    Done,
+#[derive(Clone, Copy, Debug)]
+struct Cursor {
+    /// Sequence number of the first event that the client has not been offered.
+    next: u64,
+    /// When the client stops waiting for that event, if it is missing.
+    gap_wait_until: Option<Instant>,
+}
+
+impl Cursor {
+    const fn at(next: u64) -> Self {
+        Self { next, gap_wait_until: None }
+    }
 }
 
 impl Backlog {
-    fn new(next: u64, now: Instant) -> Self {
-        Self {
-            next,
-            reading: None,
-            resume_at: None,
-            slow_until: now + SLOW_MAX,
-            gap_wait_until: now + GAP_WAIT_MAX,
-        }
+    /// Returns a client's position, if it is behind.
+    pub(crate) fn position(&self, stream: StreamId) -> Option<u64> {
+        self.cursors.get(&stream).map(|cursor| cursor.next)
     }
 
-    fn poll_timeout(&self) -> Option<Instant> {
-        self.reading.is_none().then_some(self.resume_at.unwrap_or(self.gap_wait_until))
+    /// Notes that a client has no room for the event `next`.
+    pub(crate) fn stop_at(&mut self, stream: StreamId, next: u64) {
+        self.cursors.insert(stream, Cursor::at(next));
+        self.ready.remove(&stream);
     }
 
-    /// Skips the events that are lost, and decides whether the next batch is due.
-    ///
-    /// * `slow`: whether a subscriber has no room for more.
-    fn step(&mut self, view: BrokerView<'_>, reader: &mut EventReader, slow: bool) -> Step {
+    pub(crate) fn remove(&mut self, stream: StreamId) {
+        self.cursors.remove(&stream);
+        self.ready.remove(&stream);
+    }
+
+    /// Returns whether a client has room, and its position among `events`.
+    fn is_ready_in(&self, stream: StreamId, events: &RangeInclusive<u64>) -> bool {
+        self.ready.contains(&stream) && self.position(stream).is_some_and(|at| events.contains(&at))
+    }
+
+    fn resume_by(&mut self, at: Instant) {
+        self.resume_at = Some(self.resume_at.map_or(at, |known| known.min(at)));
+    }
+
+    /// Returns the first event of the next batch, if one is due.
+    fn next_batch(&mut self, view: BrokerView<'_>, reader: &mut EventReader) -> Option<u64> {
         let now = view.now.instant;
-        if self.reading.is_some() || self.resume_at.is_some_and(|at| at > now) {
-            return Step::Wait;
-        }
-        self.resume_at = None;
-        let first = view.state.first_event();
-        if self.next < first {
-            reader.count_missed(first - self.next);
-            self.moved_to(first, now);
-        }
-        if let Some(end) = reader.gap_end(self.next) {
-            if now < self.gap_wait_until {
-                return Step::Wait;
+        self.resume_at.take_if(|at| *at <= now && self.reading.is_none())?;
+        let turn = StreamId(self.turn);
+        let in_turn = self.ready.range(turn..).chain(self.ready.range(..turn));
+        for stream in in_turn.copied().collect::<Vec<_>>() {
+            let Some(cursor) = self.cursors.get(&stream).copied() else { continue };
+            let cursor = self.skip_lost(view, reader, cursor);
+            self.cursors.insert(stream, cursor);
+            if let Some(until) = cursor.gap_wait_until {
+                self.resume_by(until);
+            } else if cursor.next >= view.state.next_event() {
+                self.remove(stream);
+            } else {
+                self.turn = stream.0 + 1;
+                return Some(cursor.next);
             }
-            tracing::warn!(from = self.next, to = end, "events not found: clients miss them");
-            reader.count_missed(end - self.next);
-            self.moved_to(end, now);
-            self.resume_at = Some(now + BATCH_PAUSE);
-            return Step::Wait;
         }
-        if self.next >= view.state.next_event() {
-            return Step::Done;
-        }
-        if slow && now < self.slow_until {
-            self.resume_at = Some(now + SLOW_PAUSE);
-            return Step::Wait;
-        }
-        Step::Deliver { from: self.next }
+        None
     }
 
-    fn begin_read(&mut self, token: Token) -> Effect {
-        self.reading = Some(token);
-        Effect::ReadEvents { token, from: self.next, limit: EVENTS_PER_READ }
-    }
-
-    /// Returns whether `token` belongs to the backlog's read.
-    fn end_read(&mut self, token: Token) -> bool {
-        self.reading.take_if(|reading| *reading == token).is_some()
-    }
-
-    /// Moves past those of `events` that are next in order, and returns them.
-    fn advance<'r>(
+    /// Moves a cursor past the events that the log has dropped, or that have not come in time.
+    fn skip_lost(
         &mut self,
         view: BrokerView<'_>,
         reader: &mut EventReader,
-        events: impl Iterator<Item = &'r EventRecord>,
-    ) -> Vec<&'r EventRecord> {
-        let now = view.now.instant;
-        let mut next = self.next;
-        let mut batch = Vec::new();
-        for record in events.filter(|record| record.sequence >= view.state.first_event()) {
-            // The event with sequence number `next` is lost, because it can no longer be fetched
-            // from any other node. The I/O layer has already logged the loss of this event.
-            if record.sequence > next && reader.gap_end(next).is_none() {
-                reader.count_missed(record.sequence - next);
-                next = record.sequence;
-            }
-            if record.sequence != next {
-                break;
-            }
-            batch.push(record);
-            next = record.sequence + 1;
+        mut cursor: Cursor,
+    ) -> Cursor {
+        let (now, first) = (view.now.instant, view.state.first_event());
+        if cursor.next < first {
+            self.count_lost(reader, cursor.next..first);
+            cursor = Cursor::at(first);
         }
-        if batch.is_empty() {
-            self.resume_at = Some(now + RETRY_AFTER);
-        } else {
-            self.moved_to(next, now);
-            self.slow_until = now + SLOW_MAX;
-            self.resume_at = Some(now + BATCH_PAUSE);
+        while let Some(end) = reader.gap_end(cursor.next) {
+            if now < *cursor.gap_wait_until.get_or_insert(now + GAP_WAIT_MAX) {
+                return cursor;
+            }
+            self.count_lost(reader, cursor.next..end);
+            cursor = Cursor::at(end);
         }
-        batch
+        Cursor::at(cursor.next)
     }
 
-    fn moved_to(&mut self, next: u64, now: Instant) {
-        self.next = next;
-        self.gap_wait_until = now + GAP_WAIT_MAX;
+    fn count_lost(&mut self, reader: &mut EventReader, events: Range<u64>) {
+        let (from, to) = (events.start.max(self.counted_below), events.end);
+        if from < to {
+            tracing::warn!(from, to, "events not found: clients miss them");
+            reader.count_missed(to - from);
+            self.counted_below = to;
+        }
     }
+
+    /// Moves the clients that have had a batch to its end.
+    fn advance(&mut self, view: BrokerView<'_>, batch: Range<u64>) {
+        for stream in self.ready.clone() {
+            if !self.position(stream).is_some_and(|at| batch.contains(&at)) {
+                continue;
+            }
+            if batch.end < view.state.next_event() {
+                self.cursors.insert(stream, Cursor::at(batch.end));
+            } else {
+                self.remove(stream);
+            }
+        }
+        let pause = if batch.is_empty() { RETRY_AFTER } else { BATCH_PAUSE };
+        self.resume_at = (!self.ready.is_empty()).then(|| view.now.instant + pause);
+    }
+}
+
+/// Returns whether a client that is behind has room for a batch.
+fn has_room(client: &Client, max_queue: usize) -> bool {
+    client.connection.is_writable() && !is_full(&client.session, max_queue.div_ceil(4))
 }
 
 impl Broker {
@@ -160,8 +167,10 @@ impl Broker {
     pub fn handle_restored(&mut self, view: BrokerView<'_>, before: u64) {
         self.passwords.forget_all();
         self.offline.restored(view.state);
-        if before < view.state.next_event() && !self.routes.is_empty() {
-            self.backlog.get_or_insert(Backlog::new(before, view.now.instant));
+        let has_missed =
+            |client: &Client| before < view.state.next_event() && !client.subscriptions.is_empty();
+        for (stream, _) in self.clients.iter().filter(|(_, client)| has_missed(client)) {
+            self.backlog.cursors.entry(*stream).or_insert(Cursor::at(before));
         }
         for name in self.names.keys().chain(self.wills.sessions()).cloned().collect::<Vec<_>>() {
             self.will_changed(view, &name);
@@ -169,7 +178,9 @@ impl Broker {
         let streams: Vec<StreamId> = self.clients.keys().copied().collect();
         for stream in streams {
             self.check_client(view, stream);
+            self.note_room(view, stream);
         }
+        self.backlog.resume_by(view.now.instant);
         self.catch_up(view);
     }
 
@@ -201,6 +212,7 @@ impl Broker {
     pub fn handle_missing_events(&mut self, view: BrokerView<'_>, missing: MissingEvents) {
         self.events.handle_missing(missing);
         self.resume_stalled(view);
+        self.backlog.resume_by(view.now.instant);
         self.catch_up(view);
     }
 
@@ -225,7 +237,7 @@ impl Broker {
     /// missed. If a client's queued event was missing from disk, this deadline also triggers the
     /// next attempt to read that event.
     pub(crate) fn backlog_deadline(&self) -> Option<Instant> {
-        let backlog = self.backlog.as_ref().and_then(Backlog::poll_timeout);
+        let backlog = self.backlog.resume_at.filter(|_| self.backlog.reading.is_none());
         backlog.into_iter().chain(self.events.poll_timeout()).min()
     }
 
@@ -234,22 +246,27 @@ impl Broker {
         self.events.take_missed()
     }
 
-    /// Reads the next batch of missed events. When all missed events have been delivered, the
-    /// broker goes back to delivering new events immediately.
+    /// Gives a client that is behind its turns, if it has room.
+    pub(crate) fn note_room(&mut self, view: BrokerView<'_>, stream: StreamId) {
+        let max_queue = self.config.session.max_queue;
+        if self.backlog.cursors.contains_key(&stream)
+            && !self.backlog.ready.contains(&stream)
+            && self.clients.get(&stream).is_some_and(|client| has_room(client, max_queue))
+        {
+            self.backlog.ready.insert(stream);
+            self.backlog.resume_by(view.now.instant + BATCH_PAUSE);
+        }
+    }
+
+    /// Reads the next batch for the clients that are behind, if one is due.
     pub(crate) fn catch_up(&mut self, view: BrokerView<'_>) {
-        if self.backlog.is_none() {
-            return;
+        let Some(from) = self.backlog.next_batch(view, &mut self.events) else { return };
+        if let Some(events) = self.events.cached_batch(from, BATCH_EVENTS) {
+            return self.deliver_batch(view, from, events.iter().map(AsRef::as_ref));
         }
-        let slow = self.has_slow_client();
-        let Some(backlog) = &mut self.backlog else { return };
-        match backlog.step(view, &mut self.events, slow) {
-            Step::Wait => {}
-            Step::Done => self.backlog = None,
-            Step::Deliver { from } => match self.events.cached_batch(from) {
-                Some(events) => self.deliver_batch(view, events.iter().map(AsRef::as_ref)),
-                None => self.effects.push_back(backlog.begin_read(self.tokens.issue())),
-            },
-        }
+        let token = self.tokens.issue();
+        self.backlog.reading = Some((token, from));
+        self.effects.push_back(Effect::ReadEvents { token, from, limit: BATCH_EVENTS });
     }
 
     /// Handles event records that the I/O layer has read from disk. Returns `false` if `token`
@@ -260,31 +277,47 @@ impl Broker {
         token: Token,
         events: &[EventRecord],
     ) -> bool {
-        if !self.backlog.as_mut().is_some_and(|backlog| backlog.end_read(token)) {
+        let Some((_, from)) = self.backlog.reading.take_if(|(own, _)| *own == token) else {
             return false;
-        }
-        self.deliver_batch(view, events.iter());
+        };
+        self.deliver_batch(view, from, events.iter());
         true
     }
 
     fn deliver_batch<'r>(
         &mut self,
         view: BrokerView<'_>,
+        from: u64,
         events: impl Iterator<Item = &'r EventRecord>,
     ) {
-        let Some(backlog) = &mut self.backlog else { return };
-        for record in backlog.advance(view, &mut self.events, events) {
-            if let Some(message) = Message::from_event(record) {
-                self.deliver(view, &Arc::new(message), Source::Event(record.sequence));
+        let mut next = from;
+        for record in events {
+            if record.sequence > next && self.events.gap_end(next).is_some() {
+                break;
             }
+            // What lies between is on no node's disk.
+            self.backlog.count_lost(&mut self.events, next..record.sequence);
+            self.deliver_late(view, from, record);
+            next = record.sequence + 1;
         }
+        self.backlog.advance(view, from..next);
     }
 
-    fn has_slow_client(&self) -> bool {
-        let limit = self.config.session.max_queue;
-        self.clients
-            .values()
-            .filter(|client| !client.subscriptions.is_empty())
-            .any(|client| !client.connection.is_writable() || is_full(&client.session, limit))
+    /// Delivers an event to the clients that take part in the batch which begins at `from`.
+    fn deliver_late(&mut self, view: BrokerView<'_>, from: u64, record: &EventRecord) {
+        let so_far = from..=record.sequence;
+        // Rendering costs ten times as much as this search, and a client may want few events.
+        let Ok(topic) = TopicName::parse(&record.topic()) else { return };
+        let routes = self.routes.lookup(&topic, LOOKUP_BUDGET).matches;
+        if routes.iter().any(|(stream, _)| self.backlog.is_ready_in(*stream, &so_far))
+            && let Some(message) = Message::from_event(record).map(Arc::new)
+        {
+            let source = Source::Event(record.sequence);
+            for found in self.matches(&message, source) {
+                if self.backlog.is_ready_in(found.stream, &so_far) {
+                    self.deliver_to(view, &message, found, source);
+                }
+            }
+        }
     }
 }

@@ -11,7 +11,7 @@ use mqtt::{
 use store::{Change, Command, EventRecord, MessageRef, State};
 
 use crate::cluster::pending::Waiter;
-use crate::connection::client::{Client, ClientSubscription, LoginPhase};
+use crate::connection::client::{Client, ClientSubscription, LoginPhase, UNSENT_BYTES_MAX};
 use crate::delivery::events::Lookup;
 use crate::message::{Message, QueuedMessage};
 use crate::{Broker, BrokerView, DEQUEUE_AFTER, DEQUEUE_MAX, Incident, StreamId, Token};
@@ -22,9 +22,6 @@ const LOADED_MAX: usize = 64;
 const WAITING_BYTES_MAX: usize = 8 << 20;
 /// A smaller payload counts as small, in bytes.
 const SMALL_BYTES: usize = 4_096;
-/// So many small events may wait for a client. After a failover, the uplinks of several
-/// seconds are committed at once, faster than any client reads. Clients share their payloads.
-const WAITING_EVENTS_MAX: usize = 16_384;
 /// While so many messages wait for a client, each acknowledgement allows one more in flight.
 const BACKLOG_MIN: usize = 64;
 
@@ -34,12 +31,21 @@ pub(crate) struct RouteOptions {
     options: SubscribeOptions,
     identifier: Option<u32>,
     /// The time at which the client subscribed.
-    pub(crate) since: Instant,
+    since: Instant,
+    /// Sequence number of the first event after that.
+    first_event: u64,
 }
 
 impl RouteOptions {
-    pub(crate) const fn of(subscribed: &ClientSubscription, since: Instant) -> Self {
-        Self { options: subscribed.options, identifier: subscribed.identifier, since }
+    /// * `replaced`: the client's earlier subscription to the same filter, which this continues.
+    pub(crate) fn of(
+        view: BrokerView<'_>,
+        subscribed: &ClientSubscription,
+        replaced: Option<Self>,
+    ) -> Self {
+        let since = replaced.map_or(view.now.instant, |old| old.since);
+        let first_event = replaced.map_or(view.state.next_event(), |old| old.first_event);
+        Self { options: subscribed.options, identifier: subscribed.identifier, since, first_event }
     }
 }
 
@@ -67,14 +73,20 @@ pub(crate) enum Source {
     Notice,
 }
 
+/// [`is_full`] for each new message. Going through a long queue every time would make a slow client
+/// slower still.
+fn is_crowded(session: &Session<QueuedMessage>, limit: usize, is_small: bool) -> bool {
+    let queued = session.state().queue.len();
+    let skips_sum = is_small && queued < limit && queued > 16 && !queued.is_multiple_of(16);
+    !skips_sum && is_full(session, limit)
+}
+
 /// Returns how many QoS 0 messages are dropped for a new message, and whether it is dropped itself.
 fn make_room(client: &mut Client, limit: usize, qos: Qos, is_small: bool) -> (u64, bool) {
     let queue = &client.session.state().queue;
     let queued = queue.len();
-    // Going through a long queue for each message would make a slow client slower still.
-    let skips_sum = queued < limit && queued > 16 && !queued.is_multiple_of(16);
     let may_have_qos0 = queued <= limit || queue.back().is_some_and(|it| it.qos == Qos::AtMostOnce);
-    let full = !(skips_sum && is_small) && is_full(&client.session, limit);
+    let full = is_crowded(&client.session, limit, is_small);
     if qos == Qos::AtMostOnce {
         let too_slow = full || !client.connection.is_writable();
         (u64::from(too_slow), too_slow)
@@ -103,17 +115,18 @@ impl Broker {
     /// events in memory, because the queues of persistent sessions store only references to events.
     pub fn handle_events(&mut self, view: BrokerView<'_>, events: &[EventRecord]) {
         for record in events {
-            // Do not deliver a new event while clients are catching up on older ones. The broker
-            // reads the new event from the event log later.
-            if self.backlog.is_none()
-                && !self.routes.is_empty()
-                && let Some(message) = Message::from_event(record)
+            if !self.routes.is_empty()
+                && let Some(message) = Message::from_event(record).map(Arc::new)
             {
-                self.deliver(view, &Arc::new(message), Source::Event(record.sequence));
+                let source = Source::Event(record.sequence);
+                for found in self.matches(&message, source) {
+                    if self.backlog.position(found.stream).is_none() {
+                        self.deliver_to(view, &message, found, source);
+                    }
+                }
             }
             self.events.push(record);
         }
-        self.catch_up(view);
     }
 
     /// Handles a change to the replicated state that might affect MQTT clients.
@@ -179,19 +192,22 @@ impl Broker {
         // receives them through its replicated queue.
         if client.persistent && qos > Qos::AtMostOnce
             || !client.connection.is_open()
-            || matches!(source, Source::Event(sequence) if sequence < client.events_from)
             || !identity.reads(view.state, message.topic.as_str())
         {
             return;
         }
         let is_small = message.payload.len() < SMALL_BYTES;
-        let may_wait = matches!(source, Source::Event(_))
-            && is_small
-            && !client.persistent
-            && client.session.state().queue.len() < WAITING_EVENTS_MAX;
         let limit = self.config.session.max_queue;
-        let (unread, too_slow) =
-            if may_wait { (0, false) } else { make_room(client, limit, qos, is_small) };
+        let (unread, too_slow) = match source {
+            // Events can wait in the log, so they leave half of the queue to other messages.
+            Source::Event(sequence) if is_crowded(&client.session, limit.div_ceil(2), is_small) => {
+                return self.backlog.stop_at(found.stream, sequence);
+            }
+            Source::Event(_) => (0, false),
+            Source::Client | Source::Forwarded(_) | Source::Notice => {
+                make_room(client, limit, qos, is_small)
+            }
+        };
         let dropped = unread.max(too_slow.into());
         self.stats.count_too_slow(dropped, unread);
         client.dropped += dropped;
@@ -216,11 +232,15 @@ impl Broker {
         self.pump(view, found.stream);
     }
 
-    fn matches(&self, message: &Message, source: Source) -> Vec<Match> {
+    pub(crate) fn matches(&self, message: &Message, source: Source) -> Vec<Match> {
         let mut matches: Vec<Match> = Vec::new();
         for (stream, route) in self.routes.lookup(&message.topic, LOOKUP_BUDGET).matches {
             let own = || self.clients.get(&stream).is_some_and(|c| c.name() == message.publisher);
-            let is_later = matches!(source, Source::Forwarded(at) if route.since > at);
+            let is_later = match source {
+                Source::Forwarded(at) => route.since > at,
+                Source::Event(sequence) => route.first_event > sequence,
+                Source::Client | Source::Notice => false,
+            };
             if is_later || route.options.no_local && own() {
                 continue;
             }
@@ -247,6 +267,7 @@ impl Broker {
         while self.send_waiting(view, stream)
             && (self.load_retained(view, stream) || self.load(view, stream))
         {}
+        self.note_room(view, stream);
     }
 
     /// Sends the messages that are already in the client's in-memory queue. Returns whether more
@@ -257,7 +278,13 @@ impl Broker {
             return false;
         }
         while client.connection.is_writable() {
-            let is_small = client.session.state().queue.front().is_some_and(|next| {
+            let next = client.session.state().queue.front();
+            // In the queue the clients share an event, and in their buffers each has a copy.
+            let is_event = next.is_some_and(|next| next.message.message.publisher.is_empty());
+            if is_event && client.unsent_bytes >= UNSENT_BYTES_MAX {
+                break;
+            }
+            let is_small = next.is_some_and(|next| {
                 next.qos == Qos::AtLeastOnce && next.message.message.payload.len() < SMALL_BYTES
             });
             client.session.extend_window(if is_small { client.extra_inflight } else { 0 });

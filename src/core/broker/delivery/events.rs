@@ -64,12 +64,11 @@ impl EventReader {
         }
     }
 
-    /// Returns a batch that begins with the event `from`, if that is cached.
-    pub(crate) fn cached_batch(&self, from: u64) -> Option<Vec<Arc<EventRecord>>> {
-        let batch = self.recent.range(from..).take(EVENTS_PER_READ);
-        self.recent
-            .contains_key(&from)
-            .then(|| batch.map(|(_, record)| Arc::clone(record)).collect())
+    /// Returns the cached events from `from` on, up to the first that is not cached.
+    pub(crate) fn cached_batch(&self, from: u64, limit: usize) -> Option<Vec<Arc<EventRecord>>> {
+        let numbered = self.recent.range(from..).zip(from..).take(limit);
+        let in_order = numbered.map_while(|((at, record), due)| (*at == due).then_some(record));
+        Some(in_order.cloned().collect::<Vec<_>>()).filter(|batch| !batch.is_empty())
     }
 
     /// Looks for the next event in a client's queue.

@@ -1,5 +1,4 @@
-//! A node that catches up from a Raft snapshot skips some events, so its MQTT clients miss them.
-//! These tests check that the broker delivers the missed events afterwards. The clients must
+//! A client falls behind when it stalls, or when its node catches up from a Raft snapshot. It must
 //! receive the missed events in order, exactly once, and before any newer events.
 
 use bytes::Bytes;
@@ -196,6 +195,18 @@ impl Fixture {
         };
         self.received(number).iter().map(counter).collect()
     }
+
+    fn stall(&mut self, number: u64) {
+        self.stalled.insert(StreamId(number), Vec::new());
+    }
+
+    /// Ends a stall.
+    fn read_on(&mut self, number: u64) {
+        let (stream, now) = (StreamId(number), self.now().instant);
+        let bytes = self.stalled.remove(&stream).unwrap();
+        self.peer(number).handle_bytes(now, &bytes);
+        self.with(|broker, view| broker.handle_drained(view, stream, bytes.len()));
+    }
 }
 
 fn with_listener() -> Fixture {
@@ -312,15 +323,48 @@ fn a_persistent_session_gets_its_queue_after_the_backfill() {
 }
 
 #[test]
-fn a_burst_of_events_waits_for_a_client_that_acknowledges_them() {
+fn the_events_of_a_stalled_client_wait_in_the_log_and_hold_nobody_up() {
     let mut bench = with_listener();
-    let mut events = Vec::new();
+    bench.connect(2, config(Version::V5, "quick"));
+    bench.subscribe(2, "application/#");
+    bench.stall(1);
     for f_cnt in 0..5_000 {
-        bench.index += 1;
-        events.extend(commit(&mut bench.state, bench.index, uplink(f_cnt)));
+        bench.frame(f_cnt);
+        assert_eq!(bench.counters(2), [u64::from(f_cnt)]);
     }
-    bench.with(|broker, view| broker.handle_events(view, &events));
-    let batches = std::iter::repeat_with(|| bench.counters(1)).take_while(|it| !it.is_empty());
-    assert!(batches.flatten().eq(0..5_000));
+    assert_eq!(bench.broker.clients[&StreamId(1)].session.state().queue.len(), 500);
+    bench.read_on(1);
+    (0..30).for_each(|_| bench.pass(1));
+    assert_eq!(bench.counters(1), Vec::from_iter(0..5_000));
+    bench.frame(5_000);
+    assert_eq!([bench.counters(1), bench.counters(2)], [[5_000]; 2]);
     assert_eq!(bench.broker.take_overflowed(), 0);
+}
+
+#[test]
+fn clients_that_have_stalled_at_different_events_each_get_theirs() {
+    let mut bench = with_listener();
+    bench.stall(1);
+    (0..700).for_each(|f_cnt| bench.frame(f_cnt));
+    bench.connect(2, config(Version::V5, "later"));
+    bench.subscribe(2, "application/#");
+    bench.stall(2);
+    (700..3_000).for_each(|f_cnt| bench.frame(f_cnt));
+    (1..=2).for_each(|number| bench.read_on(number));
+    (0..30).for_each(|_| bench.pass(1));
+    let got = [bench.counters(1), bench.counters(2)];
+    assert_eq!(got, [Vec::from_iter(0..3_000), Vec::from_iter(700..3_000)]);
+}
+
+#[test]
+fn a_subscription_of_a_client_that_is_behind_brings_no_earlier_events() {
+    let mut bench = with_listener();
+    bench.connect(2, config(Version::V5, "other"));
+    bench.subscribe(2, "elsewhere");
+    let missed = bench.jump(0..10, &[]);
+    bench.subscribe(2, "application/#");
+    bench.frame(10);
+    bench.fetched(&missed, None);
+    (0..5).for_each(|_| bench.pass(1));
+    assert_eq!(bench.counters(2), [10]);
 }
