@@ -83,6 +83,25 @@ fn clients_that_break_the_protocol_or_do_not_read() {
     before.compare(&tern, 48 * 1_024);
 }
 
+#[test]
+fn what_has_arrived_is_read_although_its_sender_is_gone() {
+    let tern = server();
+    let red = Tenant::add(&tern, "red");
+    let mut reads = Peer::accepted(tern.mqtt(), 4, "reads", red.account());
+    reads.send(&subscribe(1, &red.topic(), 0));
+    assert_eq!(reads.read(), Some((0x90, vec![0, 1, 0])));
+    let mut speaks = Peer::accepted(tern.mqtt(), 4, "speaks", red.account());
+    // The answers to the pings cannot be written.
+    let round = [publish(red.topic().as_bytes(), None, &[0; 500]), packet(0xC0, &[])].concat();
+    tern.signal("STOP");
+    speaks.send(&round.repeat(100));
+    drop(speaks);
+    tern.signal("CONT");
+    for number in 0..100 {
+        assert_eq!(reads.read().map(|(first, _)| first), Some(0x30), "{number}");
+    }
+}
+
 /// Sends bytes as an MQTT client. The server must close the connection, increment its counter for
 /// `reason` by one, and show the client's address in `tern watch`.
 fn is_thrown_out(tern: &Tern, case: &str, mut peer: Peer, bytes: &[u8], reason: &str) {

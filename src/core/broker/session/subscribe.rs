@@ -210,8 +210,8 @@ impl Broker {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
         if !is_shared(text) {
             let (filter, before) = (&subscribed.filter, self.routes.filters());
-            let replaced = self.routes.get(filter, stream).copied();
-            self.routes.insert(filter, stream, RouteOptions::of(view, &subscribed, replaced));
+            let since = self.routes.get(filter, stream).map_or(view.now.instant, |old| old.since);
+            self.routes.insert(filter, stream, RouteOptions::of(&subscribed, since));
             if self.routes.filters() > before {
                 self.relay.route_changed(view.now.instant, filter, true);
             }

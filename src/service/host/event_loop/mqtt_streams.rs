@@ -173,8 +173,9 @@ impl Connections {
         while !waiting.closing && !waiting.shuts_down {
             let Some(items) = inbox.take().await else { break };
             waiting.extend(items);
+            // After a failed write, the reader still takes what has arrived before.
             if !self.send_waiting(stream, &mut *writer, &mut inbox, &mut waiting).await {
-                break;
+                waiting.shuts_down = true;
             }
         }
         let _ = Runtime::timeout(CLOSE_GRACE, writer.shutdown()).await;
