@@ -158,6 +158,19 @@ fn known_fault_a_frame_that_is_a_few_seconds_late_keeps_its_time() {
 }
 
 #[test]
+#[ignore = "known fault: a delayed frame gets its arrival time if its gateway tells only a counter"]
+fn known_fault_a_counter_alone_dates_a_frame_that_has_waited() {
+    let mut world = world();
+    world.hear_868(1_000, &plain_up(10));
+    world.run_to(60_000);
+    let heard = world.now().wall.saturating_sub(Duration::from_secs(30));
+    world.counters_began += 30_000_000;
+    world.hear_868(60_000, &plain_up(11));
+    world.run_to(70_000);
+    assert_eq!(world.seen.accepted[1].received_at.since(heard).as_secs(), 0);
+}
+
+#[test]
 #[ignore = "known fault: a backlog with GPS times that drains slowly is partly dated at arrival"]
 fn known_fault_a_backlog_that_drains_slowly_keeps_its_gps_times() {
     let mut world = world();
