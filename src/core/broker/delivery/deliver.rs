@@ -31,21 +31,12 @@ pub(crate) struct RouteOptions {
     options: SubscribeOptions,
     identifier: Option<u32>,
     /// The time at which the client subscribed.
-    since: Instant,
-    /// Sequence number of the first event after that.
-    first_event: u64,
+    pub(crate) since: Instant,
 }
 
 impl RouteOptions {
-    /// * `replaced`: the client's earlier subscription to the same filter, which this continues.
-    pub(crate) fn of(
-        view: BrokerView<'_>,
-        subscribed: &ClientSubscription,
-        replaced: Option<Self>,
-    ) -> Self {
-        let since = replaced.map_or(view.now.instant, |old| old.since);
-        let first_event = replaced.map_or(view.state.next_event(), |old| old.first_event);
-        Self { options: subscribed.options, identifier: subscribed.identifier, since, first_event }
+    pub(crate) const fn of(subscribed: &ClientSubscription, since: Instant) -> Self {
+        Self { options: subscribed.options, identifier: subscribed.identifier, since }
     }
 }
 
@@ -236,11 +227,7 @@ impl Broker {
         let mut matches: Vec<Match> = Vec::new();
         for (stream, route) in self.routes.lookup(&message.topic, LOOKUP_BUDGET).matches {
             let own = || self.clients.get(&stream).is_some_and(|c| c.name() == message.publisher);
-            let is_later = match source {
-                Source::Forwarded(at) => route.since > at,
-                Source::Event(sequence) => route.first_event > sequence,
-                Source::Client | Source::Notice => false,
-            };
+            let is_later = matches!(source, Source::Forwarded(at) if route.since > at);
             if is_later || route.options.no_local && own() {
                 continue;
             }

@@ -357,14 +357,13 @@ fn clients_that_have_stalled_at_different_events_each_get_theirs() {
 }
 
 #[test]
-fn a_subscription_of_a_client_that_is_behind_brings_no_earlier_events() {
+fn a_client_that_changes_its_filter_while_it_is_behind_misses_nothing() {
     let mut bench = with_listener();
-    bench.connect(2, config(Version::V5, "other"));
-    bench.subscribe(2, "elsewhere");
     let missed = bench.jump(0..10, &[]);
-    bench.subscribe(2, "application/#");
-    bench.frame(10);
+    bench.subscribe(1, "application/+/#");
+    bench.act(1, |peer, now| {
+        peer.unsubscribe(now, &["application/#"]).unwrap();
+    });
     bench.fetched(&missed, None);
-    (0..5).for_each(|_| bench.pass(1));
-    assert_eq!(bench.counters(2), [10]);
+    assert_eq!(bench.counters(1), Vec::from_iter(0..10));
 }
