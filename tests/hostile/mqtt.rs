@@ -94,10 +94,10 @@ fn what_has_arrived_is_read_although_its_sender_is_gone() {
     // The answers to the pings cannot be written.
     let round = [publish(red.topic().as_bytes(), None, &[0; 500]), packet(0xC0, &[])].concat();
     tern.signal("STOP");
-    speaks.send(&round.repeat(100));
+    speaks.send(&round.repeat(180));
     drop(speaks);
     tern.signal("CONT");
-    for number in 0..100 {
+    for number in 0..180 {
         assert_eq!(reads.read().map(|(first, _)| first), Some(0x30), "{number}");
     }
 }
