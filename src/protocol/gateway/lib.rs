@@ -14,6 +14,7 @@ pub mod station;
 mod beacon;
 mod connections;
 mod gateways;
+mod lenient_json;
 mod values;
 
 pub use beacon::BeaconPlan;

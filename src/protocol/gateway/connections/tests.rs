@@ -1,4 +1,4 @@
-//! Tests class B over connections, and connections that stall.
+//! Tests the frames of stations, class B over connections, and connections that stall.
 
 use clock::{Duration, GpsTime, Instant, Now, WallTime};
 use lorawan::{Downlink, DownlinkTiming, EU868, GatewayEui, Region, TxAck, TxStatus};
@@ -117,6 +117,31 @@ fn uplink() -> Value {
         "FPort": 1, "FRMPayload": "01", "MIC": 1, "DR": 5, "Freq": 868_100_000,
         "upinfo": {"rctx": 0, "xtime": 1_u64 << 48, "gpstime": 0, "rssi": -60, "snr": 9},
     })
+}
+
+fn uplinks(all: &mut Connections) -> Vec<lorawan::Uplink> {
+    let uplink = |output| if let Output::Uplink(uplink) = output { Some(uplink) } else { None };
+    all.outputs.drain(..).filter_map(uplink).collect()
+}
+
+#[test]
+fn a_figure_of_a_station_that_is_no_number_costs_the_figure_alone() {
+    let mut all = station(false);
+    let message = uplink().to_string().replace(r#""snr":9"#, r#""snr":nan"#);
+    all.handle_bytes(at(0), 1, &Line::encode(&message), &UsesClassB(false));
+    let [heard] = &uplinks(&mut all)[..] else { panic!("one uplink") };
+    assert_eq!((heard.rssi_dbm, heard.snr_ddb), (Some(-60), None));
+}
+
+#[test]
+#[ignore = "known fault: without its counter, a frame that has waited gets the time of its arrival"]
+fn known_fault_a_frame_from_before_the_restart_of_a_radio_keeps_its_counter() {
+    let mut all = station(false);
+    say(&mut all, 10_000, &uplink());
+    all.handle_timeout(at(20_000), &UsesClassB(true));
+    say(&mut all, 20_000, &uplink());
+    let counters: Vec<_> = uplinks(&mut all).iter().map(|heard| heard.tmst).collect();
+    assert_eq!(counters, [Some(0), Some(0)]);
 }
 
 struct Revoked;

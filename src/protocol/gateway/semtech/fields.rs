@@ -9,14 +9,11 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::ffi::CStr;
 use std::fmt;
 
-use planted_bugs::Bug;
-use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::datagram::{DatagramError, json_error};
 use super::radio::rounded;
 
 /// Largest accepted absolute value of a number. Up to this value, an `f64` represents every whole
@@ -92,8 +89,11 @@ impl<'a> Fields<'a> {
 
     /// Returns the objects in a field that is an array, or a single object.
     pub(crate) fn objects(&self, name: &str) -> impl Iterator<Item = Self> {
-        let shape = self.json(name).and_then(|json| serde_json::from_str(json).ok());
-        shape.and_then(Shape::into_list).into_iter().flatten().filter_map(Shape::into_object)
+        let values = self.json(name).map(|json| match serde_json::from_str::<Vec<_>>(json) {
+            Ok(elements) => elements.into_iter().map(RawValue::get).collect(),
+            Err(_) => vec![json],
+        });
+        values.into_iter().flatten().filter_map(|json| Self::parse(json).ok())
     }
 }
 
@@ -177,61 +177,7 @@ impl<'de> Visitor<'de> for ShapeVisitor {
 /// A string that is borrowed from the input if possible. A string with escape sequences must be
 /// decoded, so it cannot be borrowed.
 #[derive(serde::Deserialize)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
-
-/// Decodes the body of a gateway's datagram with `parse`, despite common mistakes.
-///
-/// The text ends at the first zero byte, because some forwarders also send the terminator of a C
-/// string. Bytes that are not UTF-8 are replaced, and words such as `nan` become texts.
-pub(crate) fn read_body<T>(
-    body: &[u8],
-    parse: impl Fn(&str) -> serde_json::Result<T>,
-) -> Result<T, DatagramError> {
-    if planted_bugs::planted(Bug::PanicOnInput) {
-        core::str::from_utf8(body).expect("JSON is UTF-8");
-    }
-    let body = CStr::from_bytes_until_nul(body).map_or(body, CStr::to_bytes);
-    let body = body.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(body);
-    let text = String::from_utf8_lossy(body);
-    parse(&text).or_else(|_| parse(&quote_bare_words(&text))).map_err(|error| json_error(&error))
-}
-
-/// Puts quotes around words that are invalid in JSON, such as `nan`, `NONE` and `+5`. The contents
-/// of JSON strings are left unchanged.
-fn quote_bare_words(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 16);
-    let (mut word, mut in_string, mut escaped) = (String::new(), false, false);
-    for letter in text.chars() {
-        let is_part = letter.is_ascii_alphanumeric() || matches!(letter, '+' | '-' | '.' | '_');
-        if !in_string && is_part {
-            word.push(letter);
-            continue;
-        }
-        push_word(&mut quoted, &mut word);
-        quoted.push(letter);
-        match letter {
-            _ if escaped => escaped = false,
-            '\\' if in_string => escaped = true,
-            '"' => in_string = !in_string,
-            _ => {}
-        }
-    }
-    push_word(&mut quoted, &mut word);
-    quoted
-}
-
-fn push_word(quoted: &mut String, word: &mut String) {
-    let is_value = match word.as_bytes() {
-        [] | b"true" | b"false" | b"null" => true,
-        [b'0'..=b'9' | b'-', ..] => serde_json::from_str::<IgnoredAny>(word).is_ok(),
-        _ => false,
-    };
-    let quote = if is_value { "" } else { "\"" };
-    for part in [quote, word.as_str(), quote] {
-        quoted.push_str(part);
-    }
-    word.clear();
-}
+pub(crate) struct Text<'a>(#[serde(borrow)] pub(crate) Cow<'a, str>);
 
 #[cfg(test)]
 mod tests {
@@ -256,19 +202,8 @@ mod tests {
         }
         assert_eq!((fields.whole("m"), fields.whole("n")), (Some(3), Some(4)));
         assert_eq!(fields.objects("h").count(), 0);
+        let lists = Fields::parse(r#"{"a":{},"b":[1e999,{},{}]}"#).unwrap();
+        assert_eq!((lists.objects("a").count(), lists.objects("b").count()), (1, 2));
         assert!(Fields::parse("[]").unwrap_err().is_data());
-    }
-
-    #[test]
-    fn bare_words_become_texts() {
-        let text = r#"{"a":nan,"b":NONE,"c":+5,"d":-inf,"e":"x \" nan","f":[-1.5e3,true,null,.5]}"#;
-        let quoted = concat!(
-            r#"{"a":"nan","b":"NONE","c":"+5","d":"-inf","e":"x \" nan","#,
-            r#""f":[-1.5e3,true,null,".5"]}"#
-        );
-        assert_eq!(quote_bare_words(text), quoted);
-        let received_text = |body| read_body(body, |text| Ok(text.to_owned()));
-        assert_eq!(received_text(b"\xEF\xBB\xBF{\"a\":1}\0rest\xFF").unwrap(), r#"{"a":1}"#);
-        assert_eq!(received_text(b"{\"a\":\"\xFC\"}").unwrap(), "{\"a\":\"\u{FFFD}\"}");
     }
 }

@@ -1,12 +1,15 @@
 //! The body of a PUSH_DATA: received frames, statistics, or both.
 
-use serde::de::Error as _;
+use std::fmt;
+
+use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::datagram::{DatagramError, Header, from_object, push_data_header};
-use super::fields::{Shape, read_body};
+use super::datagram::{DatagramError, Header, json_error, push_data_header};
+use super::fields::{Shape, Text};
 use super::rxpk::{Rxpk, RxpkError};
 use super::stat::Stat;
+use crate::lenient_json;
 
 /// Maximum number of frames that are decoded from one datagram.
 ///
@@ -29,26 +32,58 @@ pub struct PushData {
     pub stat_refused: Option<DatagramError>,
 }
 
-#[derive(serde::Deserialize)]
+/// The fields of the body. The frames of a second `rxpk` follow those of the first.
+#[derive(Default)]
 struct Body<'a> {
-    #[serde(borrow)]
-    rxpk: Option<Shape<'a>>,
+    rxpks: Option<Vec<Shape<'a>>>,
     stat: Option<&'a RawValue>,
+}
+
+impl<'de> Deserialize<'de> for Body<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Body<'de> {
+    type Value = Self;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(Text(name)) = map.next_key()? {
+            match &*name {
+                "rxpk" => {
+                    let Some(shape) = map.next_value::<Option<Shape<'de>>>()? else { continue };
+                    let no_list = || A::Error::custom("`rxpk` is not an array");
+                    let rxpks = shape.into_list().ok_or_else(no_list)?;
+                    self.rxpks.get_or_insert_default().extend(rxpks);
+                }
+                "stat" => self.stat = self.stat.or(map.next_value()?),
+                _ => {
+                    map.next_value::<IgnoredAny>()?;
+                }
+            }
+        }
+        Ok(self)
+    }
 }
 
 impl PushData {
     /// Decodes the JSON body of a PUSH_DATA.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, DatagramError> {
-        read_body(body, Self::from_json)?.ok_or(DatagramError::Empty)
+        let push = lenient_json::read(body, Self::from_json).map_err(|error| json_error(&error))?;
+        push.ok_or(DatagramError::Empty)
     }
 
     fn from_json(json: &str) -> serde_json::Result<Option<Self>> {
-        let Body { rxpk, stat } = from_object(json)?;
-        if rxpk.is_none() && stat.is_none() {
+        let Body { rxpks, stat } = serde_json::from_str(json)?;
+        if rxpks.is_none() && stat.is_none() {
             return Ok(None);
         }
-        let rxpks = rxpk.map_or(Some(Vec::new()), Shape::into_list);
-        let rxpks = rxpks.ok_or_else(|| serde_json::Error::custom("`rxpk` is not an array"))?;
+        let rxpks = rxpks.unwrap_or_default();
         let (mut push, has_too_many) = (Self::default(), rxpks.len() > RXPK_MAX);
         // Each frame is decoded separately, so that one invalid frame does not affect the others.
         for rxpk in rxpks.into_iter().take(RXPK_MAX) {

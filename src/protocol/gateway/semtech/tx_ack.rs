@@ -6,8 +6,9 @@
 
 use lorawan::TxStatus;
 
-use super::datagram::{DatagramError, Header, tx_ack_header};
-use super::fields::{Fields, read_body};
+use super::datagram::{DatagramError, Header, json_error, tx_ack_header};
+use super::fields::Fields;
+use crate::lenient_json;
 
 /// A packet forwarder's response to a PULL_RESP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +28,7 @@ impl TxReply {
 
     /// Decodes the body of a TX_ACK.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, DatagramError> {
-        read_body(body, Self::from_json)
+        lenient_json::read(body, Self::from_json).map_err(|error| json_error(&error))
     }
 
     fn from_json(text: &str) -> serde_json::Result<Self> {

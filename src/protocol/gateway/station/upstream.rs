@@ -2,14 +2,14 @@
 
 use clock::{GpsTime, Instant, WallTime};
 use lorawan::{CrcStatus, DevEui, GatewayEui, Location, Region, RxExtras, Uplink};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::{Number, Value, json};
 
 use super::CONTEXT_TAG;
-use crate::Failure;
 use crate::semtech::PHY_PAYLOAD_LEN_MAX;
 use crate::semtech::radio::rounded;
 use crate::values::fine_time;
+use crate::{Failure, lenient_json};
 
 /// A message of a station.
 #[derive(Debug)]
@@ -39,12 +39,20 @@ struct UpInfo {
     rctx: i64,
     xtime: i64,
     gpstime: i64,
+    #[serde(deserialize_with = "figure")]
     rssi: Option<f64>,
+    #[serde(deserialize_with = "figure")]
     snr: Option<f64>,
     /// The time of reception by the station's own clock, in seconds since 1970.
+    #[serde(deserialize_with = "figure")]
     rxtime: Option<f64>,
     /// The fine timestamp in nanoseconds; -1 if there is none.
     fts: Option<i64>,
+}
+
+/// Reads a number that a frame can do without.
+fn figure<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, D::Error> {
+    Value::deserialize(deserializer).map(|value| value.as_f64())
 }
 
 /// `jreq`, `updf` or `propdf`.
@@ -77,11 +85,15 @@ pub(crate) struct Frame {
 
 impl Upstream {
     pub(crate) fn parse(json: &[u8]) -> Result<Self, Failure> {
-        let Kind { msgtype } = serde_json::from_slice(json).map_err(Failure::unreadable)?;
+        lenient_json::read(json, Self::from_json).map_err(Failure::unreadable)
+    }
+
+    fn from_json(json: &str) -> serde_json::Result<Self> {
+        let Kind { msgtype } = serde_json::from_str(json)?;
         if let "jreq" | "updf" | "propdf" = &*msgtype {
-            return serde_json::from_slice(json).map(Self::Frame).map_err(Failure::unreadable);
+            return serde_json::from_str(json).map(Self::Frame);
         }
-        let value: Value = serde_json::from_slice(json).map_err(Failure::unreadable)?;
+        let value: Value = serde_json::from_str(json)?;
         let number = |name: &str| value[name].as_i64().unwrap_or_default();
         Ok(match &*msgtype {
             "version" => {

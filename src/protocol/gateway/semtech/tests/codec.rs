@@ -252,6 +252,20 @@ fn what_is_no_json_costs_no_frame_where_its_meaning_is_plain() {
 }
 
 #[test]
+fn a_frame_outlasts_its_neighbours_and_a_field_that_comes_twice() {
+    let table = [
+        (format!(r#"{{"rxpk":[{RXPK}],"rxpk":[{RXPK}]}}"#), 2, 0),
+        (format!(r#"{{"stat":{{}},"rxpk":[{RXPK}],"stat":{{"rxnb":1}}}}"#), 1, 0),
+        (format!(r#"{{"rxpk":[1e999,{RXPK}]}}"#), 1, 1),
+        (format!(r#"{{"rxpk":["\ud800",{{"\ud800":1}},{RXPK}]}}"#), 1, 2),
+    ];
+    for (json, frames, refused) in table {
+        let push = push(&json).unwrap();
+        assert_eq!((push.rxpks.len(), push.refused.len()), (frames, refused), "{json}");
+    }
+}
+
+#[test]
 fn a_bad_frame_is_refused_alone_and_for_a_reason() {
     let long = "A".repeat(348);
     let table: &[(&str, &str, &str)] = &[
@@ -313,7 +327,6 @@ fn hostile_bodies_are_refused_whole() {
         (br#"[[],{}]"#.to_vec(), "shape"),
         (br#"{"rxpk":null}"#.to_vec(), "empty"),
         (br#"{"rxpk":"x"}"#.to_vec(), "shape"),
-        (br#"{"rxpk":[],"rxpk":[0]}"#.to_vec(), "shape"),
         (br#"{"rxpk":[]} x"#.to_vec(), "json"),
         (b"{\"rxpk\":[\xFF]}".to_vec(), "json"),
         (nested("x", 30_000).into_bytes(), "empty"),
