@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Measure how fast a distant web hook is served, and what idle readers of events cost.
 
-Usage: benches/deliveries.py hook|idle|stalled PROGRAM..
+Usage: benches/deliveries.py hook|idle|offline|stalled PROGRAM..
 
 `hook` lets events wait, and then counts how many a second reach a web hook that answers after
 50 ms. `idle` compares the CPU time of an uplink with and without 100 integrations of other
-applications. `stalled` compares the memory with and without 200 subscribers that do not read. The
-programs take turns. The package `cryptography` must be installed.
+applications, and `offline` with and without 1,000 persistent sessions whose clients are away.
+`stalled` compares the memory with and without 200 subscribers that do not read. The programs take
+turns. The package `cryptography` must be installed.
 """
 
 import argparse
@@ -19,11 +20,23 @@ import time
 from pathlib import Path
 
 import overload
-from overload import GATEWAYS, HOST, Fleet, Ledger, Node, Subscriber, UdpGateway
+from overload import (
+    GATEWAYS,
+    HOST,
+    PORTS,
+    Fleet,
+    Ledger,
+    Node,
+    Subscriber,
+    UdpGateway,
+    mqtt_packet,
+    mqtt_text,
+)
 
 ANSWER_AFTER_S = 0.05
 HOOK_EVENTS = 20_000
 IDLE_INTEGRATIONS = 100
+OFFLINE_SESSIONS = 1_000
 RATE = 1_000
 IDLE_EVENTS = 5 * RATE
 STALLED_SUBSCRIBERS = 200
@@ -100,15 +113,20 @@ def cpu_s(node: Node) -> float:
     return sum(int((it / "schedstat").read_text().split()[0]) for it in threads) / 1e9
 
 
+def cpu_us(node: Node, fleet: Fleet, frames: list[bytes]) -> int:
+    """Let the node come to rest, send uplinks, and return the CPU time of one."""
+    time.sleep(3)
+    before = cpu_s(node)
+    send(node, fleet, frames)
+    return round((cpu_s(node) - before) * 1e6 / len(frames))
+
+
 def idle(node: Node, fleet: Fleet) -> str:
     """Return the CPU time of an uplink without idle integrations, with them, and without again."""
     frames, names = fleet.frames(3 * IDLE_EVENTS), [f"a{it}" for it in range(IDLE_INTEGRATIONS)]
 
     def micros(part: int) -> int:
-        time.sleep(3)
-        before = cpu_s(node)
-        send(node, fleet, frames[part * IDLE_EVENTS : (part + 1) * IDLE_EVENTS])
-        return round((cpu_s(node) - before) * 1e6 / IDLE_EVENTS)
+        return cpu_us(node, fleet, frames[part * IDLE_EVENTS : (part + 1) * IDLE_EVENTS])
 
     without = micros(0)
     for name in names:
@@ -118,6 +136,29 @@ def idle(node: Node, fleet: Fleet) -> str:
     for name in names:
         node.command("integration", "delete", name)
     return f"{without} µs without, {with_them} µs with, {micros(2)} µs without"
+
+
+def leave_session(node: Node, fleet: Fleet, name: str) -> None:
+    """Subscribe to the application's events at QoS 1 with a persistent session, and disconnect."""
+    login = b"".join(map(mqtt_text, [name, fleet.file["mqttUser"], fleet.file["mqttPassword"]]))
+    topic_filter = mqtt_text(f"application/{fleet.file['applicationId']}/device/+/event/up")
+    with socket.create_connection((HOST, PORTS["mqtt"] + node.number), timeout=10) as client:
+        for packet, answer in [
+            (mqtt_packet(0x10, mqtt_text("MQTT") + b"\4\xc0\0\0" + login), b"\x20\2\0\0"),
+            (mqtt_packet(0x82, b"\0\1" + topic_filter + b"\1"), b"\x90\3\0\1\1"),
+        ]:
+            client.sendall(packet)
+            if client.recv(len(answer)) != answer:
+                raise SystemExit(f"the session {name} is refused")
+
+
+def offline(node: Node, fleet: Fleet) -> str:
+    """Return the CPU time of an uplink without offline sessions, and with them."""
+    frames = fleet.frames(2 * IDLE_EVENTS)
+    without = cpu_us(node, fleet, frames[:IDLE_EVENTS])
+    for number in range(OFFLINE_SESSIONS):
+        leave_session(node, fleet, f"away{number}")
+    return f"{without} µs without, {cpu_us(node, fleet, frames[IDLE_EVENTS:])} µs with"
 
 
 def stalled(node: Node, fleet: Fleet) -> str:
@@ -152,7 +193,7 @@ def stalled(node: Node, fleet: Fleet) -> str:
 
 def main() -> None:
     """Measure one case for each program, several times."""
-    cases = {"hook": hook, "idle": idle, "stalled": stalled}
+    cases = {"hook": hook, "idle": idle, "offline": offline, "stalled": stalled}
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("case", choices=cases)
     parser.add_argument("programs", type=Path, nargs="+")
