@@ -47,6 +47,20 @@ fn every_bad_row_is_named_before_anything_is_written() {
 }
 
 #[test]
+fn a_location_from_a_command_or_a_file_is_locked() {
+    let tern = start();
+    let is_locked = || gateway(&tern, "roof")["isLocationLocked"] == true;
+    tern.ok(&["gateway", "add", ROOF, "--name", "roof"]);
+    tern.ok(&["gateway", "update", "roof", "--location", "52.5,13.4"]);
+    tern.ok(&["gateway", "update", "roof", "--description", "north"]);
+    assert!(is_locked());
+    tern.ok(&["gateway", "update", "roof", "--lock-location", "false"]);
+    assert!(!is_locked());
+    let (done, text) = import(&tern, &format!("eui,lat,lon\n{ROOF},48.1,11.6\n"), &["--replace"]);
+    assert!(done && is_locked(), "{text}");
+}
+
+#[test]
 fn a_gateway_is_changed_only_on_request() {
     let tern = start();
     tern.ok(&["gateway", "add", ROOF, "--name", "roof", "--description", "north"]);

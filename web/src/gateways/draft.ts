@@ -94,10 +94,12 @@ function options(old: Gateway, next: Gateway) {
   if (isCleared || has('downlinkRfChain')) return undefined;
   const { latitude, longitude, altitude } = next.location;
   const place = [latitude, longitude, ...(altitude || has('altitude') ? [altitude] : [])];
+  // The command locks a new position by itself.
+  const isLockNamed = has('position') ? !next.isLocationLocked : has('isLocationLocked');
   return {
     description: has('description') && next.description,
     location: (has('position') || has('altitude')) && place.join(','),
-    'lock-location': has('isLocationLocked') && String(next.isLocationLocked),
+    'lock-location': isLockNamed && String(next.isLocationLocked),
     site: has('site') && next.site,
     'antenna-gain': has('antennaGain') && next.antennaGain,
     'max-eirp': has('maxEirp') && next.maxEirp,

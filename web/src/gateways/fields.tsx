@@ -45,9 +45,10 @@ export function LocationFields({
   const [isTyping, setTyping] = useState(false);
   const position = parsePosition(values.position);
   const own: Marker[] = position ? [{ ...position, label: values.name, tone: 'info' }] : [];
+  const place = (text: string) => set({ position: text, isLocationLocked: text.trim() !== '' });
   const pick = (picked: Position) => {
     setClicked(positionText(picked));
-    set({ position: positionText(picked) });
+    place(positionText(picked));
   };
   const focus = position ? own : others;
   return (
@@ -59,6 +60,7 @@ export function LocationFields({
           hint="Latitude and longitude, or a click on the map."
           error={isTyping ? undefined : positionError(values)}
           {...bind('position')}
+          onChange={place}
         />
         <NumberField label={LABELS.altitude} step="any" {...bind('altitude')} />
       </div>

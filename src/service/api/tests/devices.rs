@@ -391,6 +391,35 @@ fn a_gateway_says_whether_it_is_there() {
 }
 
 #[test]
+fn a_location_that_is_given_is_locked_unless_the_request_says_otherwise() {
+    let mut world = Fixture::new();
+    let id = "0000000000000001";
+    let gateway = |latitude, is_location_locked| wire::Gateway {
+        gateway_id: id.into(),
+        name: "roof".into(),
+        location: wire::Location { latitude, ..wire::Location::default() },
+        is_location_locked,
+        ..wire::Gateway::default()
+    };
+    world.ok(ops::CreateGateway(gateway(0.0, None)));
+    let steps = [
+        (0.0, None, false),
+        (52.5, None, true),
+        (52.5, None, true),
+        (52.5, Some(false), false),
+        (52.5, None, false),
+        (48.1, Some(false), false),
+        (52.5, None, true),
+        (0.0, None, false),
+    ];
+    for (step, (latitude, said, is_locked)) in steps.into_iter().enumerate() {
+        world.ok(ops::UpdateGateway(gateway(latitude, said), None));
+        let read = world.ok(ops::GetGateway(id.into()));
+        assert_eq!(read["gateway"]["isLocationLocked"], is_locked, "step {step}");
+    }
+}
+
+#[test]
 fn lists_page_search_and_order() {
     let mut world = Fixture::new();
     world.network();

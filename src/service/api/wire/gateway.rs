@@ -63,8 +63,8 @@ pub struct Gateway {
     #[schemars(with = "bool")]
     pub enforce_duty_cycle: Option<bool>,
     /// Whether `location` stays, whatever position the gateway reports. If the field is left out, a
-    /// new gateway has false, and another keeps its value. ChirpStack's API does not have this
-    /// field.
+    /// new location is locked, 0, 0 is not, and an unchanged one stays as it is. ChirpStack's API
+    /// does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub is_location_locked: Option<bool>,

@@ -295,7 +295,9 @@ fn write(client: &Client, given: &GivenGateway, verdict: &Verdict) -> Result<(),
         client.call(ops::CreateGateway(new_gateway(given, &verdict.tenant_id)))?;
     } else {
         client.update(ops::GetGateway(given.gateway_id.clone()), |read| {
-            Ok(ops::UpdateGateway(given.applied_to(read.gateway), read.updated_at))
+            // Left out, it is up to the server, which locks a new location.
+            let old = Gateway { is_location_locked: None, ..read.gateway };
+            Ok(ops::UpdateGateway(given.applied_to(old), read.updated_at))
         })?;
     }
     Ok(())

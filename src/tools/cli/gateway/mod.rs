@@ -41,7 +41,7 @@ pub(crate) struct GatewayArgs {
     /// LATITUDE,LONGITUDE or LATITUDE,LONGITUDE,ALTITUDE
     #[arg(long, value_name = "PLACE", allow_hyphen_values = true, value_parser = place)]
     location: Option<Place>,
-    /// Whether the location stays, whatever position the gateway reports [default: false].
+    /// Whether the location stays, whatever position the gateway reports. A new --location does.
     #[arg(long, value_name = "BOOL")]
     lock_location: Option<bool>,
     /// The site of the gateway, as in node.site of the nodes there; "" for none.
@@ -81,7 +81,8 @@ impl GatewayArgs {
             gateway.location.longitude = place.longitude;
             set(&mut gateway.location.altitude, place.altitude);
         }
-        set(&mut gateway.is_location_locked, self.lock_location);
+        // Left out, it is up to the server, which locks a new location.
+        gateway.is_location_locked = self.lock_location;
         set(&mut gateway.site, self.site);
         set(&mut gateway.channel_plan, self.channel_plan);
         set(&mut gateway.enforce_duty_cycle, self.enforce_duty_cycle);

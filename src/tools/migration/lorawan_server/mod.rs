@@ -99,7 +99,9 @@ impl<'a> Import<'a> {
         for gateway in backup.gateways {
             let eui = gateway.gateway_id.clone();
             let old = found(self.here.call(ops::GetGateway(eui.clone())))?;
-            let create = ops::CreateGateway(Gateway { tenant_id: self.tenant.clone(), ..gateway });
+            // In lorawan-server, the location has followed the gateway's reports.
+            let (tenant_id, is_location_locked) = (self.tenant.clone(), Some(false));
+            let create = ops::CreateGateway(Gateway { tenant_id, is_location_locked, ..gateway });
             self.add("gateway", &eui, old.map(|_| eui.clone()), create)?;
         }
         self.add_devices(backup.devices, &parents)

@@ -226,7 +226,11 @@ impl RequestContext {
             }
         };
         let enforce_duty_cycle = one.enforce_duty_cycle.or(old.enforce_duty_cycle).filter(|is| !is);
-        let is_location_locked = one.is_location_locked.or(old.is_location_locked).filter(|is| *is);
+        let place = (one.location.latitude, one.location.longitude);
+        let is_new_place = place != (old.location.latitude, old.location.longitude);
+        // ChirpStack's API writes "no location" as 0, 0.
+        let implied = if is_new_place { Some(place != (0.0, 0.0)) } else { old.is_location_locked };
+        let is_location_locked = one.is_location_locked.or(implied).filter(|is| *is);
         let site = one.site.as_deref().map(str::trim).map_or(Ok(old.site), SiteName::optional);
         let site = site.map_err(|why| ApiError::invalid("site", why.to_string()))?;
         gateway_of_wire(

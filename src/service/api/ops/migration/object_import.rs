@@ -148,12 +148,14 @@ impl RequestContext {
         compared!(DeviceProfile, old, value, Update::DeviceProfile)
     }
 
-    fn compare_gateway(&self, one: wire::Gateway) -> Compared {
+    fn compare_gateway(&self, mut one: wire::Gateway) -> Compared {
         let new = new_gateway(&one.gateway_id, id_of("tenantId", &one.tenant_id)?)?;
         let old = self.state.gateway(new.gateway_id);
         if old.is_some_and(|old| old.tenant_id != new.tenant_id) {
             return Err(ApiError::Conflict("another tenant has this gateway here".into()));
         }
+        // On the other server, the location has followed the gateway's reports.
+        one.is_location_locked.get_or_insert(old.is_some_and(|it| it.is_location_locked.is_some()));
         let value = self.gateway_with_plan(one, old.cloned().unwrap_or(new))?;
         compared!(Gateway, old, value, Update::Gateway)
     }
