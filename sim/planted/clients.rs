@@ -48,7 +48,7 @@ fn with_a_waiting_event() -> State {
     bench.activate(0);
     bench.uplink(0, false);
     let state = bench.node.state().clone();
-    assert_eq!(state.client_queue("dashboard/app", 0).count(), 1);
+    assert_eq!(state.waiting_for(state.client_session("dashboard/app").unwrap()), 1);
     state
 }
 

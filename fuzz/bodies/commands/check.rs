@@ -185,6 +185,8 @@ fn sessions(model: &Model, state: &State) {
         assert_eq!((session.next, session.dropped), (wanted.next, wanted.dropped), "{client_id}");
         assert_eq!(session.created_at, wanted.created_at);
         assert!(session.queue.iter().eq(&wanted.queue), "queue of {client_id}");
+        let waiting = wanted.queue.len() as u64 + wanted.behind.values().sum::<u64>();
+        assert_eq!(state.waiting_for(session), waiting, "what waits for {client_id}");
         assert!(session.queue.len() <= LONG_QUEUE_MAX);
         assert!(
             session.subscriptions.len() <= state.mqtt_count_limit(MqttLimit::SessionSubscriptions)

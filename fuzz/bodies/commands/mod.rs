@@ -156,7 +156,7 @@ impl History {
             assert_eq!(self.here.recorded_reply(*request), self.model.answer(*request));
         }
         self.check_events(&applied);
-        self.model.first_event = self.here.first_event();
+        self.model.forget_events_below(self.here.first_event());
         self.here.assert_consistent();
         check::same(&self.model, &self.here);
         check::changes_are_named(&before, &self.here, &applied.changes);

@@ -10,6 +10,7 @@ use mac::{DevAddrPrefix, RequestId};
 use user_text::Natural;
 
 use crate::broker::client_session::ClientSession;
+use crate::broker::event_lists::ListKey;
 use crate::broker::queue_bytes::QueueBytes;
 use crate::broker::subscriptions::Subscriptions;
 use crate::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
@@ -51,6 +52,10 @@ pub(crate) struct Index {
     pub(crate) shares: Subscriptions,
     /// Each `$share/NAME/FILTER` with the name of each session that subscribes to it.
     pub(crate) share_members: OrdSet<(String, String)>,
+    /// Each list of events, with the place and the session of each cursor into it.
+    pub(crate) list_readers: OrdSet<(ListKey, u64, String)>,
+    /// Number of events in all lists.
+    pub(crate) listed_events: u64,
     pub(crate) will_bytes: u64,
     pub(crate) queued_bytes: u64,
     pub(crate) queue_bytes: QueueBytes,
@@ -234,6 +239,8 @@ impl Index {
             subscriptions: Subscriptions::default(),
             shares: Subscriptions::default(),
             share_members: OrdSet::new(),
+            list_readers: OrdSet::new(),
+            listed_events: state.event_lists.values().map(|list| list.end - list.first).sum(),
             will_bytes: 0,
             queued_bytes: 0,
             queue_bytes: QueueBytes::default(),
@@ -264,6 +271,12 @@ impl Index {
                 index.queue_bytes.add(&session.client_id, state.weight_of(place.pointer));
             }
         }
+        for ((client_id, _, filter), cursor) in &state.cursors {
+            index.list_readers.insert((cursor.list.clone(), cursor.next, client_id.clone()));
+            if cursor.end.is_none() {
+                index.subscriptions.set_behind(client_id, filter, true);
+            }
+        }
         index.queued_bytes = state.messages.values().map(|stored| stored.message.weight()).sum();
         index.will_bytes = state.wills().map(|will| will.message.weight()).sum();
         index.retained_bytes = state.retained.values().map(|kept| kept.message.weight()).sum();
@@ -273,6 +286,7 @@ impl Index {
     /// Panics unless the index that was kept up to date equals the one that was built anew.
     pub(crate) fn assert_equals(&self, rebuilt: &Self) {
         // The numbers of a trie's nodes depend on the order in which they were made.
+        assert_eq!(self.subscriptions.behind(), rebuilt.subscriptions.behind());
         let (subscriptions, shares) = (self.subscriptions.clone(), self.shares.clone());
         assert_eq!(*self, Self { subscriptions, shares, ..rebuilt.clone() });
     }

@@ -37,6 +37,8 @@ pub enum Feature {
     DownlinkOutcomes,
     /// A firmware update asks a device for its count of fragments before it sends any.
     FirstFragmentCounts,
+    /// A persistent session that is away or slow has cursors in place of queued events.
+    SessionCursors,
 }
 
 impl Feature {
@@ -52,6 +54,7 @@ impl Feature {
         Self::EventArrays,
         Self::DownlinkOutcomes,
         Self::FirstFragmentCounts,
+        Self::SessionCursors,
     ];
 
     /// What `tern cluster upgrade status` lists while the feature is switched off.
@@ -68,6 +71,7 @@ impl Feature {
             Self::EventArrays => "arrays of events for web hooks",
             Self::DownlinkOutcomes => "downlinks that wait until they fit, or are sent again",
             Self::FirstFragmentCounts => "firmware updates that disregard an earlier one's status",
+            Self::SessionCursors => "persistent MQTT sessions that hold the whole event log",
         }
     }
 

@@ -96,12 +96,17 @@ pub const CLIENT_SESSIONS_MAX: usize = 10_000;
 /// queue is over its limit, its oldest entries are dropped, and the session counts the dropped
 /// entries.
 pub const SESSION_QUEUE_MAX: usize = 1_000;
-/// Maximum number of entries in the queue of one persistent session. Each queued device event takes
-/// up about 50 bytes.
+/// Maximum number of entries in the queue of one persistent session. Each takes about 50 bytes.
 pub const LONG_QUEUE_MAX: usize = 100_000;
 /// Limit on the total number of entries across all session queues. While the total exceeds
 /// `QUEUED_MAX`, each session can queue only [`SESSION_QUEUE_MAX`] entries.
 pub const QUEUED_MAX: u64 = 1_000_000;
+/// A connected client's queue takes events up to this length. Further ones wait in their lists.
+pub const SESSION_EVENTS_MAX: usize = 2_048;
+/// So many events are moved into the queue of a client when it connects.
+pub const FIRST_EVENTS: usize = 256;
+/// All lists together hold so many events, of 8 bytes each, for each entry that all queues may.
+pub const LISTED_PER_QUEUED: u64 = 32;
 /// Maximum total size of the client-published messages queued for one persistent session, in bytes.
 /// If a queue exceeds this size, its oldest messages are dropped.
 pub const SESSION_QUEUE_BYTES_MAX: u64 = 16 << 20;

@@ -283,6 +283,9 @@ impl State {
         let mut state = Self { index: Index::default(), ..self.clone() };
         if planted_bugs::planted(Bug::SessionNotInSnapshot) {
             state.client_sessions.clear();
+            state.cursors.clear();
+            state.event_lists.clear();
+            state.listed_events.clear();
         }
         SnapshotReader {
             state,

@@ -16,6 +16,7 @@ use crate::access::{Invitation, Login, LoginSettings};
 use crate::alert_recipients::TenantDelivery;
 use crate::alerts::{Alert, AlertChange, AlertChannel, AlertDelivery, AlertKey};
 use crate::broker::client_session::{ClientSession, Retained, StoredMessage};
+use crate::broker::event_lists::{Cursor, CursorKey, EventList, ListKey};
 use crate::cluster::history_layout::HistoryLayout;
 use crate::cluster::member::{ClusterSettings, Member, NodeIdentity};
 use crate::events::event_log::EventLog;
@@ -237,6 +238,11 @@ pub struct State {
     pub(crate) serials: OrdMap<Registered, u32>,
     pub(crate) retired: OrdMap<(DevEui, DevAddr), RetiredFCnts>,
     pub(crate) client_sessions: OrdMap<String, Arc<ClientSession>>,
+    pub(crate) cursors: OrdMap<CursorKey, Cursor>,
+    /// Each has a cursor.
+    pub(crate) event_lists: OrdMap<ListKey, EventList>,
+    /// The sequence numbers in the lists, in numbered blocks.
+    pub(crate) listed_events: OrdMap<(ListKey, u64), Arc<Vec<u64>>>,
     pub(crate) messages: OrdMap<u64, Arc<StoredMessage>>,
     pub(crate) retained: OrdMap<String, Arc<Retained>>,
     pub(crate) wills: OrdMap<String, Arc<MqttWill>>,
@@ -297,6 +303,9 @@ tables! {
     api_keys: 5, Values(|one: &ApiKey| one.id), Counted("API key"), Keep;
     mqtt_accounts: 6, Values(|one: &MqttAccount| one.name.clone()), Counted("MQTT account"), Keep;
     client_sessions: 11, Sessions, Counted("MQTT session"), Adjust;
+    cursors: 55, Pairs, Nothing, Adjust;
+    event_lists: 56, Pairs, Nothing, Adjust;
+    listed_events: 57, SharedPairs, Nothing, Adjust;
     messages: 12, SharedPairs, Counted("queued MQTT message"), Keep;
     retained: 13, Values(|one: &Retained| one.message.topic.clone()),
         Counted("retained message"), Keep;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use clock::WallTime;
 use mac::NodeId;
 use mqtt::{TopicFilter, TopicName};
-use store::limits::{CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX};
+use store::limits::{CLIENT_SESSIONS_MAX, FIRST_EVENTS, LONG_QUEUE_MAX, SESSION_EVENTS_MAX};
 use store::model::MqttScope;
 use store::{
     EventRecord, MessageRef, MqttMessage, MqttSubscription, QueueEntry, Refusal, Reply, Retained,
@@ -26,9 +26,40 @@ pub(crate) struct ClientSession {
     pub(crate) ends_at: Option<u64>,
     pub(crate) subscriptions: BTreeMap<String, MqttSubscription>,
     pub(crate) queue: BTreeMap<u64, QueueEntry>,
+    /// The events that have yet to enter the queue, each with the number of its filters.
+    pub(crate) behind: BTreeMap<u64, u64>,
     pub(crate) next: u64,
     pub(crate) dropped: u64,
     pub(crate) created_at: WallTime,
+}
+
+impl ClientSession {
+    fn has_room_for_event(&self) -> bool {
+        self.node.is_some() && self.queue.len() < SESSION_EVENTS_MAX
+    }
+
+    /// Drops the oldest entries while there are too many, or their events have left the log.
+    fn cut_queue(&mut self, first_event: u64) {
+        // The limit of all queues together is not modelled: a fuzz run is too short to reach it.
+        while let Some((_, oldest)) = self.queue.first_key_value() {
+            let gone = matches!(oldest.pointer, MessageRef::Event(record) if record < first_event);
+            if !gone && self.queue.len() <= LONG_QUEUE_MAX {
+                break;
+            }
+            self.queue.pop_first();
+            self.dropped += 1;
+        }
+    }
+
+    fn push(&mut self, place: QueueEntry, first_event: u64) {
+        self.queue.insert(self.next, place);
+        self.next += 1;
+        self.cut_queue(first_event);
+    }
+}
+
+const fn event_entry(sequence: u64) -> QueueEntry {
+    QueueEntry { pointer: MessageRef::Event(sequence), qos: 1, options: None }
 }
 
 impl Model {
@@ -59,12 +90,14 @@ impl Model {
             ends_at: None,
             subscriptions: BTreeMap::new(),
             queue: BTreeMap::new(),
+            behind: BTreeMap::new(),
             next: 1,
             dropped: 0,
             created_at,
         });
         (session.fence, session.node) = (self.fences, Some(node));
         (session.expiry_s, session.ends_at) = (expiry_s, None);
+        self.catch_up(client_id, FIRST_EVENTS);
         Ok(Reply::ClientSession { present, fence: self.fences })
     }
 
@@ -136,6 +169,7 @@ impl Model {
     pub(super) fn take(&mut self, client_id: &str, fence: u64, taken: &[u64]) -> Decision {
         let session = self.owned(client_id, fence)?;
         session.queue.retain(|sequence, _| !taken.contains(sequence));
+        self.catch_up(client_id, 2 * taken.len());
         DONE
     }
 
@@ -180,10 +214,8 @@ impl Model {
         let number = u64::try_from(self.messages.len()).expect("few") + 1;
         self.messages.insert(number, (message.clone(), self.now));
         for (client_id, qos) in places {
-            self.queue(
-                &client_id,
-                QueueEntry { pointer: MessageRef::Message(number), qos, options: None },
-            );
+            let place = QueueEntry { pointer: MessageRef::Message(number), qos, options: None };
+            self.sessions.get_mut(&client_id).expect("listed").push(place, self.first_event);
         }
         DONE
     }
@@ -210,42 +242,46 @@ impl Model {
     /// topic.
     pub(super) fn queue_event(&mut self, record: &EventRecord) {
         let topic = TopicName::parse(&record.topic()).expect("a topic of ours");
-        let wanting = self.sessions.values().filter(|session| {
+        for session in self.sessions.values_mut() {
             let sees = match self.accounts[&session.account].scope {
                 MqttScope::All => true,
                 MqttScope::Nothing => false,
                 MqttScope::Tenant(id) => record.device.tenant_id == id,
                 MqttScope::Application(id) => record.device.application_id == id,
             };
-            sees && Self::wants(session, &topic, "") > 0
-        });
-        for client_id in wanting.map(|session| session.client_id.clone()).collect::<Vec<_>>() {
-            self.queue(
-                &client_id,
-                QueueEntry { pointer: MessageRef::Event(record.sequence), qos: 1, options: None },
-            );
+            let wants = |one: &&MqttSubscription| {
+                one.qos > 0 && TopicFilter::parse(&one.filter).is_ok_and(|it| it.matches(&topic))
+            };
+            let filters = session.subscriptions.values().filter(wants).count() as u64;
+            if !sees || filters == 0 {
+                continue;
+            }
+            if session.behind.is_empty() && session.has_room_for_event() {
+                session.push(event_entry(record.sequence), self.first_event);
+            } else {
+                session.behind.insert(record.sequence, filters);
+            }
         }
     }
 
-    /// Adds a message or an event to a session's queue. Afterwards, drops the oldest entries if the
-    /// session's queue is too long. Also drops entries from the front of the queue if their events
-    /// have been deleted from the event log.
-    fn queue(&mut self, client_id: &str, place: QueueEntry) {
-        let first_event = self.first_event;
-        // Only the per-session limit is modelled. The real state machine also limits the total size
-        // of all queues, but a fuzz run is too short to reach that limit.
-        let most = LONG_QUEUE_MAX;
+    fn catch_up(&mut self, client_id: &str, count: usize) {
         let Some(session) = self.sessions.get_mut(client_id) else { return };
-        session.queue.insert(session.next, place);
-        session.next += 1;
-        while let Some(oldest) = session.queue.first_entry() {
-            let gone =
-                matches!(oldest.get().pointer, MessageRef::Event(record) if record < first_event);
-            if !gone && session.queue.len() <= most {
-                break;
+        session.cut_queue(self.first_event);
+        for _ in 0..count {
+            if session.has_room_for_event()
+                && let Some((sequence, _)) = session.behind.pop_first()
+            {
+                session.push(event_entry(sequence), self.first_event);
             }
-            session.queue.pop_first();
-            session.dropped += 1;
+        }
+    }
+
+    /// Notes where the event log begins now.
+    pub(crate) fn forget_events_below(&mut self, first: u64) {
+        self.first_event = first;
+        for session in self.sessions.values_mut() {
+            let gone = session.behind.extract_if(..first, |_, _| true);
+            session.dropped += gone.map(|(_, filters)| filters).sum::<u64>();
         }
     }
 }

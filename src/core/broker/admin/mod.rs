@@ -236,7 +236,8 @@ fn describe(state: &State, client: &Client, position: Option<u64>) -> Option<Cli
     let identity = client.identity.as_ref()?;
     let stored = state.client_session(&identity.name).filter(|_| client.fence.is_some());
     let own = client.session.state();
-    let waiting = stored.map_or(0, |one| one.queue.len()).max(own.queue.len() + own.inflight.len());
+    let loaded = (own.queue.len() + own.inflight.len()) as u64;
+    let waiting = stored.map_or(0, |one| state.waiting_for(one)).max(loaded);
     let behind = position.map_or(0, |at| state.next_event().saturating_sub(at));
     Some(ClientInfo {
         user: identity.account.name.clone(),
@@ -247,7 +248,7 @@ fn describe(state: &State, client: &Client, position: Option<u64>) -> Option<Cli
         persistent: client.expiry_s > 0,
         connected_at: client.connected_at,
         subscriptions: count(client.subscriptions.len()),
-        waiting: count(waiting).saturating_add(behind.try_into().unwrap_or(u32::MAX)),
+        waiting: (waiting + behind).try_into().unwrap_or(u32::MAX),
         dropped: client.dropped + stored.map_or(0, |one| one.dropped),
     })
 }

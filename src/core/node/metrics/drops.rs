@@ -305,7 +305,9 @@ pub(crate) fn follow(cx: &mut Context, now: Now, advance: Advance<'_>) {
     }
     for dropped in &applied.dropped {
         let (reason, count, subject) = match dropped {
-            Dropped::QueueFull { client_id } => (DropReason::SessionQueueFull, 1, client_id),
+            Dropped::QueueFull { client_id, messages } => {
+                (DropReason::SessionQueueFull, *messages, client_id)
+            }
             Dropped::SessionExpired { client_id, messages } => {
                 (DropReason::SessionExpired, *messages, client_id)
             }

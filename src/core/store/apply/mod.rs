@@ -78,10 +78,12 @@ pub enum Dropped {
         /// Name of the group.
         group: String,
     },
-    /// One message or event was pushed out of a session's queue.
+    /// Messages or events were pushed out of a session's queue.
     QueueFull {
         /// Name of the session.
         client_id: String,
+        /// How many.
+        messages: u64,
     },
     /// A session expired with messages in its queue.
     SessionExpired {
@@ -385,11 +387,13 @@ impl State {
                 self.subscribe(client_id, *fence, add, remove, applied)
             }
             C::AckMessages { client_id, fence, taken } => {
-                self.ack_messages(client_id, *fence, taken)
+                self.ack_messages(client_id, *fence, taken, applied)
             }
             C::PublishMessage(message) => self.publish_message(request, message, applied),
             C::PublishQos2(publish) => self.publish_qos2(request, publish, applied),
-            C::AckQos2 { client_id, fence, acks } => self.ack_qos2(client_id, *fence, acks),
+            C::AckQos2 { client_id, fence, acks } => {
+                self.ack_qos2(client_id, *fence, acks, applied)
+            }
             C::SetWill { will, resumes } => self.set_will(request, will, *resumes, applied),
             C::EndWill { client_id, stamp, publish } => {
                 self.end_will(request, (client_id, *stamp), *publish, applied)

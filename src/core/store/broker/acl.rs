@@ -153,6 +153,11 @@ impl MqttAccount {
         (self.scope, &self.rules) == (other.scope, &other.rules)
             && !self.rules.iter().flatten().any(is_personal)
     }
+
+    /// Returns whether the clients of this account can differ in what they may read.
+    pub(crate) fn reads_by_client_id(&self) -> bool {
+        self.rules.iter().flatten().any(|rule| rule.subscribe && rule.filter.contains("%c"))
+    }
 }
 
 /// Returns the client identifier in a session name of the form `ACCOUNT/CLIENT`.

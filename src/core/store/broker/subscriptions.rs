@@ -4,6 +4,7 @@
 //! its own trie, so the trie's internal IDs can differ between members. These IDs do not affect the
 //! result of a search.
 
+use core::iter::successors;
 use std::collections::{BTreeMap, BTreeSet};
 
 use imbl::OrdMap;
@@ -50,7 +51,10 @@ pub(crate) struct Subscriptions {
     /// For each node of the trie, holds the parent, the topic filter segment and a reference count.
     /// The reference count is the trie node's number of children plus its number of subscribers.
     nodes: OrdMap<Node, (Node, String, u32)>,
+    /// The subscriptions that take each event as it comes.
     subscribers: OrdMap<(Node, String), SubscriptionOptions>,
+    /// Those that are cursors into [lists of events](super::event_lists).
+    behind: OrdMap<(Node, String), SubscriptionOptions>,
     last: Node,
 }
 
@@ -62,19 +66,56 @@ impl State {
     /// * `publisher`: the client that published the message. The publisher's own subscriptions with
     ///   `no_local` are ignored.
     pub(crate) fn sessions_wanting(&self, topic: &TopicName, publisher: &str) -> Matching {
-        let is_unbounded = self.is_under(OldRule::UnboundedLookup);
-        let budget = if is_unbounded { usize::MAX } else { LOOKUP_BUDGET };
-        self.index.subscriptions.matching(topic, publisher, budget)
+        self.index.subscriptions.matching(topic, publisher, self.lookup_budget())
+    }
+
+    /// Like [`Self::sessions_wanting`], but gives only the filters of those that are behind.
+    pub(crate) fn sessions_wanting_event(&self, topic: &TopicName) -> (Matching, BTreeSet<String>) {
+        let (trie, mut found, mut filters) =
+            (&self.index.subscriptions, Matching::new(), BTreeSet::new());
+        for node in trie.matching_nodes(topic, self.lookup_budget()) {
+            collect(at_node(&trie.subscribers, node), "", &mut found);
+            filters.extend(at_node(&trie.behind, node).next().map(|_| trie.filter_of(node)));
+        }
+        (found, filters)
+    }
+
+    const fn lookup_budget(&self) -> usize {
+        if self.is_under(OldRule::UnboundedLookup) { usize::MAX } else { LOOKUP_BUDGET }
+    }
+}
+
+fn at_node(
+    subscribers: &OrdMap<(Node, String), SubscriptionOptions>,
+    node: Node,
+) -> impl Iterator<Item = (&String, &SubscriptionOptions)> {
+    let from_first = subscribers.range((node, String::new())..);
+    from_first.map_while(move |((of, client), wanted)| (*of == node).then_some((client, wanted)))
+}
+
+fn collect<'a>(
+    subscribers: impl Iterator<Item = (&'a String, &'a SubscriptionOptions)>,
+    publisher: &str,
+    found: &mut Matching,
+) {
+    for (client, wanted) in subscribers {
+        if wanted.no_local && client == publisher {
+            continue;
+        }
+        let interest = found.entry(client.clone()).or_default();
+        interest.qos = interest.qos.max(wanted.qos);
+        interest.retain_as_published |= wanted.retain_as_published;
+        interest.identifiers.extend(wanted.identifier);
     }
 }
 
 impl Subscriptions {
     pub(crate) fn is_empty(&self) -> bool {
-        self.subscribers.is_empty()
+        self.len() == 0
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.subscribers.len()
+        self.subscribers.len() + self.behind.len()
     }
 
     /// Adds or replaces the subscription of `client_id`.
@@ -95,21 +136,57 @@ impl Subscriptions {
         }
         let MqttSubscription { qos, no_local, retain_as_published, identifier, .. } = *wanted;
         let wanted = SubscriptionOptions { qos, no_local, retain_as_published, identifier };
-        if self.subscribers.insert((node, client_id.to_owned()), wanted).is_none() {
+        let key = (node, client_id.to_owned());
+        if let Some(old) = self.behind.get_mut(&key) {
+            *old = wanted;
+        } else if self.subscribers.insert(key, wanted).is_none() {
             self.add_ref(node);
         }
     }
 
     /// Removes the subscription of `client_id`, if there is one.
     pub(crate) fn remove(&mut self, client_id: &str, filter: &TopicFilter) {
-        let mut node = 0;
-        for level in filter.levels() {
-            let Some(child) = self.children.get(&(node, level.to_owned())) else { return };
-            node = *child;
-        }
-        if self.subscribers.remove(&(node, client_id.to_owned())).is_some() {
+        let Some(node) = self.node_of(filter.as_str()) else { return };
+        let key = (node, client_id.to_owned());
+        if self.subscribers.remove(&key).or_else(|| self.behind.remove(&key)).is_some() {
             self.release(node);
         }
+    }
+
+    /// Sets whether the subscription of `client_id` is behind, if there is one.
+    pub(crate) fn set_behind(&mut self, client_id: &str, filter: &str, is_behind: bool) {
+        let Some(node) = self.node_of(filter) else { return };
+        let (from, to) = match is_behind {
+            true => (&mut self.subscribers, &mut self.behind),
+            false => (&mut self.behind, &mut self.subscribers),
+        };
+        to.extend(from.remove_with_key(&(node, client_id.to_owned())));
+    }
+
+    /// Returns the session and the filter of each subscription that is behind.
+    pub(crate) fn behind(&self) -> BTreeSet<(&String, String)> {
+        self.behind.keys().map(|(node, client_id)| (client_id, self.filter_of(*node))).collect()
+    }
+
+    /// Returns the filters by which a session wants `topic` queued, and which are not behind.
+    pub(crate) fn current_filters(&self, client_id: &str, topic: &TopicName) -> Vec<String> {
+        let is_queued = |node: &Node| {
+            self.subscribers.get(&(*node, client_id.to_owned())).is_some_and(|it| it.qos > 0)
+        };
+        let nodes = self.matching_nodes(topic, LOOKUP_BUDGET).into_iter();
+        nodes.filter(is_queued).map(|node| self.filter_of(node)).collect()
+    }
+
+    fn node_of(&self, filter: &str) -> Option<Node> {
+        let child = |node, level: &str| self.children.get(&(node, level.to_owned())).copied();
+        filter.split('/').try_fold(0, child)
+    }
+
+    fn filter_of(&self, node: Node) -> String {
+        let upwards = successors(self.nodes.get(&node), |(parent, ..)| self.nodes.get(parent));
+        let mut levels: Vec<&str> = upwards.map(|(_, level, _)| level.as_str()).collect();
+        levels.reverse();
+        levels.join("/")
     }
 
     fn add_ref(&mut self, node: Node) {
@@ -131,7 +208,17 @@ impl Subscriptions {
         }
     }
 
-    /// Finds the subscriptions that match `topic`.
+    /// Finds the subscriptions that match `topic`, within the `budget` of [`Self::matching_nodes`].
+    pub(crate) fn matching(&self, topic: &TopicName, publisher: &str, budget: usize) -> Matching {
+        let mut found = Matching::new();
+        for node in self.matching_nodes(topic, budget) {
+            let all = at_node(&self.subscribers, node).chain(at_node(&self.behind, node));
+            collect(all, publisher, &mut found);
+        }
+        found
+    }
+
+    /// Finds the filters that match `topic`.
     ///
     /// * `budget`: maximum number of trie nodes to visit. If the search reaches this limit, it
     ///   stops early and might miss some wildcard subscriptions. Even when the search stops early,
@@ -139,19 +226,17 @@ impl Subscriptions {
     ///   members must therefore traverse the trie in the same order. The traversal order can change
     ///   only through a cluster-wide upgrade (a new feature level), so that all members switch
     ///   together.
-    pub(crate) fn matching(&self, topic: &TopicName, publisher: &str, budget: usize) -> Matching {
+    fn matching_nodes(&self, topic: &TopicName, budget: usize) -> Vec<Node> {
         let levels: Vec<&str> = topic.levels().collect();
-        let mut found = BTreeMap::new();
+        let mut found = Vec::new();
         let mut open = vec![(0, 0)];
         for _ in 0..budget {
             let Some((node, depth)) = open.pop() else { break };
             let hidden = depth == 0 && topic.is_system();
             let child = |level: &str| self.children.get(&(node, level.to_owned())).copied();
-            if let Some(rest) = child("#").filter(|_| !hidden) {
-                self.collect(rest, publisher, &mut found);
-            }
+            found.extend(child("#").filter(|_| !hidden));
             let Some(level) = levels.get(depth) else {
-                self.collect(node, publisher, &mut found);
+                found.push(node);
                 continue;
             };
             let one = child("+").filter(|_| !hidden);
@@ -163,19 +248,6 @@ impl Subscriptions {
             open.extend(one.into_iter().chain(child(level)).map(|next| (next, depth + 1)));
         }
         found
-    }
-
-    fn collect(&self, node: Node, publisher: &str, found: &mut Matching) {
-        let all = self.subscribers.range((node, String::new())..);
-        for ((_, client), wanted) in all.take_while(|((of, _), _)| *of == node) {
-            if wanted.no_local && client == publisher {
-                continue;
-            }
-            let interest = found.entry(client.clone()).or_default();
-            interest.qos = interest.qos.max(wanted.qos);
-            interest.retain_as_published |= wanted.retain_as_published;
-            interest.identifiers.extend(wanted.identifier);
-        }
     }
 }
 

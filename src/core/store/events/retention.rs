@@ -109,6 +109,7 @@ impl State {
         let mut dropped = DroppedSpans::default();
         if trimmed.is_some() {
             self.spare_awaited(&mut dropped);
+            self.skip_deleted_events(applied);
         }
         if is_due {
             self.drop_spared(&mut dropped, applied);

@@ -201,6 +201,7 @@ impl State {
     /// The index must be built anew afterwards.
     pub(crate) fn forget_events_below(&mut self, first: u64, applied: &mut Applied) {
         self.events.forget_below(first);
+        self.skip_deleted_events(applied);
         let whole = self.event_shares.iter().map(|((_, application), it)| (*application, *it));
         let spared = self.spared.iter().map(|((application, _), it)| (*application, *it));
         let cut: Vec<_> = whole.chain(spared).filter(|(_, share)| share.first < first).collect();

@@ -44,6 +44,7 @@ mod replaced_sessions;
 mod retained;
 mod retention;
 mod schema;
+mod session_cursors;
 mod snapshots;
 mod spared;
 mod time;

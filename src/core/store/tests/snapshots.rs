@@ -89,7 +89,7 @@ fn a_snapshot_becomes_the_same_state() {
         let found = log.state.sessions_by_addr(DevAddr::from_u32(6)).count();
         let frame = AcceptUplink { dev_eui: eui(6), ..uplink(1) };
         let events = log.propose(accept(frame)).1.events;
-        let waiting = log.state.client_queue("c", 0).count();
+        let waiting = log.state.waiting_for(log.state.client_session("c").unwrap());
         let count = log.state.application_device_count(APPLICATION);
         (found, events, waiting, count, log.pass(60).changes, log.state.state_hash())
     };

@@ -28,7 +28,7 @@ fn log() -> Log {
     log
 }
 
-fn event(sequence: u64, application_id: Id) -> EventRecord {
+pub(super) fn event(sequence: u64, application_id: Id) -> EventRecord {
     let (level, code) = (LogLevel::Info, LogCode::Unknown);
     EventRecord {
         sequence,

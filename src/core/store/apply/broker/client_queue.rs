@@ -13,7 +13,7 @@ use crate::apply::{Applied, ApplyResult, Change, Dropped};
 use crate::broker::client_session::{
     DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage,
 };
-use crate::broker::subscriptions::Interest;
+use crate::broker::subscriptions::{Interest, Matching};
 use crate::legacy::OldRule;
 use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_MAX};
 use crate::{EventRecord, MqttLimit, MqttMessage, Refusal, Reply, State};
@@ -29,23 +29,32 @@ impl State {
             return;
         }
         let Ok(topic) = TopicName::parse(&record.topic()) else { return };
-        let pointer = MessageRef::Event(record.sequence);
-        for (client_id, place) in self.receivers((&topic, ""), pointer, EVENT_QOS, false) {
-            self.queue_for(&client_id, place, applied);
+        let (pointer, event) = (MessageRef::Event(record.sequence), (&topic, record.sequence));
+        let (wanting, mut filters) = self.sessions_wanting_event(&topic);
+        for (client_id, place) in self.receivers(wanting, (&topic, ""), pointer, EVENT_QOS, false) {
+            let is_shared = place.options.as_ref().is_some_and(|it| it.share.is_some());
+            if is_shared || self.takes_event(&client_id) {
+                self.queue_for(&client_id, place, applied);
+            } else {
+                filters.extend(self.fall_behind(&client_id, event));
+            }
         }
+        filters.iter().for_each(|filter| self.list_event(filter, event));
+        self.limit_lists(applied);
     }
 
     /// Determines which sessions should receive an event or a message. Returns the client ID and a
     /// new queue entry for each session.
     fn receivers(
         &mut self,
+        wanting: Matching,
         (topic, publisher): (&TopicName, &str),
         pointer: MessageRef,
         qos: u8,
         retain: bool,
     ) -> Vec<(String, QueueEntry)> {
         let mut receivers = Vec::new();
-        for (client_id, interest) in self.sessions_wanting(topic, publisher) {
+        for (client_id, interest) in wanting {
             let session = self.client_session(&client_id).filter(|_| qos.min(interest.qos) > 0);
             if session.is_some_and(|session| self.session_reads(session, topic.as_str())) {
                 receivers.push((client_id, self.place(pointer, qos, retain, interest)));
@@ -59,7 +68,13 @@ impl State {
 
     /// Creates the queue entry for an event or a message. The `qos` and `retain` arguments are the
     /// values that the publisher set on the message.
-    fn place(&self, pointer: MessageRef, qos: u8, retain: bool, interest: Interest) -> QueueEntry {
+    pub(super) fn place(
+        &self,
+        pointer: MessageRef,
+        qos: u8,
+        retain: bool,
+        interest: Interest,
+    ) -> QueueEntry {
         let retain = retain && interest.retain_as_published;
         let is_marked = retain || !interest.identifiers.is_empty();
         let options = (is_marked && !self.is_under(OldRule::NoSessionLimits)).then(|| {
@@ -90,7 +105,8 @@ impl State {
         let number = self.core.last_message + 1;
         if message.queue {
             let (origin, pointer) = ((&topic, &*message.publisher), MessageRef::Message(number));
-            receivers = self.receivers(origin, pointer, message.qos, message.retain);
+            let wanting = self.sessions_wanting(&topic, &message.publisher);
+            receivers = self.receivers(wanting, origin, pointer, message.qos, message.retain);
         }
         let weight = message.weight();
         let by_session = !self.is_under(OldRule::NoSessionLimits);
@@ -143,15 +159,8 @@ impl State {
         let queue = self.client_session(client_id).map(|session| session.queue.iter());
         let is_message = |place: &QueueEntry| matches!(place.pointer, MessageRef::Message(_));
         let oldest = queue.into_iter().flatten().find(|(_, place)| is_message(place));
-        let Some((sequence, pointer)) = oldest.map(|(at, place)| (*at, place.pointer)) else {
-            return false;
-        };
-        self.change_client(client_id, |session| {
-            session.queue.remove(&sequence);
-            session.dropped = session.dropped.saturating_add(1);
-        });
-        self.release(client_id, pointer);
-        applied.dropped.push(Dropped::QueueFull { client_id: client_id.to_owned() });
+        let Some(entry) = oldest.map(|(at, place)| (*at, place.pointer)) else { return false };
+        self.drop_entry(client_id, entry, applied);
         true
     }
 
@@ -192,6 +201,7 @@ impl State {
         client_id: &str,
         fence: u64,
         taken: &[u64],
+        applied: &mut Applied,
     ) -> ApplyResult {
         self.owned_session(client_id, fence)?;
         let mut gone = Vec::new();
@@ -201,43 +211,23 @@ impl State {
         for place in gone {
             self.release(client_id, place.pointer);
         }
+        // With two for one, the queue of a client that reads grows until its window is used.
+        self.catch_up(client_id, 2 * taken.len(), applied);
         Ok(Reply::Done)
     }
 
-    /// Adds an entry to a session's queue. If the queue exceeds its length limit, the oldest
-    /// entries are dropped and added to the session's `dropped` count. An entry is stale if its
-    /// event has been deleted from the event log. Stale entries at the front of the queue are
-    /// dropped and counted in the same way.
+    /// Adds an entry to a session's queue, and keeps the queue within its limit.
     pub(super) fn queue_for(&mut self, client_id: &str, place: QueueEntry, applied: &mut Applied) {
-        let Some(before) = self.client_session(client_id).map(|one| one.queue.len()) else {
-            return;
-        };
+        let Some(session) = self.client_session(client_id) else { return };
+        let (before, connected) = (session.queue.len(), session.node);
         applied.queued += 1;
         self.index.queue_bytes.add(client_id, self.weight_of(place.pointer));
-        let first_event = self.events.first;
         let queue_max = self.queue_ceiling(self.queue_max(), before);
-        let mut lost = Vec::new();
-        let mut connected = None;
         self.change_client(client_id, |session| {
-            connected = session.node;
-            let sequence = session.next;
+            session.queue.insert(session.next, place);
             session.next += 1;
-            session.queue.insert(sequence, place);
-            while let Some((oldest, place)) = session.queue.get_min().cloned() {
-                let stale =
-                    matches!(place.pointer, MessageRef::Event(record) if record < first_event);
-                if !stale && session.queue.len() <= queue_max {
-                    break;
-                }
-                session.queue.remove(&oldest);
-                session.dropped = session.dropped.saturating_add(1);
-                lost.push(place.pointer);
-            }
         });
-        for pointer in lost {
-            applied.dropped.push(Dropped::QueueFull { client_id: client_id.to_owned() });
-            self.release(client_id, pointer);
-        }
+        self.cut_queue(client_id, queue_max, applied);
         if let Some(node) = connected {
             let change = Change::ClientQueued { client_id: client_id.to_owned(), node };
             if applied.changes.last() != Some(&change) {
@@ -246,8 +236,34 @@ impl State {
         }
     }
 
+    /// Drops and counts the oldest entries of a queue while it is longer than `len_max`, or while
+    /// their events have left the log.
+    pub(super) fn cut_queue(&mut self, client_id: &str, len_max: usize, applied: &mut Applied) {
+        while let Some(queue) = self.client_session(client_id).map(|session| &session.queue)
+            && let Some(&(oldest, QueueEntry { pointer, .. })) = queue.get_min()
+            && (queue.len() > len_max
+                || matches!(pointer, MessageRef::Event(sequence) if sequence < self.first_event()))
+        {
+            self.drop_entry(client_id, (oldest, pointer), applied);
+        }
+    }
+
+    fn drop_entry(
+        &mut self,
+        client_id: &str,
+        (sequence, pointer): (u64, MessageRef),
+        applied: &mut Applied,
+    ) {
+        self.change_client(client_id, |session| {
+            session.queue.remove(&sequence);
+            session.dropped = session.dropped.saturating_add(1);
+        });
+        self.release(client_id, pointer);
+        applied.dropped.push(Dropped::QueueFull { client_id: client_id.to_owned(), messages: 1 });
+    }
+
     /// Returns the current maximum length of a session's queue.
-    fn queue_max(&self) -> usize {
+    pub(super) fn queue_max(&self) -> usize {
         let is_short = self.is_under(OldRule::ShortQueues);
         let is_crowded =
             self.index.queue_bytes.entries() > self.mqtt_limit(MqttLimit::QueuedMessages);

@@ -13,7 +13,7 @@ use planted_bugs::Bug;
 use crate::apply::{Applied, ApplyResult, Change, Dropped};
 use crate::broker::client_session::ClientSession;
 use crate::legacy::OldRule;
-use crate::limits::{CLEANED_GRACE_MICROS, ENTRY_STEPS};
+use crate::limits::{CLEANED_GRACE_MICROS, ENTRY_STEPS, FIRST_EVENTS};
 use crate::{MqttLimit, MqttSubscription, Refusal, Reply, State, is_shared};
 
 /// The parameters of a connection that requests a persistent session.
@@ -90,8 +90,9 @@ impl State {
         if present && old.is_some_and(|old| old.shares()) {
             self.reassign_from_offline_members(applied);
         }
-        let (client_id, node) = (client_id.to_owned(), opening.node);
-        applied.changes.push(Change::ClientOpened { client_id, node, present });
+        let node = opening.node;
+        applied.changes.push(Change::ClientOpened { client_id: client_id.into(), node, present });
+        self.catch_up(client_id, FIRST_EVENTS, applied);
         Ok(Reply::ClientSession { present, fence })
     }
 
@@ -154,6 +155,8 @@ impl State {
             session.turns.retain(|share, _| wanted.contains_key(share));
             session.subscriptions = wanted;
         });
+        let unqueued = add.iter().filter(|it| it.qos == 0).map(|it| &it.filter);
+        self.end_cursors(client_id, &remove.iter().chain(unqueued).collect(), applied);
         if add.iter().any(|subscription| is_shared(&subscription.filter)) {
             self.reassign_from_offline_members(applied);
         }
@@ -266,11 +269,12 @@ impl State {
 
     /// Returns the number of messages that were still queued.
     fn end_session(&mut self, client_id: &str, applied: &mut Applied) -> u64 {
+        let listed = self.listed_for(client_id);
         let Some(session) = self.drop_session(client_id, applied) else { return 0 };
         let (node, fence) = (session.node, session.fence);
         let client_id = session.client_id.clone();
         applied.changes.push(Change::ClientEnded { client_id, node, fence });
-        u64::try_from(session.queue.len()).unwrap_or(u64::MAX)
+        session.queue.len() as u64 + listed
     }
 
     fn drop_session(
@@ -281,6 +285,7 @@ impl State {
         self.reassign(client_id, true, applied);
         let session = self.client_sessions.remove(client_id)?;
         self.index.session_changed(Some(&session), None);
+        self.drop_cursors(client_id);
         for filter in session.subscriptions.keys() {
             self.index.unsubscribed(client_id, filter);
         }

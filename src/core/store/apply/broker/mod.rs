@@ -2,6 +2,7 @@
 
 mod client_queue;
 pub(super) mod clients;
+mod cursors;
 mod qos2;
 mod shares;
 mod wills;

@@ -42,12 +42,14 @@ impl State {
         client_id: &str,
         fence: u64,
         acks: &[Qos2Ack],
+        applied: &mut Applied,
     ) -> ApplyResult {
         let received = |ack: &Qos2Ack| match ack {
             Qos2Ack::Pubrec(_, place) => *place,
             Qos2Ack::Pubrel(_) | Qos2Ack::Pubcomp(_) => None,
         };
-        self.ack_messages(client_id, fence, &acks.iter().filter_map(received).collect::<Vec<_>>())?;
+        let taken: Vec<_> = acks.iter().filter_map(received).collect();
+        self.ack_messages(client_id, fence, &taken, applied)?;
         self.change_client(client_id, |session| {
             acks.iter().for_each(|ack| session.qos2.acknowledge(*ack));
         });

@@ -60,7 +60,7 @@ async fn list_mqtt_sessions(cx: RequestContext, query: ListQuery) -> ApiResult<L
         node: one.node.map(|node| state.member_name(node)).unwrap_or_default(),
         expiry_interval: one.expiry_s,
         filters: one.subscriptions.keys().cloned().collect(),
-        waiting: u32::try_from(one.queue.len()).unwrap_or(u32::MAX),
+        waiting: u32::try_from(state.waiting_for(one)).unwrap_or(u32::MAX),
         dropped: one.dropped,
     };
     let result = items.into_iter().map(item).collect();
