@@ -323,6 +323,24 @@ fn a_persistent_session_gets_its_queue_after_the_backfill() {
 }
 
 #[test]
+fn a_persistent_session_that_returns_gets_what_has_waited_and_then_what_is_new() {
+    let mut bench = with_listener();
+    bench.connect(2, lasting("lasting"));
+    bench.subscribe(2, "application/#");
+    bench.commit();
+    bench.with(|broker, view| broker.handle_closed(view, StreamId(2)));
+    bench.commit();
+    (0..3_000).for_each(|f_cnt| bench.frame(f_cnt));
+    bench.reconnect(2, 3);
+    (3_000..3_020).for_each(|f_cnt| bench.frame(f_cnt));
+    for _ in 0..20 {
+        bench.pass(100);
+        bench.commit();
+    }
+    assert_eq!(bench.counters(3), Vec::from_iter(0..3_020));
+}
+
+#[test]
 fn the_events_of_a_stalled_client_wait_in_the_log_and_hold_nobody_up() {
     let mut bench = with_listener();
     bench.connect(2, config(Version::V5, "quick"));
