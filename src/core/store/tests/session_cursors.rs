@@ -193,7 +193,7 @@ fn the_longest_list_gives_way() {
     assert!(return_and_read(&mut log, "all/many").into_iter().eq(106 - kept..106));
 }
 
-/// A session that is away has waited for 600 events as long as the log keeps them, and for one more.
+/// A session that is away waits for 600 events that are too old for the log, and for a newer one.
 fn after_a_long_absence() -> (Log, Applied) {
     let mut log = with_accounts();
     leave_with(&mut log, "app/c", &["#"]);
