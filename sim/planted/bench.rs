@@ -154,7 +154,7 @@ impl Bench {
     /// Advances the simulated time of the test bench by `duration`.
     pub(super) fn wait(&mut self, duration: Duration) {
         let end = self.at + duration;
-        while let Some((due, _)) = self.node.poll_timeout().filter(|(due, _)| *due <= end) {
+        while let Some(due) = self.node.poll_timeout().filter(|due| *due <= end) {
             self.at = due.max(self.at);
             self.node.handle_timeout(self.now());
             self.settle();

@@ -3,33 +3,33 @@
 //!
 //! Such a note goes through the Raft log like a change, so that the log's target gets it. Until a
 //! quorum takes it, it waits here, and the host copies it into the history. A login without a
-//! quorum waits beside its note, so that the cluster lists it and uses its code up.
+//! quorum waits in the outbox, so that the cluster lists it and uses its code up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use broker::Incident;
 use clock::{Duration, Instant, Now};
 use reports::metrics::ReasonCounts;
+use store::Id;
 use store::access::{AccessCommand, LocalLogin};
 use store::audit::{
     ADDED_MAX, ActorKind, AuditCommand, Channel, Object, Origin, Outcome, Record, Subject,
 };
-use store::{Id, RequestId};
 
 use crate::context::{Context, Phase};
 use crate::metrics::drops::DropReason;
+use crate::outbox::Owner;
+use crate::timers::Timer;
 
 /// Maximum number of notes that wait for a quorum.
 const WAITING_MAX: usize = 10_000;
-/// Maximum number of logins that wait. A further one pushes out the oldest, which stays valid.
+/// Maximum number of logins that wait. A further one is valid, but not listed.
 const LOGINS_MAX: usize = 256;
 /// Anybody can cause refusals, so only this many are recorded in [`REFUSAL_PERIOD`].
 const REFUSALS_MAX: u32 = 60;
 const REFUSAL_PERIOD: Duration = Duration::from_secs(60);
 /// One address gets no more of them, so that it cannot hide the refusals of others.
 const OF_ADDRESS_MAX: u32 = 20;
-/// The pause after a proposal has failed.
-const AGAIN_AFTER: Duration = Duration::from_secs(5);
 
 /// The refusals of one period.
 #[derive(Debug)]
@@ -46,41 +46,18 @@ pub(crate) struct AuditNotes {
     waiting: VecDeque<Record>,
     /// How many of the first ones the history has.
     stored: usize,
-    /// The proposal that has the first ones, and their number.
-    proposed: Option<(RequestId, usize)>,
-    /// Each with whether it was proposed before those notes.
-    logins: VecDeque<(LocalLogin, bool)>,
-    again_at: Option<Instant>,
+    /// How many of the first ones the open proposal has.
+    proposed: usize,
     refusals: Option<Refusals>,
     pub(crate) counts: ReasonCounts,
 }
 
 impl AuditNotes {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        let summary = self.refusals.as_ref().filter(|it| it.left_out > 0).map(|it| it.ends);
-        summary.into_iter().chain(self.again_at).min().map(|at| (at, "audit notes"))
-    }
-
-    /// Call this with each request that was applied, or has failed.
-    pub(crate) fn handle_outcome(&mut self, now: Instant, request: RequestId, is_applied: bool) {
-        let Some((_, count)) = self.proposed.take_if(|(own, _)| *own == request) else { return };
-        if is_applied {
-            self.waiting.drain(..count);
-            self.logins.retain(|(_, is_proposed)| !is_proposed);
-            self.stored = self.stored.saturating_sub(count);
-        } else {
-            self.again_at = Some(now + AGAIN_AFTER);
-        }
-    }
-
-    /// Keeps a login, which is proposed with the next notes.
-    pub(crate) fn add_login(&mut self, login: LocalLogin) {
-        if self.logins.len() >= LOGINS_MAX {
-            // Its record stays, and so does the login itself.
-            tracing::warn!("too many logins without a quorum: the oldest will not be listed");
-            self.logins.pop_front();
-        }
-        self.logins.push_back((login, false));
+    /// Forgets the notes that the log has taken.
+    pub(crate) fn handle_committed(&mut self) {
+        let count = core::mem::take(&mut self.proposed);
+        self.waiting.drain(..count);
+        self.stored = self.stored.saturating_sub(count);
     }
 
     /// Returns the notes that the history lacks.
@@ -117,9 +94,20 @@ impl Context {
         let notes = &mut self.audit_notes;
         let is_refusal = record.outcome == Outcome::Refused;
         if is_refusal && !notes.admits_refusal(now.instant, &record.origin.address) {
+            if let Some(period) = &notes.refusals {
+                self.timers.set(Timer::Refusals, period.ends);
+            }
             return notes.counts.count("left_out");
         }
         self.add_note(now, record);
+    }
+
+    /// Tells the cluster of a login that this node has granted without a quorum.
+    pub(crate) fn note_login(&mut self, login: LocalLogin) {
+        if self.outbox.count(|owner| matches!(owner, Owner::Login(_))) >= LOGINS_MAX {
+            return tracing::warn!("too many logins without a quorum: this one will not be listed");
+        }
+        self.propose(Owner::Login(login.id), AccessCommand::NoteLogin(login).into());
     }
 
     fn add_note(&mut self, now: Now, mut record: Record) {
@@ -150,7 +138,7 @@ impl Context {
         lost.next().is_none()
     }
 
-    fn end_refusal_period(&mut self, now: Now) {
+    pub(crate) fn end_refusal_period(&mut self, now: Now) {
         let ended = self.audit_notes.refusals.take_if(|period| period.ends <= now.instant);
         if let Some(Refusals { left_out: left_out @ 1.., .. }) = ended {
             let summary = Record {
@@ -182,22 +170,14 @@ impl Context {
     }
 
     /// Proposes the oldest notes, unless a proposal of them is open.
-    pub(crate) fn propose_notes(&mut self, now: Now) {
-        self.end_refusal_period(now);
+    pub(crate) fn propose_notes(&mut self) {
         let notes = &mut self.audit_notes;
-        notes.again_at.take_if(|at| *at <= now.instant);
-        let is_free = notes.proposed.is_none() && notes.again_at.is_none();
-        if notes.waiting.is_empty() || !is_free || !self.quorum || self.phase == Phase::Starting {
-            return;
+        let is_free = notes.proposed == 0 && self.quorum && self.phase != Phase::Starting;
+        if is_free && !notes.waiting.is_empty() {
+            let first: Vec<_> = notes.waiting.iter().take(ADDED_MAX).cloned().collect();
+            notes.proposed = first.len();
+            self.propose(Owner::AuditNotes, AuditCommand::Add(first).into());
         }
-        let first: Vec<_> = notes.waiting.iter().take(ADDED_MAX).cloned().collect();
-        let count = first.len();
-        notes.logins.iter_mut().for_each(|(_, is_proposed)| *is_proposed = true);
-        for (login, _) in notes.logins.clone() {
-            self.propose(AccessCommand::NoteLogin(login).into());
-        }
-        let request = self.propose(AuditCommand::Add(first).into());
-        self.audit_notes.proposed = Some((request, count));
     }
 }
 

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::Rng as _;
 use reports::NodeState;
 use secrets::Vault;
-use store::{Applied, Command, Entry, Id, NodeIdentity, Proposal, RequestId, State};
+use store::{Applied, Entry, Id, NodeIdentity, State};
 
 use crate::audit_notes::AuditNotes;
 use crate::effect::Effect;
@@ -20,7 +20,9 @@ use crate::integrations::LocalDeliveries;
 use crate::machine::drain::Drain;
 use crate::membership::rules::MemberSettings;
 use crate::metrics::Metrics;
+use crate::outbox::Outbox;
 use crate::peers::Peers;
+use crate::timers::Timers;
 use crate::views::{StateView, state_view};
 
 /// The node's lifecycle phase, which determines whether it serves devices and clients.
@@ -79,6 +81,8 @@ pub(crate) struct Context {
     pub(crate) metrics: Metrics,
     pub(crate) audit_notes: AuditNotes,
     pub(crate) rng: ChaCha20Rng,
+    pub(crate) outbox: Outbox,
+    pub(crate) timers: Timers,
     pub(crate) effects: VecDeque<Effect>,
 }
 
@@ -125,13 +129,6 @@ impl Context {
                 &self.local_sessions,
             ),
         )
-    }
-
-    /// Proposes a command under a new request ID.
-    pub(crate) fn propose(&mut self, command: Command) -> RequestId {
-        let request = RequestId(self.random_bytes());
-        self.effects.push_back(Effect::Propose(Proposal::new(request, command)));
-        request
     }
 
     /// Publishes a message to this node's MQTT clients only.

@@ -21,11 +21,13 @@ mod machine;
 mod membership;
 mod metrics;
 mod network_settings;
+mod outbox;
 mod peers;
 mod rate;
 mod records;
 mod roaming;
 mod status;
+mod timers;
 mod views;
 
 pub use self::history::{HistoryConfig, HistoryInput};

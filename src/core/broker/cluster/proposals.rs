@@ -37,15 +37,9 @@ fn downlink_of(command: &Command) -> Option<(lorawan::DevEui, &QueueItem)> {
 }
 
 impl Broker {
-    /// Handles the replicated state machine's reply to a committed proposal. Returns false if the
-    /// proposal did not come from the broker.
-    pub fn handle_reply(
-        &mut self,
-        view: BrokerView<'_>,
-        request: RequestId,
-        reply: &Reply,
-    ) -> bool {
-        let Some((waiting, command)) = self.proposals.finish(request) else { return false };
+    /// Handles the reply to a committed proposal, if that is the broker's.
+    pub fn handle_reply(&mut self, view: BrokerView<'_>, request: RequestId, reply: &Reply) {
+        let Some((waiting, command)) = self.proposals.finish(request) else { return };
         if matches!(reply, Reply::Refused(why) if *why != Refusal::Fenced)
             && self.is_last_attempt(&waiting)
         {
@@ -67,7 +61,6 @@ impl Broker {
         self.handle_result(view, waiting, reply);
         self.retained_failed(view, request, &command);
         self.resume_after(view, request);
-        true
     }
 
     /// Returns whether a downlink is neither queued already, nor going to be sent again.
@@ -134,21 +127,19 @@ impl Broker {
         }
     }
 
-    /// Handles the failure of a proposal. Returns false if the proposal did not come from the
-    /// broker.
+    /// Handles the failure of a proposal, if that is the broker's.
     pub fn handle_proposal_failed(
         &mut self,
         view: BrokerView<'_>,
         request: RequestId,
         why: ProposalError,
-    ) -> bool {
-        let Some((waiting, command)) = self.proposals.finish(request) else { return false };
+    ) {
+        let Some((waiting, command)) = self.proposals.finish(request) else { return };
         self.handle_rejected(view, request, waiting, command.clone(), why);
         if !self.proposals.contains(request) {
             self.retained_failed(view, request, &command);
         }
         self.resume_after(view, request);
-        true
     }
 
     /// Gives up a downlink that may have been stored outside the log, where a repetition could

@@ -6,7 +6,9 @@ use futures_channel::oneshot::{self, Receiver, Sender};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use store::audit::Caller;
-use store::{Command, Proposal, ProposalError, Refusal, Reply, RequestId};
+use store::{Command, Proposal, ProposalError, Refusal, Reply};
+
+use crate::outbox::{Outbox, Owner};
 
 /// Maximum number of calls that wait for a commit.
 pub const WRITES_MAX: usize = 4_096;
@@ -42,14 +44,15 @@ struct Write {
 #[derive(Debug)]
 pub(crate) struct Writes {
     rng: ChaCha20Rng,
-    by_request: BTreeMap<RequestId, Write>,
+    last_number: u64,
+    by_number: BTreeMap<u64, Write>,
     proposals: VecDeque<Proposal>,
 }
 
 impl Writes {
     pub(crate) fn new(seed: [u8; 32]) -> Self {
         let rng = ChaCha20Rng::from_seed(seed);
-        Self { rng, by_request: BTreeMap::new(), proposals: VecDeque::new() }
+        Self { rng, last_number: 0, by_number: BTreeMap::new(), proposals: VecDeque::new() }
     }
 
     pub(crate) fn random_bytes<const N: usize>(&mut self) -> [u8; N] {
@@ -59,7 +62,7 @@ impl Writes {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.by_request.is_empty()
+        self.by_number.is_empty()
     }
 
     pub(crate) fn poll_proposal(&mut self) -> Option<Proposal> {
@@ -68,49 +71,49 @@ impl Writes {
 
     pub(crate) fn begin(
         &mut self,
+        outbox: &mut Outbox,
         commands: Vec<Command>,
         asked_by: Caller,
     ) -> Receiver<WriteResult> {
         let (caller, result) = oneshot::channel();
-        if self.by_request.len() >= WRITES_MAX {
+        if self.by_number.len() >= WRITES_MAX {
             caller.send(Err(WriteError::Busy)).ok();
         } else {
             let asked_by = Box::new(asked_by);
-            self.advance(Write { rest: commands.into(), done: 0, asked_by, caller }, &Reply::Done);
+            let write = Write { rest: commands.into(), done: 0, asked_by, caller };
+            self.advance(outbox, write, Reply::Done);
         }
         result
     }
 
-    /// Returns whether the proposal belongs to a call.
-    pub(crate) fn handle_reply(&mut self, request: RequestId, reply: &Reply) -> bool {
-        let Some(write) = self.by_request.remove(&request) else { return false };
-        if let Reply::Refused(refusal) = reply {
-            let error = WriteError::Refused { refusal: refusal.clone(), done: write.done };
-            write.caller.send(Err(error)).ok();
-        } else {
-            self.advance(Write { done: write.done + 1, ..write }, reply);
-        }
-        true
+    pub(crate) fn handle_outcome(
+        &mut self,
+        outbox: &mut Outbox,
+        number: u64,
+        outcome: Result<Reply, ProposalError>,
+    ) {
+        let Some(write) = self.by_number.remove(&number) else { return };
+        let error = match outcome {
+            Ok(Reply::Refused(refusal)) => WriteError::Refused { refusal, done: write.done },
+            Ok(reply) => {
+                return self.advance(outbox, Write { done: write.done + 1, ..write }, reply);
+            }
+            Err(why) => WriteError::Failed(why),
+        };
+        write.caller.send(Err(error)).ok();
     }
 
-    /// Returns whether the proposal belongs to a call.
-    pub(crate) fn handle_failure(&mut self, request: RequestId, why: ProposalError) -> bool {
-        let Some(write) = self.by_request.remove(&request) else { return false };
-        write.caller.send(Err(WriteError::Failed(why))).ok();
-        true
-    }
-
-    fn advance(&mut self, mut write: Write, last: &Reply) {
+    fn advance(&mut self, outbox: &mut Outbox, mut write: Write, last: Reply) {
         let Some(command) = write.rest.pop_front() else {
-            write.caller.send(Ok(last.clone())).ok();
+            write.caller.send(Ok(last)).ok();
             return;
         };
-        let request = RequestId(self.random_bytes());
+        self.last_number += 1;
         self.proposals.push_back(Proposal {
-            request,
+            request: outbox.register(Owner::Call(self.last_number)),
             command,
             caller: Some(write.asked_by.clone()),
         });
-        self.by_request.insert(request, write);
+        self.by_number.insert(self.last_number, write);
     }
 }

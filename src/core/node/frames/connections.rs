@@ -208,5 +208,5 @@ pub(crate) fn confirm_credential(cx: &mut Context, gateway: GatewayEui) {
     let Some((next, _)) = credentials.and_then(|all| all.next.as_ref()) else { return };
     let command =
         Command::SetGatewayCredentials(gateway, Box::new(CredentialChange::Confirm(*next)));
-    cx.propose(command);
+    cx.propose_unawaited(command);
 }

@@ -53,7 +53,7 @@ impl ProposedReports {
         let Some(gateway) = cx.state.gateway(id).filter(|_| cx.quorum) else { return };
         let Some(report) = self.news(now.instant, gateway, stat) else { return };
         let command = Command::ReportGateway(id, Box::new(report));
-        cx.propose(command);
+        cx.propose_unawaited(command);
     }
 }
 

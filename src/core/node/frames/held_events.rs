@@ -10,17 +10,17 @@ use codec::Report;
 use integration::payload_codec::{self, Step};
 use mac::Decoded;
 use store::held_events::{HeldKey, LateDecode, keys_of};
-use store::{Command, Id, RequestId, State};
+use store::{Command, Id, State};
 
 use super::codecs::decoded_of;
 use crate::context::Context;
 use crate::effect::Effect;
 use crate::input::Token;
+use crate::outbox::Owner;
+use crate::timers::Timer;
 
 /// Time between two looks at the events, while any waits.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
-/// After so long without an outcome, a proposal counts as lost.
-const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of scripts of one tenant that are asked at once. Live uplinks wait behind them.
 const RUNNING_MAX: usize = 64;
 /// Number of events of one tenant that one look visits.
@@ -38,31 +38,23 @@ pub(crate) struct HeldDecoder {
     running: BTreeMap<HeldKey, Id>,
     /// The answers that the state may not have yet.
     answers: BTreeMap<HeldKey, LateDecode>,
-    proposed: Option<(RequestId, Instant)>,
     /// For each tenant, the last event that was visited.
     cursors: BTreeMap<Id, HeldKey>,
-    due: Option<Instant>,
+}
+
+/// Call this when the state has changed.
+pub(crate) fn wake(cx: &mut Context, now: Instant) {
+    if cx.state.held_event_count() > 0 && !cx.timers.is_set(Timer::HeldEvents) {
+        cx.timers.set(Timer::HeldEvents, now);
+    }
+}
+
+/// Call this when the log has taken a batch of answers.
+pub(crate) fn handle_committed(cx: &mut Context, now: Instant) {
+    cx.timers.set(Timer::HeldEvents, now);
 }
 
 impl HeldDecoder {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.due.map(|at| (at, "held events"))
-    }
-
-    /// Call this when the state has changed.
-    pub(crate) fn wake(&mut self, now: Instant, state: &State) {
-        if state.held_event_count() > 0 {
-            self.due.get_or_insert(now);
-        }
-    }
-
-    /// Call this with each request that was applied, or has failed.
-    pub(crate) fn handle_outcome(&mut self, now: Instant, request: RequestId, is_applied: bool) {
-        if self.proposed.take_if(|(own, _)| *own == request).is_some() && is_applied {
-            self.due = Some(now);
-        }
-    }
-
     /// Returns the next events of a tenant to decode, and notes them as running.
     fn begin(&mut self, state: &State, tenant: Id) -> Vec<(HeldKey, Option<Step>)> {
         let (keys, mut begun) = (keys_of(tenant), Vec::new());
@@ -97,17 +89,15 @@ impl HeldDecoder {
         self.answers.values().take_while(fits).cloned().collect()
     }
 
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
-        if self.due.take_if(|at| *at <= now.instant).is_none() {
-            return;
-        }
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, now: Now) {
         let has_events = cx.state.held_event_count() > 0;
-        self.due = has_events.then(|| now.instant + CHECK_EVERY);
+        if has_events {
+            cx.timers.set(Timer::HeldEvents, now.instant + CHECK_EVERY);
+        }
         if !has_events || !cx.is_leader() {
             (self.answers, self.cursors) = Default::default();
             return;
         }
-        self.proposed.take_if(|(_, at)| now.instant.since(*at) >= PROPOSAL_TIMEOUT);
         self.answers.retain(|_, answer| is_awaited(&cx.state, answer));
         let mut from = Bound::Unbounded;
         loop {
@@ -120,7 +110,9 @@ impl HeldDecoder {
                 self.run(cx, now, key, step);
             }
         }
-        self.propose_decodes(cx, now);
+        if !self.answers.is_empty() && !cx.outbox.is_open(Owner::HeldEvents) {
+            cx.propose(Owner::HeldEvents, Command::FinishDecodes(self.next_batch()));
+        }
     }
 
     fn run(&mut self, cx: &mut Context, now: Now, key: HeldKey, step: Option<Step>) {
@@ -146,16 +138,8 @@ impl HeldDecoder {
         cx.metrics.decodes.count(result);
         self.answers.insert(key, LateDecode { key, id, decoded });
         if self.running.range(keys_of(key.0)).next().is_none() {
-            self.due = Some(now.instant);
+            cx.timers.set(Timer::HeldEvents, now.instant);
         }
-    }
-
-    fn propose_decodes(&mut self, cx: &mut Context, now: Now) {
-        if self.proposed.is_some() || self.answers.is_empty() {
-            return;
-        }
-        let request = cx.propose(Command::FinishDecodes(self.next_batch()));
-        self.proposed = Some((request, now.instant));
     }
 }
 

@@ -4,10 +4,10 @@
 //! The other members need the session to verify its uplinks. They also propose the join, so that it
 //! outlives the node that has answered it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use clock::{Duration, Instant, Now};
-use mac::{AcceptJoin, NodeId, RequestId};
+use clock::{Instant, Now};
+use mac::{AcceptJoin, NodeId};
 use secrets::aad_root;
 use store::model::LocalJoin;
 use store::{Change, Command, Reply};
@@ -16,21 +16,20 @@ use super::local_downlinks::edit::flush_at_join;
 use super::local_records::LocalRecords;
 use super::local_sessions::{JoinId, id_of};
 use crate::context::{Advance, Context};
+use crate::outbox::{Owner, RETRY_AFTER};
 use crate::peers::PeerMessage;
+use crate::timers::Timer;
 
 /// So many joins are proposed at a time, which leaves the log room for new frames.
 const PROPOSED_MAX: usize = 64;
 /// A member that connects gets so many joins at once. Each other one comes with an uplink.
 const SHARED_MAX: usize = 256;
-const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// The writes and proposals of the joins in [`Context::local_sessions`].
 #[derive(Debug, Default)]
 pub(crate) struct LocalJoins {
     /// The joins whose join-accept waits for the disk.
     unsent: BTreeSet<JoinId>,
-    proposed: BTreeMap<RequestId, JoinId>,
-    retry_at: Option<Instant>,
 }
 
 impl LocalJoins {
@@ -85,65 +84,48 @@ impl LocalJoins {
         }
     }
 
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.retry_at.map(|at| (at, "local joins"))
-    }
-
     /// Proposes joins while there is a quorum. Those of one device go in the order of their nonces.
-    pub(crate) fn propose(&mut self, cx: &mut Context, records: &LocalRecords, now: Instant) {
-        self.retry_at.take_if(|at| *at <= now);
-        if !cx.quorum || self.retry_at.is_some() {
+    pub(crate) fn propose(&mut self, cx: &mut Context, records: &LocalRecords) {
+        let has_joins = !self.unsent.is_empty() || cx.local_sessions.ids().next().is_some();
+        if !has_joins || !cx.quorum || cx.timers.is_set(Timer::LocalJoins) {
             return;
         }
         // Their writes have failed, or the log is the faster way by now.
         for id in core::mem::take(&mut self.unsent) {
             forget(cx, records, id);
         }
-        let is_due = |id: &JoinId| !self.proposed.values().any(|other| other == id);
-        let due = cx.local_sessions.ids().filter(is_due).take(PROPOSED_MAX - self.proposed.len());
-        for id in due.collect::<Vec<_>>() {
+        let room = PROPOSED_MAX - cx.outbox.count(|owner| matches!(owner, Owner::LocalJoin(_)));
+        let due = cx.local_sessions.ids().filter(|id| !cx.outbox.is_open(Owner::LocalJoin(*id)));
+        for id in due.take(room).collect::<Vec<_>>() {
             let Some(mut local) = cx.local_sessions.get(id).cloned() else { continue };
             compare_root_key(cx, &mut local);
-            self.proposed.insert(cx.propose(Command::AcceptLocalJoin(Box::new(local))), id);
+            cx.propose(Owner::LocalJoin(id), Command::AcceptLocalJoin(Box::new(local)));
         }
     }
+}
 
-    pub(crate) fn handle_failure(&mut self, now: Instant, request: RequestId) {
-        if self.proposed.remove(&request).is_some() {
-            self.retry_at = Some(now + RETRY_AFTER);
+/// Call this when the log has refused a join.
+pub(crate) fn pause(cx: &mut Context, now: Instant) {
+    cx.timers.set(Timer::LocalJoins, now + RETRY_AFTER);
+}
+
+/// Forgets the joins that the log has taken, and keeps the others in step with the state.
+pub(crate) fn follow(cx: &mut Context, records: &LocalRecords, advance: Advance<'_>) {
+    let Advance::Entry { entry, applied } = advance else {
+        return cx.local_sessions.refresh(&cx.state, None);
+    };
+    for change in &applied.changes {
+        if let Change::Device(dev_eui) = change {
+            cx.local_sessions.refresh(&cx.state, Some(*dev_eui));
         }
     }
-
-    /// Forgets the joins that the log has taken, and keeps the others in step with the state.
-    pub(crate) fn follow(
-        &mut self,
-        cx: &mut Context,
-        records: &LocalRecords,
-        now: Now,
-        advance: Advance<'_>,
-    ) {
-        let Advance::Entry { entry, applied } = advance else {
-            // The snapshot may have skipped the replies. To propose a join again does no harm.
-            self.proposed.clear();
-            return cx.local_sessions.refresh(&cx.state, None);
-        };
-        for change in &applied.changes {
-            if let Change::Device(dev_eui) = change {
-                cx.local_sessions.refresh(&cx.state, Some(*dev_eui));
+    for (proposal, (_, reply)) in entry.proposals.iter().zip(&applied.replies) {
+        match (&proposal.command, reply) {
+            (Command::Boot { node, .. }, _) if *node == cx.node => {
+                cx.local_sessions.refresh(&cx.state, None);
             }
-        }
-        for (proposal, (request, reply)) in entry.proposals.iter().zip(&applied.replies) {
-            match (&proposal.command, reply) {
-                (Command::Boot { node, .. }, _) if *node == cx.node => {
-                    cx.local_sessions.refresh(&cx.state, None);
-                }
-                (Command::AcceptLocalJoin(local), Reply::Done) => {
-                    self.proposed.remove(request);
-                    forget(cx, records, id_of(local));
-                }
-                (Command::AcceptLocalJoin(_), _) => self.handle_failure(now.instant, *request),
-                _ => {}
-            }
+            (Command::AcceptLocalJoin(local), Reply::Done) => forget(cx, records, id_of(local)),
+            _ => {}
         }
     }
 }

@@ -46,7 +46,7 @@ impl ProposedHeartbeats {
         if is_taken {
             self.0.insert((tenant, relay_id), now);
             let heartbeat = RelayGatewayCommand::Heartbeat { border, relay_id, path };
-            cx.propose(Command::RelayGateway(Box::new(heartbeat)));
+            cx.propose_unawaited(Command::RelayGateway(Box::new(heartbeat)));
         }
     }
 }

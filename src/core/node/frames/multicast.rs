@@ -10,19 +10,15 @@ use lorawan::{GatewayEui, TxStatus};
 use mac::multicast::MulticastKeys;
 use mac::{MulticastRequest, MulticastTurn, NotSent, TurnGateway};
 use store::multicast::{Coverage, ItemEnd, MulticastCommand, MulticastGroup, NextStep, Step};
-use store::{Command, Id, RequestId};
+use store::{Command, Id};
 
 use crate::context::{Advance, Context, Phase};
+use crate::outbox::{Owner, RETRY_AFTER};
+use crate::timers::Timer;
 use crate::views::state_view;
 
 /// How often a node looks at a group that it cannot serve.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
-
-/// Pause after a step that was not committed.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
-
-/// A reply is lost if the node skips its entry by a snapshot.
-const REPLY_WITHIN: Duration = Duration::from_secs(10);
 
 /// How long a failing gateway holds the queue back. By then it has found another node, or its path
 /// has expired. After that it gets one try for each item.
@@ -37,20 +33,14 @@ const GPS_PAUSE: Duration = Duration::from_secs(300);
 /// The members are looked at anew for each item, and after this time.
 const COVERAGE_AGE_MAX: Duration = Duration::from_secs(5);
 
-/// Number of groups that one timeout looks at, so that frames go first.
-const BATCH_MAX: usize = 4;
-
 /// The progress of each group that has had items.
 #[derive(Debug, Default)]
 pub(crate) struct Senders {
     groups: BTreeMap<Id, Sender>,
-    deadlines: BTreeSet<(Instant, Id)>,
-    requests: BTreeMap<RequestId, Id>,
 }
 
 #[derive(Debug, Default)]
 struct Sender {
-    deadline: Option<Instant>,
     stage: Stage,
     item: ItemProgress,
     /// Since when each gateway has sent nothing that it should have.
@@ -63,7 +53,7 @@ struct Sender {
 enum Stage {
     #[default]
     Waiting,
-    Proposed(RequestId, Option<(GatewayEui, Box<MulticastTurn>)>),
+    Proposed(Option<(GatewayEui, Box<MulticastTurn>)>),
     Sending(GatewayEui, MulticastRequest),
 }
 
@@ -87,68 +77,34 @@ enum Choice {
 }
 
 impl Senders {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.deadlines.first().map(|(at, _)| (*at, "multicast"))
-    }
-
-    fn wake(&mut self, now: Instant, groups: impl IntoIterator<Item = Id>) {
-        for id in groups {
-            let sender = self.take(id);
-            let at =
-                if matches!(sender.stage, Stage::Waiting) { Some(now) } else { sender.deadline };
-            self.put(id, sender, at);
-        }
-    }
-
-    fn take(&mut self, id: Id) -> Sender {
-        let sender = self.groups.remove(&id).unwrap_or_default();
-        if let Some(at) = sender.deadline {
-            self.deadlines.remove(&(at, id));
-        }
-        sender
-    }
-
-    fn put(&mut self, id: Id, sender: Sender, deadline: Option<Instant>) {
-        self.deadlines.extend(deadline.map(|at| (at, id)));
-        self.groups.insert(id, Sender { deadline, ..sender });
-    }
-
     /// Looks at the groups that may have changed.
-    pub(crate) fn follow(&mut self, cx: &Context, now: Now, advance: Advance<'_>) {
-        match advance {
-            Advance::Entry { applied, .. } => {
-                self.wake(now.instant, applied.multicast_groups.iter().copied())
-            }
-            Advance::Snapshot { .. } => {
-                self.wake(now.instant, cx.state.multicast_groups().map(|group| group.id))
-            }
-        }
-    }
-
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
-        for _ in 0..BATCH_MAX {
-            let due = self.deadlines.first().filter(|(at, _)| *at <= now.instant);
-            let Some(&(_, id)) = due else { return };
-            let mut sender = self.take(id);
-            match core::mem::take(&mut sender.stage) {
-                Stage::Waiting => {}
-                Stage::Proposed(request, _) => {
-                    self.requests.remove(&request);
-                }
-                Stage::Sending(gateway, request) => {
-                    end_turn(cx, now.instant, &mut sender, gateway, request)
-                }
-            }
-            if cx.state.multicast_group(id).is_some() {
-                let deadline = self.serve_group(cx, now, id, &mut sender);
-                self.put(id, sender, deadline);
+    pub(crate) fn follow(&self, cx: &mut Context, now: Now, advance: Advance<'_>) {
+        let changed: Vec<_> = match advance {
+            Advance::Entry { applied, .. } => applied.multicast_groups.iter().copied().collect(),
+            Advance::Snapshot { .. } => cx.state.multicast_groups().map(|group| group.id).collect(),
+        };
+        for id in changed {
+            if self.groups.get(&id).is_none_or(|sender| matches!(sender.stage, Stage::Waiting)) {
+                cx.timers.set(Timer::Multicast(id), now.instant);
             }
         }
     }
 
-    /// Proposes the step that is due. Returns when to look at the group again.
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, now: Now, id: Id) {
+        let mut sender = self.groups.remove(&id).unwrap_or_default();
+        if let Stage::Sending(gateway, request) = core::mem::take(&mut sender.stage) {
+            end_turn(cx, now.instant, &mut sender, gateway, request);
+        }
+        if cx.state.multicast_group(id).is_some() {
+            if let Some(at) = Self::serve_group(cx, now, id, &mut sender) {
+                cx.timers.set(Timer::Multicast(id), at);
+            }
+            self.groups.insert(id, sender);
+        }
+    }
+
+    /// Proposes the step that is due. Returns when to look at the group again, if it waits.
     fn serve_group(
-        &mut self,
         cx: &mut Context,
         now: Now,
         id: Id,
@@ -184,24 +140,16 @@ impl Senders {
         };
         let step = Step { after, f_cnt, sent_by: sender.item.sent_by, next };
         let command = Command::Multicast(Box::new(MulticastCommand::Step(id, step)));
-        let request = cx.propose(command);
-        self.requests.insert(request, id);
-        sender.stage = Stage::Proposed(request, turn);
-        Some(now.instant + REPLY_WITHIN)
+        cx.propose(Owner::Multicast(id), command);
+        sender.stage = Stage::Proposed(turn);
+        None
     }
 
-    /// Sends the frame, if `request` was a turn of this node and `is_done`.
-    pub(crate) fn handle_reply(
-        &mut self,
-        cx: &mut Context,
-        now: Now,
-        request: RequestId,
-        is_done: bool,
-    ) {
-        let Some(id) = self.requests.remove(&request) else { return };
-        let mut sender = self.take(id);
+    /// Sends the frame, if the step was a turn and `is_done`.
+    pub(crate) fn handle_outcome(&mut self, cx: &mut Context, now: Now, id: Id, is_done: bool) {
+        let sender = self.groups.entry(id).or_default();
         let mut deadline = now.instant + RETRY_AFTER;
-        if let (Stage::Proposed(_, turn), true) = (core::mem::take(&mut sender.stage), is_done) {
+        if let (Stage::Proposed(turn), true) = (core::mem::take(&mut sender.stage), is_done) {
             (deadline, sender.item.sent_by) = (now.instant, None);
             sender.item.step += 1;
             if let Some((gateway, turn)) = turn {
@@ -220,7 +168,7 @@ impl Senders {
                 }
             }
         }
-        self.put(id, sender, Some(deadline));
+        cx.timers.set(Timer::Multicast(id), deadline);
     }
 }
 

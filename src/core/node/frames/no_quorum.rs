@@ -3,10 +3,12 @@
 
 use clock::{Duration, Instant, Now, WallTime};
 use reports::{BufferedUplinks, ClusterInfo};
+use store::Command;
 
 use crate::context::{Context, Phase};
-use crate::membership::housekeeper::{Housekeeper, Housekeeping};
 use crate::metrics::drops::DropReason;
+use crate::outbox::Owner;
+use crate::timers::Timer;
 
 /// How long a booting node waits for a Raft leader before it starts serving without one.
 const ALONE_AFTER: Duration = Duration::from_secs(4);
@@ -22,15 +24,8 @@ const SETTLE_EVERY: Duration = Duration::from_secs(60);
 /// node should next tell the cluster that all its uplinks are committed.
 #[derive(Debug, Default)]
 pub(crate) struct QuorumLoss {
-    /// The time at which a booting node stops waiting for a Raft leader and starts serving anyway.
-    alone_at: Option<Instant>,
-    /// The time at which a serving node without a leader logs the loss of its majority.
-    warn_at: Option<Instant>,
     /// Whether the node has logged the loss of its majority, and not yet its return.
     has_warned: bool,
-    /// The time of the next check for uncommitted uplinks. If the check finds none, the node
-    /// notifies the cluster.
-    settle_at: Option<Instant>,
     /// Index of the last Raft log entry that contained an uplink.
     last_uplink: u64,
     /// The time at which this node was left without a Raft leader, or `None` while there is a
@@ -39,45 +34,26 @@ pub(crate) struct QuorumLoss {
 }
 
 impl QuorumLoss {
-    pub(crate) fn handle_leader(&mut self, now: Now, has_leader: bool, has_reported: bool) {
-        let waits = !has_leader && !has_reported;
-        self.alone_at = waits.then(|| self.alone_at.unwrap_or(now.instant + ALONE_AFTER));
-        let is_new = !has_leader && has_reported && !self.has_warned;
-        self.warn_at = is_new.then(|| self.warn_at.unwrap_or(now.instant + WARN_AFTER));
+    pub(crate) fn handle_leader(&mut self, cx: &mut Context, now: Now, has_started: bool) {
+        let has_leader = cx.leader.is_some();
+        if has_leader {
+            cx.timers.cancel(Timer::StartAlone);
+            cx.timers.cancel(Timer::LostMajority);
+        } else if !has_started {
+            cx.timers.set_by(Timer::StartAlone, now.instant + ALONE_AFTER);
+        } else if !self.has_warned {
+            cx.timers.set_by(Timer::LostMajority, now.instant + WARN_AFTER);
+        }
         if has_leader && core::mem::take(&mut self.has_warned) {
             tracing::info!("the majority of the cluster is back");
         }
         self.since = (!has_leader).then(|| self.since.unwrap_or(now.wall));
     }
 
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        let alone = self.alone_at.map(|at| (at, "start without a leader"));
-        let settle = self.settle_at.map(|at| (at, "report about frames"));
-        let warn = self.warn_at.map(|at| (at, "loss of the majority"));
-        alone.into_iter().chain(settle).chain(warn).min()
-    }
-
     /// Records that the Raft log entry at `index` contained an uplink.
-    pub(crate) fn note_frame(&mut self, now: Instant, index: u64) {
-        self.last_uplink = index;
-        self.settle_at.get_or_insert(now + SETTLE_EVERY);
-    }
-
-    /// Handles this module's expired timers.
-    pub(crate) fn handle_timeout(
-        &mut self,
-        cx: &mut Context,
-        housekeeper: &mut Housekeeper,
-        now: Now,
-    ) {
-        if self.alone_at.take_if(|at| *at <= now.instant).is_some() {
-            self.start_alone(cx, now);
-        }
-        if self.warn_at.take_if(|at| *at <= now.instant).is_some() {
-            self.warn_of_lost_majority(cx);
-        }
-        if self.settle_at.take_if(|at| *at <= now.instant).is_some() {
-            self.report_settled(cx, housekeeper, now);
+    pub(crate) fn note_frame(&mut self, cx: &mut Context, now: Instant, index: u64) {
+        if core::mem::replace(&mut self.last_uplink, index) != index {
+            cx.timers.set_by(Timer::Settled, now + SETTLE_EVERY);
         }
     }
 
@@ -112,20 +88,19 @@ impl QuorumLoss {
     }
 
     /// Ends the wait for a Raft leader at boot, and starts serving without a leader.
-    fn start_alone(&mut self, cx: &mut Context, now: Now) {
+    pub(crate) fn start_alone(&mut self, cx: &mut Context, now: Now) {
         if cx.phase != Phase::Starting {
             return;
         }
         if !cx.state.may_serve() || !cx.state.member(cx.node).is_some_and(store::Member::is_live) {
             // The node might still be replaying its Raft log, so check again later.
-            self.alone_at = Some(now.instant + ALONE_AFTER);
-            return;
+            return cx.timers.set(Timer::StartAlone, now.instant + ALONE_AFTER);
         }
         self.warn_of_lost_majority(cx);
         cx.serve();
     }
 
-    fn warn_of_lost_majority(&mut self, cx: &Context) {
+    pub(crate) fn warn_of_lost_majority(&mut self, cx: &Context) {
         self.has_warned = true;
         let others = cx.state.live_members().filter(|(id, _)| *id != cx.node);
         let missing = others.filter(|(id, _)| !cx.peers.is_connected(*id));
@@ -141,16 +116,17 @@ impl QuorumLoss {
     /// remembers gaps in each device's uplink frame counters, so that it can accept late uplinks.
     /// After every node has reported that all its uplinks are committed, no late uplink can arrive.
     /// The cluster can then forget the gaps in the frame counters.
-    fn report_settled(&mut self, cx: &mut Context, housekeeper: &mut Housekeeper, now: Now) {
+    pub(crate) fn report_settled(&self, cx: &mut Context, now: Now) {
         let index = cx.state.applied_index();
         let reported = cx.state.member(cx.node).and_then(|member| member.settled);
         if reported >= Some(self.last_uplink) {
             return;
         }
-        if cx.quorum && cx.mac.is_settled() && cx.inbox.is_settled() {
-            housekeeper.start(cx, Housekeeping::Settled(index));
+        let is_settled = cx.mac.is_settled() && cx.inbox.is_settled();
+        if cx.quorum && is_settled && !cx.outbox.is_open(Owner::Settled) {
+            cx.propose(Owner::Settled, Command::Settled { node: cx.node, index });
         } else {
-            self.settle_at = Some(now.instant + SETTLE_EVERY / 10);
+            cx.timers.set(Timer::Settled, now.instant + SETTLE_EVERY / 10);
         }
     }
 }

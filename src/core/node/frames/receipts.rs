@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use broker::{BrokerView, Receipt, StreamId};
-use clock::{Duration, Instant, Now};
+use clock::{Duration, Now};
 use lorawan::Uplink;
 
 use super::inbox::{Content, Entry, PageId, Wait};
 use crate::context::Context;
+use crate::timers::Timer;
 
 /// How often the node looks whether the frames are on a disk.
 const POLL: Duration = Duration::from_millis(20);
@@ -53,14 +54,9 @@ impl Held {
 #[derive(Debug, Default)]
 pub(crate) struct Receipts {
     held: BTreeMap<StreamId, VecDeque<Held>>,
-    poll_at: Option<Instant>,
 }
 
 impl Receipts {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.poll_at.map(|at| (at, "PUBACKs of frames"))
-    }
-
     pub(crate) fn hold(
         &mut self,
         cx: &mut Context,
@@ -70,7 +66,7 @@ impl Receipts {
     ) {
         let queue = self.held.entry(receipt.stream).or_default();
         queue.push_back(Held { receipt, rx, place, copy: None });
-        self.poll_at.get_or_insert(now.instant + POLL);
+        cx.timers.set_by(Timer::Receipts, now.instant + POLL);
         if queue.len() < WAITING_FOR_COMMIT_MAX {
             return;
         }
@@ -91,10 +87,10 @@ impl Receipts {
         self.held.remove(&stream);
     }
 
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
-        if self.poll_at.is_some_and(|at| at <= now.instant) {
-            self.release(cx, now);
-            self.poll_at = (!self.held.is_empty()).then_some(now.instant + POLL);
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, now: Now) {
+        self.release(cx, now);
+        if !self.held.is_empty() {
+            cx.timers.set(Timer::Receipts, now.instant + POLL);
         }
     }
 

@@ -3,14 +3,13 @@
 //! Each is proposed at every report until the state has it, so a failed proposal needs no retry.
 
 use clock::Duration;
-use store::{Command, LayoutUpdate, Proposal, RequestId};
+use store::{Command, LayoutUpdate};
 
 use super::History;
 use crate::context::{Context, Phase};
-use crate::effect::Effect;
 
 impl History {
-    pub(super) fn propose_layout_updates(&mut self, cx: &mut Context) {
+    pub(super) fn propose_layout_updates(&self, cx: &mut Context) {
         let can_propose = cx.quorum && cx.phase == Phase::Serving;
         let Some(config) = self.config.filter(|_| can_propose) else { return };
         let node = cx.node;
@@ -21,17 +20,8 @@ impl History {
         let factor = factor.map(LayoutUpdate::InitialFactor);
         let expired = expired_member(cx, config.tombstone_lifetime);
         for update in [role, factor, expired].into_iter().flatten() {
-            let request = self.next_request(cx);
-            let command = Command::UpdateLayout(update);
-            cx.effects.push_back(Effect::Propose(Proposal::new(request, command)));
+            cx.propose_unawaited(Command::UpdateLayout(update));
         }
-    }
-
-    /// Returns a request id that no other node or start has.
-    fn next_request(&mut self, cx: &Context) -> RequestId {
-        self.proposals += 1;
-        let own = cx.boot << 32 | self.proposals;
-        RequestId((u128::from(cx.node.0) << 64 | u128::from(own)).to_be_bytes())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The node's side of the history: it turns log entries, frame records and counts into
 //! [`HistoryInput`]s for a task outside the loop, and never waits for that task.
 //!
-//! Nothing here draws a random number or sends a peer message, and no frame depends on it.
+//! Nothing here sends a peer message, and no frame depends on it.
 
 mod counts;
 mod frames;
@@ -21,6 +21,7 @@ use crate::context::{Advance, Context, Phase};
 use crate::effect::Effect;
 use crate::membership::liveness::Liveness;
 use crate::records::Records;
+use crate::timers::Timer;
 
 /// Longest time between two reports of counts.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
@@ -52,8 +53,8 @@ impl Default for HistoryConfig {
 #[derive(Debug, Default)]
 pub(crate) struct History {
     config: Option<HistoryConfig>,
-    /// When the next report is due, and when the last one was; `None` until the history begins.
-    report: Option<(Instant, WallTime)>,
+    /// When the counts were last reported; `None` until the history begins.
+    reported_at: Option<WallTime>,
     epoch: u64,
     registry: HistoryRegistry,
     /// When the last log entry was reported.
@@ -61,8 +62,6 @@ pub(crate) struct History {
     links: BTreeSet<NodeId>,
     frames: Frames,
     counters: Counters,
-    /// Number of this start's proposals.
-    proposals: u64,
 }
 
 impl History {
@@ -70,20 +69,17 @@ impl History {
         Self { config, ..Self::default() }
     }
 
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.report.map(|(at, _)| (at, "history"))
-    }
-
     const fn has_begun(&self) -> bool {
-        self.report.is_some()
+        self.reported_at.is_some()
     }
 
     /// Begins the next period of counting. It ends with the minute at the latest, so that all its
     /// counts belong to one minute.
-    fn begin_period(&mut self, now: Now) {
+    fn begin_period(&mut self, cx: &mut Context, now: Now) {
         let into_minute = now.wall.unix_micros().rem_euclid(60_000_000).cast_unsigned();
         let left = Duration::from_micros(60_000_000 - into_minute);
-        self.report = Some((now.instant + left.min(REPORT_EVERY), now.wall));
+        cx.timers.set(Timer::History, now.instant + left.min(REPORT_EVERY));
+        self.reported_at = Some(now.wall);
     }
 
     pub(crate) fn awaited_traces(&self) -> Option<usize> {
@@ -97,7 +93,7 @@ impl History {
             return false;
         }
         if !self.has_begun() {
-            self.begin_period(now);
+            self.begin_period(cx, now);
         }
         if core::mem::replace(&mut self.epoch, epoch) != epoch {
             report(cx, HistoryInput::Layout(cx.state.history_layout()));
@@ -191,17 +187,15 @@ impl History {
         }
     }
 
-    /// Reports the counts, and proposes what the layout lacks, if that is due.
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, records: &mut Records, now: Now) {
-        if self.report.is_some_and(|(at, _)| at <= now.instant) {
-            self.flush(cx, records, now);
-            self.frames.forget_old(now.instant);
-            self.propose_layout_updates(cx);
-        }
+    /// Reports the counts, and proposes what the layout lacks.
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, records: &mut Records, now: Now) {
+        self.flush(cx, records, now);
+        self.frames.forget_old(now.instant);
+        self.propose_layout_updates(cx);
     }
 
     pub(crate) fn flush(&mut self, cx: &mut Context, records: &mut Records, now: Now) {
-        let Some((_, since)) = self.report else { return };
+        let Some(since) = self.reported_at else { return };
         records.flush(now);
         self.report_records(cx, records, now);
         let own = Owner::node(&cx.state.member_name(cx.node));
@@ -209,7 +203,7 @@ impl History {
         if !counts.is_empty() {
             report(cx, HistoryInput::Counts(since, counts));
         }
-        self.begin_period(now);
+        self.begin_period(cx, now);
     }
 }
 

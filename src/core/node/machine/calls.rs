@@ -68,7 +68,7 @@ impl Node {
         commands: Vec<Command>,
         caller: Caller,
     ) -> Receiver<WriteResult> {
-        let result = self.writes.begin(commands, caller);
+        let result = self.writes.begin(&mut self.cx.outbox, commands, caller);
         self.settle(now);
         result
     }
@@ -89,7 +89,7 @@ impl Node {
 
     /// Has the cluster learn of a login that this node has granted without a quorum.
     pub fn note_login(&mut self, login: store::access::LocalLogin) {
-        self.cx.audit_notes.add_login(login);
+        self.cx.note_login(login);
     }
 
     /// Returns the notes that wait for the Raft log, and that the history lacks.
@@ -312,7 +312,7 @@ impl Node {
     /// wall clock. Pass `None` if the data folder is not a copy. A copied data folder might not
     /// record the downlink frame counters that the cluster used most recently.
     pub fn set_copied_at(&mut self, copied_at: Option<WallTime>) {
-        self.housekeeper.set_copied_at(copied_at);
+        self.start.set_copied_at(copied_at);
     }
 
     /// Tells the node whether any member's wall clock differs from the others.

@@ -34,6 +34,7 @@ use super::Node;
 use crate::context::Phase;
 use crate::effect::Effect;
 use crate::input::Load;
+use crate::timers::Timer;
 
 /// Time limit for the gateways to switch to another node. A load balancer needs a few seconds to
 /// notice that a node is out of service. A packet forwarder sends a PULL_DATA every 5 to 10 s.
@@ -81,8 +82,6 @@ pub(crate) struct Drain {
     since: Instant,
     /// Time at which the node began to disconnect its MQTT clients.
     disconnecting_since: Option<Instant>,
-    /// Time of the next check on whether the node can advance to the next `DrainStep`.
-    check_at: Instant,
 }
 
 impl Drain {
@@ -92,15 +91,13 @@ impl Drain {
     ///   serving has no gateways to wait for, so it skips `DrainStep::MovingGateways`.
     const fn new(now: Instant, has_served: bool) -> Self {
         let step = if has_served { DrainStep::MovingGateways } else { DrainStep::Finishing };
-        let (began, since, check_at) = (now, now, now);
         Self {
             step,
             ends: false,
             restarts: false,
-            began,
-            since,
+            began: now,
+            since: now,
             disconnecting_since: None,
-            check_at,
         }
     }
 
@@ -124,12 +121,6 @@ impl Drain {
     /// Returns whether the node is shutting down, rather than just being taken out of service.
     pub(crate) const fn is_end(&self) -> bool {
         self.ends
-    }
-
-    /// Returns the time at which the node must next check whether the current drain step is
-    /// complete.
-    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        (self.step != DrainStep::Done).then_some(self.check_at)
     }
 
     /// Advances the graceful shutdown to its next step, if the current step is complete or has
@@ -165,11 +156,6 @@ impl Drain {
         }
         let since = *self.disconnecting_since.get_or_insert(now);
         Some(now.since(since) >= IN_FLIGHT_MAX)
-    }
-
-    fn schedule_check(&mut self, now: Instant) {
-        let pause = if self.step == DrainStep::MovingGateways { CHECK_EVERY } else { CHECK_OFTEN };
-        self.check_at = now + pause;
     }
 }
 
@@ -231,16 +217,7 @@ impl Node {
         }
     }
 
-    /// Handles the periodic timer that runs while the node is being taken out of service.
-    pub(super) fn handle_drain_due(&mut self, now: Now) {
-        if let Phase::Draining(drain) = self.cx.phase
-            && drain.poll_timeout().is_some_and(|at| at <= now.instant)
-        {
-            self.continue_drain(now);
-        }
-    }
-
-    fn continue_drain(&mut self, now: Now) {
+    pub(super) fn continue_drain(&mut self, now: Now) {
         let Phase::Draining(mut drain) = self.cx.phase else { return };
         self.disconnect_clients(now, &mut drain);
         // A station that finds no server waits ten seconds, so the balancer must notice first.
@@ -285,7 +262,10 @@ impl Node {
                 DrainStep::MovingGateways => {}
             }
         }
-        drain.schedule_check(now.instant);
+        if drain.step != DrainStep::Done {
+            let pause = if drain.takes_frames() { CHECK_EVERY } else { CHECK_OFTEN };
+            self.cx.timers.set(Timer::Drain, now.instant + pause);
+        }
         self.cx.phase = Phase::Draining(drain);
     }
 

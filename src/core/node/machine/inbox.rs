@@ -17,6 +17,7 @@ use crate::frames::inbox::{Content, DuePage, Entry, PageId, Wait};
 use crate::frames::receipts::Place;
 use crate::input::Load;
 use crate::metrics::drops::DropReason;
+use crate::timers::Timer;
 
 /// A frame that has waited less can still be answered. Proposed as late, it could overtake the copy
 /// that another node is about to answer.
@@ -165,10 +166,9 @@ impl Node {
 
     /// Lets the inbox write and delete, behind the writes of the frames that it has handed in.
     pub(super) fn maintain_inbox(&mut self, now: Now) {
-        self.inbox_at = None;
         self.local_records.move_overflow(&mut self.cx, now);
         if self.cx.inbox.is_idle() {
-            return;
+            return self.cx.timers.cancel(Timer::Inbox);
         }
         let (has_quorum, has_room) = (self.cx.quorum, !self.cx.disk_full);
         let is_whole = has_quorum && !self.cx.mac_with_view(now).1.misses_member();
@@ -182,7 +182,10 @@ impl Node {
         let earliest = if self.is_busy() { now.instant + LOOK_AGAIN_AFTER } else { now.instant };
         let due = self.cx.inbox.next_due().filter(|_| self.cx.takes_frames());
         let due = due.map(|at: Instant| at.max(earliest));
-        self.inbox_at = due.into_iter().chain(self.cx.inbox.next_maintenance(has_room)).min();
+        match due.into_iter().chain(self.cx.inbox.next_maintenance(has_room)).min() {
+            Some(at) => self.cx.timers.set(Timer::Inbox, at),
+            None => self.cx.timers.cancel(Timer::Inbox),
+        }
     }
 
     pub(super) fn pass_inbox_effects(&mut self) {

@@ -9,8 +9,12 @@ use store::{Applied, ApplyError, Command, Entry, ProposalError, Reply, RequestId
 use super::Node;
 use crate::context::Advance;
 use crate::effect::{AppliedEvents, Effect};
-use crate::frames::{class_b_c, inbox};
+use crate::frames::local_downlinks::ranges;
+use crate::frames::{class_b_c, held_events, inbox, local_joins};
+use crate::fuota;
+use crate::membership::start;
 use crate::metrics::drops;
+use crate::outbox::Owner;
 
 impl Node {
     /// Applies a committed Raft log entry to the replicated state.
@@ -28,7 +32,7 @@ impl Node {
         let Applied { replies, events, encoded_events, drop_below, thinned, queued, .. } = applied;
         for (proposal, (request, reply)) in entry.proposals.iter().zip(&replies) {
             if let Command::AcceptUplink(accept) = &proposal.command {
-                self.quorum_loss.note_frame(now.instant, index);
+                self.quorum_loss.note_frame(&mut self.cx, now.instant, index);
                 if matches!(
                     reply,
                     Reply::Uplink(UplinkReply::FCntTooLow { .. } | UplinkReply::Gone)
@@ -62,18 +66,18 @@ impl Node {
         self.cx.mac.handle_log_time(now.instant, self.cx.state.frame_ticks());
         drops::follow(&mut self.cx, now, advance);
         self.alerts.follow(&mut self.cx, now, advance);
-        self.local_joins.follow(&mut self.cx, &self.local_records, now, advance);
+        local_joins::follow(&mut self.cx, &self.local_records, advance);
         self.hand_over.follow(&mut self.cx, &self.local_records, now, advance);
-        self.range_claims.follow(&mut self.cx, now.instant, advance);
-        if self.housekeeper.has_reported() {
+        ranges::follow(&mut self.cx, now.instant, advance);
+        if self.start.is_done() {
             self.local_records.forget_ended_sessions(&mut self.cx);
         }
         inbox::sessions::follow(&mut self.cx, now, advance);
         class_b_c::follow(&mut self.cx, now, advance);
-        self.multicast.follow(&self.cx, now, advance);
-        self.fuota.follow(&self.cx, now, advance);
+        self.multicast.follow(&mut self.cx, now, advance);
+        self.fuota.follow(&mut self.cx, now, advance);
         self.rights_feed.follow(advance);
-        self.held.wake(now.instant, &self.cx.state);
+        held_events::wake(&mut self.cx, now.instant);
         self.stations.follow(&mut self.cx, now, advance);
         // Subscribers get an entry before the news of members, and a snapshot after them.
         if let Advance::Entry { applied, .. } = advance {
@@ -124,44 +128,61 @@ impl Node {
             | Reply::Local(_)
             | Reply::Admitted(_)
             | Reply::Refused(_) => {
-                self.multicast.handle_reply(&mut self.cx, now, request, reply == Reply::Done);
-                self.held.handle_outcome(now.instant, request, true);
-                self.cx.audit_notes.handle_outcome(now.instant, request, true);
+                if let Some(owner) = self.cx.outbox.close(request) {
+                    return self.tell_owner(now, owner, Ok(reply));
+                }
                 self.cx.mac.handle_recorded(request);
                 let view = BrokerView { now, state: &self.cx.state };
-                let taken = self.cx.broker.handle_reply(view, request, &reply)
-                    || self.writes.handle_reply(request, &reply);
-                if !taken {
-                    self.housekeeper.handle_reply(&mut self.cx, now.instant, request, &reply);
-                }
+                self.cx.broker.handle_reply(view, request, &reply);
             }
         }
     }
 
     pub(super) fn proposal_failed(&mut self, now: Now, request: RequestId, why: ProposalError) {
         self.cx.metrics.proposals_failed.count(why.reason());
-        let retry = why != ProposalError::TooLarge;
-        self.cx.mac.handle_proposal_failed(now, request, retry);
-        self.local_joins.handle_failure(now.instant, request);
-        self.multicast.handle_reply(&mut self.cx, now, request, false);
-        self.held.handle_outcome(now.instant, request, false);
-        self.cx.audit_notes.handle_outcome(now.instant, request, false);
+        if self.cx.repeat_proposal(now.instant, request) {
+            return;
+        }
+        if let Some(owner) = self.cx.outbox.close(request) {
+            return self.tell_owner(now, owner, Err(why));
+        }
+        self.cx.mac.handle_proposal_failed(now, request, why != ProposalError::TooLarge);
         let view = BrokerView { now, state: &self.cx.state };
-        let taken = self.cx.broker.handle_proposal_failed(view, request, why)
-            || self.writes.handle_failure(request, why);
-        if !taken {
-            self.housekeeper.handle_failure(now.instant, request);
+        self.cx.broker.handle_proposal_failed(view, request, why);
+    }
+
+    fn tell_owner(&mut self, now: Now, owner: Owner, outcome: Result<Reply, ProposalError>) {
+        let cx = &mut self.cx;
+        let is_done = outcome == Ok(Reply::Done);
+        match owner {
+            Owner::AuditNotes => cx.audit_notes.handle_committed(),
+            Owner::Call(number) => self.writes.handle_outcome(&mut cx.outbox, number, outcome),
+            Owner::Fuota(id) => fuota::handle_outcome(cx, now.instant, id, is_done),
+            Owner::HeldEvents => held_events::handle_committed(cx, now.instant),
+            Owner::LocalJoin(_) if !is_done => local_joins::pause(cx, now.instant),
+            Owner::Multicast(id) => self.multicast.handle_outcome(cx, now, id, is_done),
+            Owner::Rise if !is_done => start::pause_rise(cx, now.instant),
+            Owner::Start(command) => {
+                outcome.iter().for_each(|reply| self.start.handle_reply(cx, command, reply));
+            }
+            // These follow the state.
+            Owner::LocalJoin(_)
+            | Owner::LocalQueue(_)
+            | Owner::Login(_)
+            | Owner::MemberStatus(_)
+            | Owner::Rise
+            | Owner::Settled
+            | Owner::Site
+            | Owner::Tick => {}
         }
     }
 
     /// Answers the commands that went to a local queue instead of the log.
-    pub(super) fn handle_intake_due(&mut self, now: Now) {
-        for (request, answer) in self.intake.handle_timeout(&mut self.cx, &self.local_records, now)
-        {
+    pub(super) fn answer_local_commands(&mut self, now: Now) {
+        for (request, answer) in self.intake.handle_timer(&mut self.cx, &self.local_records, now) {
             match answer {
                 Ok(reply) => self.handle_reply(now, request, reply),
-                Err(why) if self.writes.handle_failure(request, why) => {}
-                Err(ProposalError::Unknown) => {
+                Err(ProposalError::Unknown) if !self.cx.outbox.has(request) => {
                     let view = BrokerView { now, state: &self.cx.state };
                     self.cx.broker.abandon_downlink(view, request);
                 }

@@ -3,12 +3,10 @@
 //!
 //! Call [`Node::handle`] for each external event, and [`Node::apply`] for each committed Raft log
 //! entry. Call [`Node::handle_timeout`] at the time that [`Node::poll_timeout`] returns. After each
-//! input, call [`Node::poll_effect`] until it returns `None`. A node's components never call each
-//! other directly. This module routes all communication between the components, for example from
-//! gateway handling to the LoRaWAN logic.
+//! input, call [`Node::poll_effect`] until it returns `None`.
 //!
 //! Only this folder sees the fields of [`Node`]. Each of its parts keeps its own state, and is lent
-//! the [`Context`] for a call.
+//! the [`Context`] for a call. That has the protocol machines, the outbox and the timers.
 
 mod calls;
 pub(crate) mod drain;
@@ -18,6 +16,7 @@ mod log;
 mod peers;
 mod roaming;
 mod status;
+mod timers;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -63,13 +62,15 @@ use crate::fuota::Fuota;
 use crate::history::History;
 use crate::input::{Input, Load, Token};
 use crate::membership::autoclean::LeaderChecks;
-use crate::membership::housekeeper::Housekeeper;
 use crate::membership::liveness::Liveness;
 use crate::membership::partition::Partition;
+use crate::membership::start::Start;
 use crate::metrics::{Metrics, drops};
+use crate::outbox::Outbox;
 use crate::peers::{PeerMessage, Peers};
 use crate::records::{Questions, Records};
 use crate::roaming::Roaming;
+use crate::timers::Timers;
 use crate::{NetworkSettings, live_view};
 
 /// The state machine of one node. The module documentation explains how to drive a `Node`.
@@ -79,8 +80,6 @@ pub struct Node {
     proposed_heartbeats: ProposedHeartbeats,
     stations: Stations,
     receipts: Receipts,
-    /// When the inbox has something to do.
-    inbox_at: Option<Instant>,
     load: Load,
     unread_datagrams: u64,
     receptions: u64,
@@ -92,7 +91,7 @@ pub struct Node {
     settings: Arc<NetworkSettings>,
     writes: Writes,
     broker_queries: BrokerQueries,
-    housekeeper: Housekeeper,
+    start: Start,
     local_records: LocalRecords,
     local_joins: LocalJoins,
     intake: Intake,
@@ -141,6 +140,7 @@ impl Node {
         let mut gateways = Gateways::default();
         gateways.connections = Connections::new(config.network.stations.clone());
         let writes = Writes::new(draw());
+        let outbox = Outbox::new(draw());
         for _ in 0..config.listeners {
             gateways.add_semtech(u16::from_le_bytes([draw()[0], draw()[1]]));
         }
@@ -171,6 +171,8 @@ impl Node {
             metrics: Metrics::default(),
             rng,
             audit_notes: AuditNotes::default(),
+            outbox,
+            timers: Timers::default(),
             effects: VecDeque::new(),
         };
         let settings = Arc::new(config.network);
@@ -180,7 +182,6 @@ impl Node {
             proposed_heartbeats: ProposedHeartbeats::default(),
             stations,
             receipts: Receipts::default(),
-            inbox_at: None,
             load: Load::Normal,
             unread_datagrams: 0,
             receptions: 0,
@@ -192,7 +193,7 @@ impl Node {
             settings,
             writes,
             broker_queries: BrokerQueries::default(),
-            housekeeper: Housekeeper::new(config.bootstrap),
+            start: Start::new(config.bootstrap),
             local_records: LocalRecords::default(),
             local_joins: LocalJoins::default(),
             intake: Intake::default(),
@@ -233,65 +234,6 @@ impl Node {
             }
         }
         effect
-    }
-
-    /// Returns the time at which [`Self::handle_timeout`] must next be called, and a short string
-    /// that describes the reason.
-    pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        let drain = match &self.cx.phase {
-            Phase::Draining(drain) => drain.poll_timeout().map(|at| (at, "drain")),
-            Phase::Starting | Phase::Serving => None,
-        };
-        let timers = [
-            drain,
-            self.cx.peers.paths.poll_timeout().map(|at| (at, "gateway paths")),
-            self.cx.gateways.poll_timeout(),
-            self.inbox_at.map(|at| (at, "inbox")),
-            self.receipts.poll_timeout(),
-            self.cx.mac.poll_timeout(),
-            self.cx.broker.poll_timeout(),
-            self.housekeeper.poll_timeout(),
-            self.liveness.poll_timeout(),
-            self.quorum_loss.poll_timeout(),
-            self.local_joins.poll_timeout(),
-            self.intake.poll_timeout(),
-            self.cx.audit_notes.poll_timeout(),
-            self.hand_over.poll_timeout(),
-            self.range_claims.poll_timeout(),
-            self.leader_checks.poll_timeout(),
-            self.questions.poll_timeout(),
-            self.history.poll_timeout(),
-            self.multicast.poll_timeout(),
-            self.fuota.poll_timeout(),
-            self.held.poll_timeout(),
-            self.roaming.poll_timeout(),
-        ];
-        timers.into_iter().flatten().min()
-    }
-
-    /// Runs all of the node's timers that have expired.
-    pub fn handle_timeout(&mut self, now: Now) {
-        let (mac, devices) = self.cx.mac_with_view(now);
-        mac.handle_timeout(now, &devices);
-        self.cx.broker.handle_timeout(BrokerView { now, state: &self.cx.state });
-        self.cx.gateways.handle_timeout(now.instant);
-        self.stations.with_connections(&mut self.cx, |connections, registry| {
-            connections.handle_timeout(now, registry)
-        });
-        self.liveness.handle_timeout(now);
-        self.housekeeper.handle_timeout(&mut self.cx, now);
-        self.handle_drain_due(now);
-        self.quorum_loss.handle_timeout(&mut self.cx, &mut self.housekeeper, now);
-        self.leader_checks.handle_timeout(&mut self.cx, &mut self.housekeeper, &self.liveness, now);
-        self.history.handle_timeout(&mut self.cx, &mut self.records, now);
-        self.multicast.handle_timeout(&mut self.cx, now);
-        self.fuota.handle_timeout(&mut self.cx, now);
-        self.held.handle_timeout(&mut self.cx, now);
-        self.range_claims.handle_timeout(&mut self.cx, now);
-        self.roaming.handle_timeout(&mut self.cx, now);
-        self.receipts.handle_timeout(&mut self.cx, now);
-        self.handle_intake_due(now);
-        self.settle(now);
     }
 
     /// Handles one external event.
@@ -341,7 +283,7 @@ impl Node {
             Input::Quorum { available, disk_full, leader } => {
                 // A node that catches up after a partition works on as one without a leader.
                 self.cx.is_catching_up = leader.is_some() && !available && !disk_full;
-                let works_alone = self.cx.is_catching_up && self.housekeeper.has_reported();
+                let works_alone = self.cx.is_catching_up && self.start.is_done();
                 self.cx.leader = leader.filter(|_| !works_alone).map(NodeId);
                 self.handle_quorum(now, available, disk_full);
             }
@@ -433,16 +375,17 @@ impl Node {
         while let Some(effect) = self.cx.broker.poll_effect() {
             self.pass_broker_effect(now.instant, effect);
         }
-        self.liveness.poll_detector(&mut self.cx, &mut self.housekeeper, now);
-        self.housekeeper.continue_start(&mut self.cx);
-        self.housekeeper.report_site(&mut self.cx);
-        self.questions.end_overdue(&mut self.records, now);
+        self.liveness.poll_detector(&mut self.cx, now);
+        self.start.advance(&mut self.cx);
+        self.leader_checks.follow_leadership(&mut self.cx, now.instant);
+        self.fuota.follow_leadership(&mut self.cx, now.instant);
+        self.cx.send_waiting_proposals();
         self.history.report_records(&mut self.cx, &mut self.records, now);
         self.history.report_links(&mut self.cx, &self.liveness);
-        self.local_joins.propose(&mut self.cx, &self.local_records, now.instant);
+        self.local_joins.propose(&mut self.cx, &self.local_records);
         self.hand_over.freeze(&mut self.cx, &self.local_records, &self.intake, now);
         self.send_path_updates(now);
-        self.cx.propose_notes(now);
+        self.cx.propose_notes();
         while let Some(proposal) = self.writes.poll_proposal() {
             self.intake.submit(&mut self.cx, now.instant, proposal);
         }
@@ -455,13 +398,9 @@ impl Node {
         self.cx.disk_full = disk_full;
         self.cx.broker.set_quorum(available);
         self.cx.mac.handle_quorum(now, available);
-        self.quorum_loss.handle_leader(
-            now,
-            self.cx.leader.is_some(),
-            self.housekeeper.has_reported(),
-        );
+        self.quorum_loss.handle_leader(&mut self.cx, now, self.start.is_done());
         self.cx.announce();
-        self.housekeeper.report_boot(&mut self.cx);
+        self.start.begin(&mut self.cx);
     }
 
     fn pass_broker_effect(&mut self, now: Instant, effect: broker::Effect) {

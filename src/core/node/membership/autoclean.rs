@@ -11,19 +11,20 @@ use clock::{Duration, Instant, Now};
 use cluster::autoclean::{self, Autoclean, Observation};
 use mac::NodeId;
 use planted_bugs::Bug;
-use store::{ClusterSettings, MemberStatus, State};
+use store::{ClusterSettings, Command, MemberStatus, State};
 
 use crate::context::{Context, Phase};
-use crate::membership::housekeeper::{Housekeeper, Housekeeping};
 use crate::membership::liveness::Liveness;
 use crate::membership::rules::{HealMode, MemberSettings};
+use crate::outbox::Owner;
 use crate::peers::PeerMessage;
+use crate::timers::Timer;
 
 /// The state that the leader keeps about members that are unreachable or have just reconnected.
 #[derive(Debug, Default)]
 pub(crate) struct LeaderChecks {
     autoclean: Autoclean,
-    check_at: Option<Instant>,
+    leads: bool,
     /// Measures how long the Raft log has been idle. The first value is the index of the last
     /// applied log entry. The `Instant` is the time at which the leader first noticed that this
     /// entry had been applied.
@@ -42,38 +43,30 @@ pub(crate) struct LeaderChecks {
 const REBOOT_MAX: Duration = Duration::from_secs(60);
 
 impl LeaderChecks {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.check_at.map(|at| (at, "members that are away"))
+    /// Begins or ends the checks. They run while this node leads a quorum and serves, and each
+    /// such time begins without what an earlier one has seen.
+    pub(crate) fn follow_leadership(&mut self, cx: &mut Context, now: Instant) {
+        let leads = cx.is_leader() && cx.quorum && cx.phase == Phase::Serving || usurps(cx);
+        if core::mem::replace(&mut self.leads, leads) == leads {
+            return;
+        }
+        if !planted_bugs::planted(Bug::CleanedTooEarly) {
+            self.autoclean.reset();
+        }
+        self.rebooting = None;
+        self.healing.clear();
+        self.silent_since.clear();
+        cx.timers.set(Timer::LeaderChecks, now);
     }
 
-    /// Runs the leader's periodic checks on the cluster members. The checks only run while this
-    /// node is the leader, has a quorum and is serving traffic. At any other time, this method
-    /// resets its timers and clears the list of members that are waiting to be restarted.
-    pub(crate) fn handle_timeout(
-        &mut self,
-        cx: &mut Context,
-        housekeeper: &mut Housekeeper,
-        liveness: &Liveness,
-        now: Now,
-    ) {
-        let leads = cx.is_leader() && cx.quorum && cx.phase == Phase::Serving;
-        let usurps = planted_bugs::planted(Bug::CleanedByMinority) && !cx.quorum;
-        if !leads && !usurps {
-            if !planted_bugs::planted(Bug::CleanedTooEarly) {
-                self.autoclean.reset();
-            }
-            (self.check_at, self.rebooting) = (None, None);
-            self.healing.clear();
-            self.silent_since.clear();
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, liveness: &Liveness, now: Now) {
+        if !self.leads {
             return;
         }
-        if self.check_at.is_some_and(|at| at > now.instant) {
-            return;
-        }
-        self.check_at = Some(now.instant + autoclean::CHECK_INTERVAL);
-        self.clean(cx, housekeeper, liveness, now.instant, usurps);
+        cx.timers.set(Timer::LeaderChecks, now.instant + autoclean::CHECK_INTERVAL);
+        self.clean(cx, liveness, now.instant);
         self.reboot_healed(cx, liveness, now.instant);
-        self.expire_sessions(cx, housekeeper, now.instant);
+        self.expire_sessions(cx, now.instant);
         let dead = dead_members(cx, liveness);
         let silent = self.silent_members(cx, liveness, now.instant);
         cx.broker.publish_orphaned_wills(BrokerView { now, state: &cx.state }, &dead, &silent);
@@ -101,24 +94,18 @@ impl LeaderChecks {
     /// Proposes a no-op log entry when an MQTT session is due to expire. Sessions expire by the
     /// cluster's replicated clock, which only advances when a log entry is applied. In an idle
     /// cluster, the clock would otherwise stand still and no session would ever expire.
-    fn expire_sessions(&mut self, cx: &mut Context, housekeeper: &mut Housekeeper, now: Instant) {
+    fn expire_sessions(&mut self, cx: &mut Context, now: Instant) {
         let index = cx.state.applied_index();
         self.idle.take_if(|(known, _)| *known != index);
         let idle = now.since(self.idle.get_or_insert((index, now)).1);
         let left = cx.state.next_session_end().map(Duration::from_micros);
-        if housekeeper.is_idle() && left.is_some_and(|left| left <= idle) {
-            housekeeper.start(cx, Housekeeping::Tick);
+        if left.is_some_and(|left| left <= idle) {
+            cx.propose(Owner::Tick, Command::RaiseFeatureLevel(cx.state.feature_level()));
         }
     }
 
-    fn clean(
-        &mut self,
-        cx: &mut Context,
-        housekeeper: &mut Housekeeper,
-        liveness: &Liveness,
-        now: Instant,
-        usurps: bool,
-    ) {
+    fn clean(&mut self, cx: &mut Context, liveness: &Liveness, now: Instant) {
+        let usurps = usurps(cx);
         let others = || cx.state.live_members().filter(|(id, _)| *id != cx.node);
         let away = others().filter(|(id, _)| !liveness.hears(*id));
         let down = others().filter(|(_, member)| member.status == MemberStatus::Down || usurps);
@@ -132,7 +119,7 @@ impl LeaderChecks {
             away: away.map(|(id, _)| id.0).collect(),
             down: down.map(|(id, _)| id.0).collect(),
             members: members.count(),
-            is_changing: housekeeper.status_changes().next().is_some(),
+            is_changing: cx.outbox.count(|owner| matches!(owner, Owner::MemberStatus(_))) > 0,
         };
         let mut rules = clean_rules(&cx.state, &cx.rules);
         if planted_bugs::planted(Bug::CleanedBelowLeast) {
@@ -153,7 +140,8 @@ impl LeaderChecks {
                 "this member has been away for the time cluster.autoclean: the cluster no longer \
                  waits for it; it can return at any time"
             );
-            housekeeper.start(cx, Housekeeping::Status(NodeId(id), MemberStatus::Cleaned));
+            let (node, status) = (NodeId(id), MemberStatus::Cleaned);
+            cx.propose(Owner::MemberStatus(node), Command::SetMemberStatus { node, status });
         }
     }
 
@@ -205,6 +193,10 @@ impl LeaderChecks {
             cx.peers.send(id, PeerMessage::Reboot { boot });
         }
     }
+}
+
+fn usurps(cx: &Context) -> bool {
+    planted_bugs::planted(Bug::CleanedByMinority) && !cx.quorum
 }
 
 /// Returns the autoclean settings. These settings determine when the leader stops expecting an

@@ -17,12 +17,13 @@ use mac::NodeId;
 use planted_bugs::Bug;
 use reports::{MemberEvent, MemberEventKind, MemberEventPage};
 use serde_json::Value;
-use store::{Change, Member, MemberStatus};
+use store::{Change, Command, Member, MemberStatus};
 
 use crate::context::{Advance, Context, Phase};
 use crate::feeds::MemberFeed;
-use crate::membership::housekeeper::{Housekeeper, Housekeeping};
+use crate::outbox::Owner;
 use crate::peers::PeerMessage;
+use crate::timers::Timer;
 
 /// Minimum time between two proposals to change the same member's status.
 const CHANGE_EVERY: Duration = Duration::from_secs(1);
@@ -77,7 +78,6 @@ pub(crate) struct Liveness {
     probe_timeout: Duration,
     reports: BTreeMap<NodeId, PeerReport>,
     changed_at: BTreeMap<NodeId, Instant>,
-    check_at: Option<Instant>,
     known: BTreeMap<NodeId, KnownStatus>,
     /// The counters that give membership events their sequence numbers. The first field is a Raft
     /// log index, and both counters reset to zero when that index changes. The tuple's second field
@@ -95,7 +95,6 @@ impl Liveness {
             probe_timeout: ticktime / 4,
             reports: BTreeMap::new(),
             changed_at: BTreeMap::new(),
-            check_at: None,
             known: BTreeMap::new(),
             sequences: (0, 0, 0),
             feed: MemberFeed::default(),
@@ -105,12 +104,7 @@ impl Liveness {
     /// Returns the time at which [`Self::poll_detector`] must next be called, and a short string
     /// that describes the reason.
     pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        let check = self.check_at.map(|at| (at, "status of members"));
-        self.detector.poll_timeout().into_iter().chain(check).min()
-    }
-
-    fn check_at(&mut self, at: Instant) {
-        self.check_at = Some(self.check_at.map_or(at, |known| known.min(at)));
+        self.detector.poll_timeout()
     }
 
     /// Allocates a sequence number for a membership event. The Raft log entry at `index` reserves
@@ -338,7 +332,6 @@ impl Liveness {
     pub(crate) fn poll_detector(
         &mut self,
         cx: &mut Context,
-        housekeeper: &mut Housekeeper,
         now: Now,
     ) {
         while let Some(effect) = self.detector.poll_effect() {
@@ -361,10 +354,7 @@ impl Liveness {
                 }
             }
         }
-        if self.check_at.is_some_and(|at| at <= now.instant) {
-            self.check_at = None;
-        }
-        self.write_statuses(cx, housekeeper, now);
+        self.write_statuses(cx, now);
     }
 
     /// Emits `PartitionHealed` after a brief network partition. This handles the case where the
@@ -461,7 +451,7 @@ impl Liveness {
 
     /// Proposes a status change for each member whose status in the replicated state is out of
     /// date. Only the Raft leader does this, based on its failure detector.
-    fn write_statuses(&mut self, cx: &mut Context, housekeeper: &mut Housekeeper, now: Now) {
+    fn write_statuses(&mut self, cx: &mut Context, now: Now) {
         let leads = cx.is_leader() && cx.quorum;
         if !leads || cx.phase != Phase::Serving || cx.state.cluster().is_none() {
             return;
@@ -481,7 +471,7 @@ impl Liveness {
             let returns = matches!(member.status, Down | Healing | Cleaned);
             match wanted(member, life, report, applied) {
                 Some(status) => changes.push((id, status)),
-                None if returns && life == PeerState::Alive && self.check_at.is_none() => {
+                None if returns && life == PeerState::Alive && !cx.timers.is_set(Timer::MemberStatuses) => {
                     cx.peers.send(id, PeerMessage::Ping);
                     proposed = true;
                 }
@@ -489,31 +479,30 @@ impl Liveness {
             }
         }
         if proposed {
-            self.check_at(now.instant + PING_EVERY);
+            cx.timers.set_by(Timer::MemberStatuses, now.instant + PING_EVERY);
         }
         for (id, status) in changes {
-            self.write_status(cx, housekeeper, now.instant, id, status);
+            self.write_status(cx, now.instant, id, status);
         }
     }
 
     fn write_status(
         &mut self,
         cx: &mut Context,
-        housekeeper: &mut Housekeeper,
         now: Instant,
         id: NodeId,
         status: MemberStatus,
     ) {
-        if housekeeper.status_changes().any(|member| member == id) {
+        if cx.outbox.is_open(Owner::MemberStatus(id)) {
             return;
         }
         if let Some(at) = self.changed_at.get(&id)
             && now < *at + CHANGE_EVERY
         {
-            return self.check_at(*at + CHANGE_EVERY);
+            return cx.timers.set_by(Timer::MemberStatuses, *at + CHANGE_EVERY);
         }
         self.changed_at.insert(id, now);
-        housekeeper.start(cx, Housekeeping::Status(id, status));
+        cx.propose(Owner::MemberStatus(id), Command::SetMemberStatus { node: id, status });
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clock::{Duration, Instant, Now};
+use clock::{Duration, Now};
 use cluster::survey::Survey;
 use futures_channel::oneshot::{self, Receiver, Sender};
 use mac::NodeId;
@@ -17,6 +17,7 @@ use crate::context::Context;
 use crate::feeds::LineFeed;
 use crate::peers::PeerMessage;
 use crate::status::unknown_gateways;
+use crate::timers::Timer;
 
 /// How long a call waits for the other nodes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -58,20 +59,16 @@ pub(crate) struct Questions {
 }
 
 impl Questions {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.by_number
-            .values()
-            .next()
-            .map(|open| (open.survey.deadline(), "records of other nodes"))
-    }
-
     /// Ends the calls that have waited long enough.
-    pub(crate) fn end_overdue(&mut self, records: &mut Records, now: Now) {
+    pub(crate) fn end_overdue(&mut self, cx: &mut Context, records: &mut Records, now: Now) {
         while let Some(oldest) = self.by_number.first_entry()
             && oldest.get().survey.is_over(now.instant)
         {
             let open = oldest.remove();
             respond(records, open);
+        }
+        if let Some(oldest) = self.by_number.values().next() {
+            cx.timers.set(Timer::Questions, oldest.survey.deadline());
         }
     }
 
@@ -110,6 +107,7 @@ impl Questions {
         if open.survey.is_over(now.instant) {
             respond(records, open);
         } else {
+            cx.timers.set_by(Timer::Questions, open.survey.deadline());
             self.by_number.insert(number, open);
         }
         Some(answers)

@@ -126,7 +126,7 @@ impl Roaming {
             let failure = counts.failures.get(&partner).filter(|it| Some(it.at) > changed_at);
             let (month, failure) = (month.clone(), failure.cloned());
             let report = Report { partner, node: cx.node, month, usage, failure };
-            cx.propose(RoamingCommand::Report(report).into());
+            cx.propose_unawaited(RoamingCommand::Report(report).into());
         }
     }
 

@@ -104,7 +104,7 @@ impl EventLoop {
     /// Waits until an input arrives or the node's next timer expires. Returns false if the node has
     /// shut down.
     async fn wait(&mut self) -> bool {
-        let deadline = self.node.poll_timeout().map_or(NO_DEADLINE, |(at, _)| at);
+        let deadline = self.node.poll_timeout().unwrap_or(NO_DEADLINE);
         let deadline = self.frames_due().map_or(deadline, |at| at.min(deadline));
         let begun = self.world.now().instant;
         let (calls, is_restoring) = (&mut self.raft_calls, self.restoring.is_some());
@@ -154,7 +154,7 @@ impl EventLoop {
 
     fn do_what_is_due(&mut self) {
         let now = self.world.now();
-        if self.node.poll_timeout().is_some_and(|(at, _)| at <= now.instant) {
+        if self.node.poll_timeout().is_some_and(|at| at <= now.instant) {
             self.node.handle_timeout(now);
             self.do_effects();
         }

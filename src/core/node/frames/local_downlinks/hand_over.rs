@@ -14,13 +14,15 @@ use super::summaries;
 use crate::context::{Advance, Context};
 use crate::frames::local_records::LocalRecords;
 use crate::input::Token;
+use crate::outbox::Owner;
+use crate::timers::Timer;
 use crate::views::state_view;
 
 /// Bounds on the queues that are handed over at a time, which leave the log room for new frames.
 const BEGUN_MIN: usize = 2;
 const BEGUN_MAX: usize = 32;
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// A hand-over begins anew after this time, whether its write or its proposal has failed.
+/// A hand-over begins anew after this time, in case its write has failed or the log has refused it.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Peers stop waiting for a queue 30 s after they have last heard of it.
 const RENEW_EVERY: Duration = Duration::from_secs(10);
@@ -38,16 +40,11 @@ pub(crate) struct HandOver {
     /// By the id of the queue.
     begun: BTreeMap<RequestId, Attempt>,
     window: ProposalWindow<BEGUN_MIN, BEGUN_MAX>,
-    due: Option<Instant>,
     /// When to tell the peers of the remaining queues again.
     renew_at: Option<Instant>,
 }
 
 impl HandOver {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.due.map(|at| (at, "local queues"))
-    }
-
     /// Freezes the queues that are next, while there is a quorum. Those go first that hold up a
     /// downlink; the others only owe their events.
     pub(crate) fn freeze(
@@ -57,20 +54,19 @@ impl HandOver {
         intake: &Intake,
         now: Now,
     ) {
-        self.due.take_if(|at| *at <= now.instant);
         let is_back = cx.quorum || cx.is_catching_up;
         if !is_back || cx.mac.local_queues().all().next().is_none() {
             (self.renew_at, self.window) = (None, ProposalWindow::default());
             return;
         }
-        if self.due.is_some() {
+        if cx.timers.is_set(Timer::HandOver) {
             return;
         }
         if self.renew_at.take_if(|at| *at <= now.instant).is_some() {
             summaries::renew(cx);
         }
         self.renew_at.get_or_insert(now.instant + RENEW_EVERY);
-        self.due = Some(now.instant + LOOK_AGAIN);
+        cx.timers.set(Timer::HandOver, now.instant + LOOK_AGAIN);
         if !cx.quorum {
             return;
         }
@@ -106,7 +102,7 @@ impl HandOver {
     pub(crate) fn handle_frozen(&self, cx: &mut Context, id: RequestId) {
         let queue = self.begun.get(&id).and_then(|one| cx.mac.local_queues().get(one.key));
         if let Some(queue) = queue.cloned() {
-            cx.propose(Command::AcceptLocalQueue(Box::new(queue)));
+            cx.propose(Owner::LocalQueue(id), Command::AcceptLocalQueue(Box::new(queue)));
         }
     }
 

@@ -15,6 +15,7 @@ use crate::effect::Effect;
 use crate::frames::local_records::LocalRecords;
 use crate::input::Token;
 use crate::peers::PeerMessage;
+use crate::timers::Timer;
 
 /// How long a command waits for a disk, a peer or a hand-over.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -51,14 +52,9 @@ pub(crate) struct Intake {
     /// The last command of each device, if it went to a peer.
     forwarded: BTreeMap<DevEui, (NodeId, RequestId)>,
     answers: Vec<Answer>,
-    due: Option<Instant>,
 }
 
 impl Intake {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.due.map(|at| (at, "local downlinks"))
-    }
-
     /// Takes any proposal of the API or the broker.
     pub(crate) fn submit(&mut self, cx: &mut Context, now: Instant, proposal: Proposal) {
         let is_local =
@@ -69,7 +65,7 @@ impl Intake {
         if is_next || self.proposed.contains_key(&proposal.request) {
             return self.propose(cx, now, proposal);
         }
-        self.due = Some(now);
+        cx.timers.set(Timer::Intake, now);
         if self.waiting.len() + self.open.len() < OPEN_MAX {
             return self.waiting.push((now, dev_eui, proposal));
         }
@@ -126,15 +122,12 @@ impl Intake {
     }
 
     /// Passes on the waiting commands, and returns the answers for this node's clients.
-    pub(crate) fn handle_timeout(
+    pub(crate) fn handle_timer(
         &mut self,
         cx: &mut Context,
         records: &LocalRecords,
         now: Now,
     ) -> Vec<Answer> {
-        if self.due.is_none_or(|at| at > now.instant) {
-            return Vec::new();
-        }
         let is_overdue = |since| now.instant.since(since) >= ANSWER_WITHIN;
         for (since, dev_eui, proposal) in core::mem::take(&mut self.waiting) {
             let earlier = self.earlier_keeper(cx, dev_eui);
@@ -158,8 +151,9 @@ impl Intake {
         }
         let overdue = self.open.extract_if(.., |_, one| is_overdue(one.since));
         self.answers.extend(overdue.map(|(request, _)| (request, Err(ProposalError::Unknown))));
-        let is_idle = self.waiting.is_empty() && self.open.is_empty();
-        self.due = (!is_idle).then_some(now.instant + LOOK_AGAIN);
+        if !self.waiting.is_empty() || !self.open.is_empty() {
+            cx.timers.set_by(Timer::Intake, now.instant + LOOK_AGAIN);
+        }
         core::mem::take(&mut self.answers)
     }
 
@@ -194,7 +188,7 @@ impl Intake {
         match edit.apply(cx, now, dev_eui) {
             Ok((key, reply)) => {
                 self.open.insert(request, Open { since: now.instant, from, reply: Some(reply) });
-                self.due.get_or_insert(now.instant + LOOK_AGAIN);
+                cx.timers.set_by(Timer::Intake, now.instant + LOOK_AGAIN);
                 records.persist_queue(cx, key, Token::QueueEdit(request));
             }
             Err(refusal) => {
@@ -230,7 +224,7 @@ impl Intake {
             return cx.peers.send(to, PeerMessage::QueueEdited(request, Box::new(reply)));
         }
         self.answers.push((request, Ok(reply)));
-        self.due = Some(now);
+        cx.timers.set(Timer::Intake, now);
     }
 }
 

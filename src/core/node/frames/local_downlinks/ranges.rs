@@ -14,6 +14,7 @@ use store::{Command, Reply};
 
 use crate::context::{Advance, Context};
 use crate::frames::class_b_c::changes_profile;
+use crate::timers::Timer;
 use crate::views::state_view;
 
 /// One step of the round looks at so many devices.
@@ -25,44 +26,11 @@ const LEFT_AFTER_JOIN: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct RangeClaims {
     next: DevEui,
-    /// `None` while no profile has local downlinks.
-    due: Option<Instant>,
 }
 
 impl RangeClaims {
-    pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
-        self.due.map(|at| (at, "ranges ahead"))
-    }
-
-    pub(crate) fn follow(&mut self, cx: &mut Context, now: Instant, advance: Advance<'_>) {
-        let Advance::Entry { entry, applied } = advance else { return self.schedule(cx, now) };
-        for (proposal, (_, reply)) in entry.proposals.iter().zip(&applied.replies) {
-            let command = &proposal.command;
-            if matches!(command, Command::PutDeviceProfile(_) | Command::Boot { .. })
-                || changes_profile(command)
-            {
-                self.schedule(cx, now);
-            }
-            if let (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) =
-                (command, reply)
-                && cx.state.has_local_downlinks(join.dev_eui)
-                && may_claim(cx)
-                && join.receptions.first().is_some_and(|best| has_path(cx, now, best.gateway))
-            {
-                cx.propose(Command::ReserveRanges(cx.node, vec![join.dev_eui]));
-            }
-        }
-    }
-
-    fn schedule(&mut self, cx: &Context, now: Instant) {
-        self.due = cx.state.uses_local_downlinks().then_some(self.due.unwrap_or(now + STEP_EVERY));
-    }
-
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, now: Now) {
-        if self.due.take_if(|at| *at <= now.instant).is_none() {
-            return;
-        }
-        self.schedule(cx, now.instant);
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, now: Now) {
+        schedule(cx, now.instant);
         if !may_claim(cx) {
             return;
         }
@@ -71,8 +39,35 @@ impl RangeClaims {
         let claimed = step.into_iter().filter(|device| is_to_claim(cx, now, device));
         let claimed: Vec<_> = claimed.map(|device| device.dev_eui).collect();
         if !claimed.is_empty() {
-            cx.propose(Command::ReserveRanges(cx.node, claimed));
+            cx.propose_unawaited(Command::ReserveRanges(cx.node, claimed));
         }
+    }
+}
+
+pub(crate) fn follow(cx: &mut Context, now: Instant, advance: Advance<'_>) {
+    let Advance::Entry { entry, applied } = advance else { return schedule(cx, now) };
+    for (proposal, (_, reply)) in entry.proposals.iter().zip(&applied.replies) {
+        let command = &proposal.command;
+        if matches!(command, Command::PutDeviceProfile(_) | Command::Boot { .. })
+            || changes_profile(command)
+        {
+            schedule(cx, now);
+        }
+        if let (Command::AcceptJoin(join), Reply::Join(JoinReply::Accepted { .. })) =
+            (command, reply)
+            && cx.state.has_local_downlinks(join.dev_eui)
+            && may_claim(cx)
+            && join.receptions.first().is_some_and(|best| has_path(cx, now, best.gateway))
+        {
+            cx.propose_unawaited(Command::ReserveRanges(cx.node, vec![join.dev_eui]));
+        }
+    }
+}
+
+/// The round goes on while a profile has local downlinks.
+fn schedule(cx: &mut Context, now: Instant) {
+    if cx.state.uses_local_downlinks() {
+        cx.timers.set_by(Timer::RangeClaims, now + STEP_EVERY);
     }
 }
 
