@@ -89,8 +89,8 @@ impl SingleNode {
     fn pass(&mut self, duration: Duration) {
         let until = Instant::ZERO + self.now + duration;
         for _ in 0..EFFECTS_MAX {
-            let due = self.node.poll_timeout().filter(|(at, _)| *at <= until);
-            let Some((at, _)) = due else { break };
+            let due = self.node.poll_timeout().filter(|at| *at <= until);
+            let Some(at) = due else { break };
             self.now = self.now.max(at.since(Instant::ZERO));
             self.node.handle_timeout(self.clock());
             self.drain();

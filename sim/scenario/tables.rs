@@ -419,6 +419,12 @@ pub struct Clients {
     /// Whether an MQTT client chooses a random node for each connection. By default, a client
     /// always uses the same node. After a refused connection, every client tries the next node.
     pub anywhere: bool,
+    /// With this, a second tenant first takes all sessions, subscriptions, wills and retained
+    /// messages that it can. The limits are set so that the clients' tenant has this many of each.
+    pub neighbour_leaves: Option<u32>,
+    /// The length of a persistent session's queue (`--max-session-queued-messages`). Further events
+    /// wait in their list, and further messages of clients are dropped.
+    pub queue_max: Option<u32>,
 }
 
 impl Default for Clients {
@@ -433,6 +439,8 @@ impl Default for Clients {
             away_for: SpanRange::ms(1_000, 20_000),
             holds: Share(0.15),
             anywhere: false,
+            neighbour_leaves: None,
+            queue_max: None,
         }
     }
 }

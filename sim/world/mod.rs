@@ -28,6 +28,7 @@ mod machine;
 mod mqtt_client;
 mod mqtt_rounds;
 mod multicast;
+mod neighbour;
 mod notes;
 mod observers;
 mod operator;
@@ -345,6 +346,7 @@ impl World {
             self.switch_on(place, gateway).await?;
         }
         self.bring_in_partner().await?;
+        self.bring_in_neighbour().await?;
         for place in 0..self.scenario.clients.total() {
             self.bring_in_client(place).await?;
         }

@@ -1,11 +1,12 @@
 //! Only evidence makes an event delivered, a refused command says so, and nobody's events make room
 //! for another's.
 
-use std::net::{TcpStream, UdpSocket};
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use mqtt::Qos::AtLeastOnce;
-use mqtt::{ClientConfig, Version};
+use mqtt::{ClientConfig, MessageProperties, Version, Will};
 use serde_json::json;
 use tests::mqtt_client::MqttClient;
 use tests::webhook::Webhook;
@@ -65,15 +66,95 @@ fn a_hook_can_get_arrays_in_the_order_of_a_device() {
     assert_eq!(items[0]["id"], items[0]["body"]["deduplicationId"]);
 }
 
+/// Returns a client of the application, and the topic of its first device's commands.
+fn commander(node: &Tern, version: Version) -> (ClientConfig, String) {
+    let made = node.json(&["mqtt-user", "add", "app", "--application", "load", "--publish"]);
+    let config = ClientConfig::new(version, "c").account("app", made["password"].as_str().unwrap());
+    let application = node.json(&["application", "get", "load"])["application"]["id"].take();
+    let (application, device) = (application.as_str().unwrap(), traffic::dev_eui(0));
+    (config, format!("application/{application}/device/{device}/command/down"))
+}
+
+fn queue_length(node: &Tern) -> Option<u64> {
+    let path = format!("/api/devices/{}/queue", traffic::dev_eui(0));
+    node.call("GET", &path, "").1["totalCount"].as_u64()
+}
+
+#[test]
+fn a_will_that_is_a_command_outlasts_its_node() {
+    let mut node = single();
+    let (mut config, topic) = commander(&node, Version::V311);
+    config.connect.will = Some(Will {
+        topic: topic.parse().unwrap(),
+        payload: json!({"fPort": 1, "data": "AA=="}).to_string().into(),
+        qos: AtLeastOnce,
+        retain: false,
+        delay_secs: 0,
+        properties: MessageProperties::default(),
+    });
+    let _client = MqttClient::connect(node.mqtt(), &config);
+    node.kill();
+    node.start_again();
+    eventually("the command is queued", SOON, || queue_length(&node).filter(|items| *items == 1));
+}
+
+#[test]
+fn an_uplink_with_a_wrong_mic_is_an_event_for_integrations() {
+    let (node, hook) = (single(), Webhook::start(|_| 200));
+    add(&node, "hook", &hook.url(), &[]);
+    let mut frame = traffic::data(0, 1, false).to_vec();
+    *frame.last_mut().unwrap() ^= 1;
+    let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, frame.into());
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&push, node.udp()).unwrap();
+    eventually("the event arrives", SOON, || {
+        hook.endpoint().taken.iter().any(|post| post.body["code"] == "UPLINK_MIC").then_some(())
+    });
+}
+
+#[test]
+#[ignore = "known fault: subscribers of the command topic get a command that the queue refuses"]
+fn known_fault_subscribers_get_only_the_commands_that_are_queued() {
+    let node = single();
+    let (config, topic) = commander(&node, Version::V5);
+    let mut client = MqttClient::connect(node.mqtt(), &config);
+    client.subscribe(&topic, AtLeastOnce).unwrap();
+    for _ in 0..=store::limits::DEVICE_QUEUE_MAX {
+        client.publish(&topic, &json!({"fPort": 1, "data": "AA=="}).to_string(), AtLeastOnce);
+    }
+    client.catch_up();
+    assert_eq!(Some(client.received.len() as u64), queue_length(&node));
+}
+
+#[test]
+#[ignore = "known fault: a command that another broker sends again is queued again"]
+fn known_fault_the_command_of_another_broker_is_queued_once_if_its_puback_is_lost() {
+    const CONNACK_OF_SESSION: [u8; 4] = [0x20, 2, 1, 0];
+    let (node, broker) = (single(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let url = format!("mqtt://{}?version=3.1.1", broker.local_addr().unwrap());
+    add(&node, "out", &url, &["--command-topic", "to/{{dev_eui}}"]);
+    let (topic, command) = (format!("to/{}", traffic::dev_eui(0)), r#"{"fPort":1,"data":"AA=="}"#);
+    let body = [&[0, 19], topic.as_bytes(), &[0, 7], command.as_bytes()].concat();
+    // A PUBLISH at QoS 1, and the same with DUP.
+    for first_byte in [0x32, 0x3A] {
+        let (mut stream, mut packet) = (broker.accept().unwrap().0, [0; 512]);
+        stream.set_read_timeout(Some(SOON)).unwrap();
+        while stream.read(&mut packet).unwrap() > 0 && packet[0] != 0x40 {
+            let head = [first_byte, u8::try_from(body.len()).unwrap()];
+            let answer = match packet[0] {
+                0x10 => CONNACK_OF_SESSION.to_vec(),
+                0x82 => [&[0x90, 3, packet[2], packet[3], 1][..], &head, &body].concat(),
+                _ => continue,
+            };
+            stream.write_all(&answer).unwrap();
+        }
+    }
+    assert_eq!(queue_length(&node), Some(1));
+}
+
 #[test]
 fn a_refused_command_of_mqtt_3_is_an_event_with_its_id() {
     let node = single();
-    let made = node.json(&["mqtt-user", "add", "app", "--application", "load", "--publish"]);
-    let config = ClientConfig::new(Version::V311, "c");
-    let config = config.account("app", made["password"].as_str().unwrap());
-    let application = node.json(&["application", "get", "load"])["application"]["id"].take();
-    let (application, device) = (application.as_str().unwrap(), traffic::dev_eui(0));
-    let topic = format!("application/{application}/device/{device}/command/down");
+    let (config, topic) = commander(&node, Version::V311);
     let mut client = MqttClient::connect(node.mqtt(), &config);
     let id = "539f1aac-e912-41c5-b46c-46c5ea04ce46";
     for (f_port, data) in [(0, "AQ=="), (1, "not base64!")] {
@@ -157,6 +238,9 @@ fn awaited_events_outlast_the_event_log_and_reach_a_new_member() {
     n1.start_again();
     provision(&n1, 1);
     add(&n1, "hook", &hook.url(), &[]);
+    let (reader, commands) = commander(&n1, Version::V5);
+    let (reader, events) = (reader.persistent(3_600), commands.replace("command/down", "event/up"));
+    MqttClient::connect(n1.mqtt(), &reader).subscribe(&events, AtLeastOnce).unwrap();
     (1..=5).for_each(|f_cnt| send(&n1, 1, f_cnt));
     overflow_the_log(&n1);
     // A member that gets a snapshot must fetch the events.
@@ -174,6 +258,7 @@ fn awaited_events_outlast_the_event_log_and_reach_a_new_member() {
     members_are(&n2, &[2]);
     hook.endpoint().rule = |_| 200;
     assert_eq!(status_when(&n2, "hook", |status| status["delivered"] == 5)["lost"], 0);
+    assert_eq!(MqttClient::connect(n2.mqtt(), &reader).take(5).len(), 5);
 }
 
 #[test]

@@ -45,6 +45,19 @@ fn frames_of_an_overload_and_of_a_start_outlast_crashes_and_weeks_and_come_once(
 }
 
 #[test]
+#[ignore = "known fault: a crash loses a datagram's frames during their deduplication window"]
+fn known_fault_a_frame_outlasts_a_crash_while_it_waits_for_its_copies() {
+    let mut loopback = Loopback::new();
+    let device = loopback.add_device(1);
+    loopback.datagram(&device.push(1, false, 1_000_000));
+    loopback.pass(Duration::from_millis(150));
+    loopback.crash();
+    loopback.set_quorum(true);
+    loopback.pass(5 * SECOND);
+    assert_eq!(uplinks(&loopback).len(), 1);
+}
+
+#[test]
 fn a_frame_that_comes_just_before_the_start_ends_is_live() {
     let mut loopback = Loopback::new();
     let device = loopback.add_device(1);

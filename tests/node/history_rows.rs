@@ -212,7 +212,7 @@ impl Bench {
 
     fn wait(&mut self, seconds: u64) {
         let end = self.at + Duration::from_secs(seconds);
-        while let Some((due, _)) = self.node.poll_timeout().filter(|(due, _)| *due <= end) {
+        while let Some(due) = self.node.poll_timeout().filter(|due| *due <= end) {
             self.at = due.max(self.at);
             self.node.handle_timeout(self.now());
             self.settle();

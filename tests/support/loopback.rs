@@ -224,7 +224,7 @@ impl Loopback {
     /// Advances the clock by `duration`, and handles all timeouts that expire in that period.
     pub fn pass(&mut self, duration: Duration) {
         let until = Instant::ZERO + self.now + duration;
-        while let Some((at, _)) = self.node.poll_timeout().filter(|(at, _)| *at <= until) {
+        while let Some(at) = self.node.poll_timeout().filter(|at| *at <= until) {
             self.now = self.now.max(at.since(Instant::ZERO));
             self.node.handle_timeout(self.clock());
             self.drain();

@@ -191,13 +191,15 @@ fn sessions(model: &Model, state: &State) {
         assert!(
             session.subscriptions.len() <= state.mqtt_count_limit(MqttLimit::SessionSubscriptions)
         );
-        let is_there = |pointer| match pointer {
-            MessageRef::Event(record) => record >= state.first_event(),
-            MessageRef::Message(_) => true,
-        };
-        let readable = wanted.queue.iter().filter(|(_, place)| is_there(place.pointer));
-        let readable = readable.map(|(at, place)| (*at, place.clone()));
-        assert!(state.client_queue(&client_id, 0).eq(readable), "what {client_id} may read");
+        let oldest = wanted.queue.values().filter_map(|place| match place.pointer {
+            MessageRef::Event(sequence) => Some(sequence),
+            MessageRef::Message(_) => None,
+        });
+        let oldest = oldest.chain(wanted.behind.keys().copied()).min();
+        let is_narrowed = model.accounts[&wanted.account].updated_at.is_some();
+        assert!(is_narrowed || oldest.is_none_or(|it| it >= state.oldest_event()), "it is kept");
+        let queue = wanted.queue.iter().map(|(at, place)| (*at, place.clone()));
+        assert!(state.client_queue(&client_id, 0).eq(queue), "what {client_id} may read");
     }
     assert!(state.client_sessions().count() <= CLIENT_SESSIONS_MAX);
     assert!(

@@ -98,7 +98,6 @@ impl History {
             asked: Vec::new(),
             traces: std::env::var_os("TERN_TRACE").is_some(),
         };
-        history.model.first_event = history.here.first_event();
         history.entry(vec![Submission::New(script::bootstrap())]);
         history
     }
@@ -156,7 +155,6 @@ impl History {
             assert_eq!(self.here.recorded_reply(*request), self.model.answer(*request));
         }
         self.check_events(&applied);
-        self.model.forget_events_below(self.here.first_event());
         self.here.assert_consistent();
         check::same(&self.model, &self.here);
         check::changes_are_named(&before, &self.here, &applied.changes);

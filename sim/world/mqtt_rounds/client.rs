@@ -17,7 +17,7 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 
 /// An MQTT connection to a node. Dropping a `ScriptedClient` closes the connection without sending
 /// a DISCONNECT.
-pub(super) struct ScriptedClient {
+pub(crate) struct ScriptedClient {
     client: Client,
     reader: TcpReader,
     writer: TcpWriter,
@@ -31,7 +31,7 @@ pub(super) struct ScriptedClient {
 
 impl ScriptedClient {
     /// Connects to a node. Returns `None` if the node does not accept the client in time.
-    pub(super) async fn connect(node: SocketAddr, config: ClientConfig) -> Option<Self> {
+    pub(crate) async fn connect(node: SocketAddr, config: ClientConfig) -> Option<Self> {
         let stream = Runtime::timeout(PATIENCE, TcpStream::connect(node)).await;
         let (reader, writer) = stream.ok()?.ok()?.split();
         let (client, heard, acknowledged) = (Client::new(world_now(), config), vec![], vec![]);
@@ -48,7 +48,7 @@ impl ScriptedClient {
     }
 
     /// Subscribes to a topic filter at QoS 2. Returns `None` if no SUBACK arrives in time.
-    pub(super) async fn subscribe(&mut self, filter: &str) -> Option<()> {
+    pub(crate) async fn subscribe(&mut self, filter: &str) -> Option<()> {
         let before = self.subacks;
         self.client.subscribe(world_now(), &[(filter, Qos::ExactlyOnce)]).ok()?;
         self.until(PATIENCE, |this| this.subacks > before).await.then_some(())
@@ -57,7 +57,11 @@ impl ScriptedClient {
     /// Publishes a message. Returns `None` if the message needs an acknowledgement and none arrives
     /// in time.
     pub(super) async fn publish(&mut self, topic: &str, text: &str, qos: Qos) -> Option<()> {
-        let publish = Publish::new(topic.parse().ok()?, text.to_owned());
+        self.send(Publish::new(topic.parse().ok()?, text.to_owned()), qos).await
+    }
+
+    /// Like [`Self::publish`], for a message with flags or properties.
+    pub(crate) async fn send(&mut self, publish: Publish, qos: Qos) -> Option<()> {
         self.client.publish(world_now(), publish, qos).ok()?;
         self.until(PATIENCE, |this| this.client.unacknowledged() == 0).await.then_some(())
     }

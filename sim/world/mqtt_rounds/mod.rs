@@ -6,7 +6,7 @@
 //! While no fault is active, short-lived clients test session takeover, shared subscriptions, and
 //! whether new subscriptions reach the other nodes.
 
-mod client;
+pub(super) mod client;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

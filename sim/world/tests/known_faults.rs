@@ -59,6 +59,12 @@ fn known_fault_a_device_of_a_join_server_joins_during_a_flood() {
     passes(include_str!("join_server_flood.toml"));
 }
 
+#[test]
+#[ignore = "known fault: a site's early copy has another time than an uplink that both sides hear"]
+fn known_fault_a_reading_has_one_time_in_local_delivery() {
+    passes(include_str!("heard_on_both_sides.toml"));
+}
+
 /// For a fault that few seeds show.
 #[track_caller]
 fn passes_with(scenario: &str, seed: u64) {

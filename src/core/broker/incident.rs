@@ -9,7 +9,7 @@ use mqtt::{CloseCause, ReasonCode};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Incident {
     /// A downlink command is refused, and the cluster cannot write its event before its upgrade.
-    Unlogged(store::RefusedDownlink),
+    Unlogged(store::DeviceLog),
     /// A client's connection has closed.
     Ended {
         /// Network address of the client.

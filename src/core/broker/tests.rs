@@ -165,9 +165,7 @@ impl Fixture {
             self.with(|broker, view| broker.handle_change(view, change));
         }
         for (request, reply) in &applied.replies {
-            self.with(|broker, view| {
-                broker.handle_reply(view, *request, reply);
-            });
+            self.with(|broker, view| broker.handle_reply(view, *request, reply));
         }
     }
 
@@ -190,9 +188,7 @@ impl Fixture {
     fn fail(&mut self, why: ProposalError) {
         for proposal in core::mem::take(&mut self.proposed) {
             let request = proposal.request;
-            self.with(|broker, view| {
-                broker.handle_proposal_failed(view, request, why);
-            });
+            self.with(|broker, view| broker.handle_proposal_failed(view, request, why));
         }
     }
 

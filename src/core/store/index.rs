@@ -11,10 +11,11 @@ use user_text::Natural;
 
 use crate::broker::client_session::ClientSession;
 use crate::broker::event_lists::ListKey;
+use crate::broker::holdings::{Count, Holder, Holdings};
 use crate::broker::queue_bytes::QueueBytes;
 use crate::broker::subscriptions::Subscriptions;
 use crate::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
-use crate::{Id, State};
+use crate::{Id, MqttLimit, State};
 
 /// Lookup tables that are derived from the replicated state.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -60,6 +61,7 @@ pub(crate) struct Index {
     pub(crate) queued_bytes: u64,
     pub(crate) queue_bytes: QueueBytes,
     pub(crate) retained_bytes: u64,
+    pub(crate) holdings: Holdings,
 }
 
 /// The indexed fields of a device. `Index::device_changed` updates the lookup tables only if one of
@@ -198,17 +200,26 @@ impl Index {
         after: Option<&Arc<ClientSession>>,
     ) {
         if let Some(before) = before {
+            self.count_session(Count::Out, before);
             self.sessions_of_account.remove(&(before.account.clone(), before.client_id.clone()));
             if let Some(end) = before.ends_at_ticks {
                 self.session_ends.remove(&(end, before.client_id.clone()));
             }
         }
         if let Some(after) = after {
+            self.count_session(Count::In, after);
             self.sessions_of_account.insert((after.account.clone(), after.client_id.clone()));
             if let Some(end) = after.ends_at_ticks {
                 self.session_ends.insert((end, after.client_id.clone()));
             }
         }
+    }
+
+    fn count_session(&mut self, count: Count, session: &ClientSession) {
+        let holder = Holder::account(&session.account);
+        let subscriptions = session.subscriptions.len() as u64;
+        self.holdings.count(count, MqttLimit::Sessions, &holder, 1);
+        self.holdings.count(count, MqttLimit::Subscriptions, &holder, subscriptions);
     }
 }
 
@@ -245,6 +256,7 @@ impl Index {
             queued_bytes: 0,
             queue_bytes: QueueBytes::default(),
             retained_bytes: 0,
+            holdings: Holdings::default(),
         };
         state.tenants.values().for_each(|tenant| index.tenant_added(tenant));
         state.users.values().for_each(|user| index.user_added(user));
@@ -280,6 +292,10 @@ impl Index {
         index.queued_bytes = state.messages.values().map(|stored| stored.message.weight()).sum();
         index.will_bytes = state.wills().map(|will| will.message.weight()).sum();
         index.retained_bytes = state.retained.values().map(|kept| kept.message.weight()).sum();
+        state.wills().for_each(|will| index.holdings.count_will(Count::In, will));
+        for retained in state.retained.values() {
+            index.holdings.count_retained(Count::In, &retained.message);
+        }
         index
     }
 

@@ -27,8 +27,8 @@ pub enum Feature {
     Sums,
     /// Events stay while an integration waits for them: see [`State::oldest_event`].
     SparedEvents,
-    /// [`Command::RefuseDownlink`].
-    RefusedDownlinks,
+    /// [`Command::WriteLog`].
+    DeviceLogs,
     /// A change leaves alone what it does not name.
     NarrowChanges,
     /// A web hook can get arrays of events.
@@ -39,6 +39,10 @@ pub enum Feature {
     FirstFragmentCounts,
     /// A persistent session that is away or slow has cursors in place of queued events.
     SessionCursors,
+    /// Each tenant has a share of the broker's limits.
+    TenantShares,
+    /// A will that is a downlink command is stored like any other.
+    WillDownlinks,
 }
 
 impl Feature {
@@ -49,12 +53,14 @@ impl Feature {
         Self::Corrections,
         Self::Sums,
         Self::SparedEvents,
-        Self::RefusedDownlinks,
+        Self::DeviceLogs,
         Self::NarrowChanges,
         Self::EventArrays,
         Self::DownlinkOutcomes,
         Self::FirstFragmentCounts,
         Self::SessionCursors,
+        Self::TenantShares,
+        Self::WillDownlinks,
     ];
 
     /// What `tern cluster upgrade status` lists while the feature is switched off.
@@ -66,12 +72,14 @@ impl Feature {
             Self::Corrections => "new latest values after `tern codec redecode`",
             Self::Sums => "graphs with old backlogs, and with the exact rates of counters",
             Self::SparedEvents => "events that outlast the event log for an integration",
-            Self::RefusedDownlinks => "events about refused downlink commands",
+            Self::DeviceLogs => "stored events about refused commands and frames",
             Self::NarrowChanges => "sessions, values and event ids that outlast other changes",
             Self::EventArrays => "arrays of events for web hooks",
             Self::DownlinkOutcomes => "downlinks that wait until they fit, or are sent again",
             Self::FirstFragmentCounts => "firmware updates that disregard an earlier one's status",
-            Self::SessionCursors => "persistent MQTT sessions that hold the whole event log",
+            Self::SessionCursors => "events that outlast the event log for a persistent session",
+            Self::TenantShares => "a share of the broker's limits for each tenant",
+            Self::WillDownlinks => "downlink commands in wills that outlast their node",
         }
     }
 
@@ -81,7 +89,7 @@ impl Feature {
         match command {
             Command::CorrectValues(_) => Some(Self::Corrections),
             Command::LimitSparedBytes(..) => Some(Self::SparedEvents),
-            Command::RefuseDownlink(_) => Some(Self::RefusedDownlinks),
+            Command::WriteLog(_) => Some(Self::DeviceLogs),
             Command::RemoveMember { .. } => Some(Self::NarrowChanges),
             _ => None,
         }

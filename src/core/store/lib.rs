@@ -54,11 +54,11 @@ mod table;
 mod text;
 
 pub use apply::{
-    Applied, ApplyError, Change, Dropped, ImportGuard, ImportedDevice, ImportedKeys,
-    RefusedDownlink, Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
+    Applied, ApplyError, Change, DeviceLog, Dropped, ImportGuard, ImportedDevice, ImportedKeys,
+    Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
 };
 pub use broker::acl::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
-pub use broker::client::{MqttMessage, MqttSubscription, MqttWill, Stamp};
+pub use broker::client::{MqttMessage, MqttSubscription, MqttWill, Stamp, WillDownlink};
 pub use broker::client_session::{
     ClientSession, DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage, is_shared,
 };

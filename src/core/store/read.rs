@@ -458,9 +458,14 @@ impl State {
             .map(|(at, place)| (*at, place.clone()))
     }
 
+    /// Queued events below this one are deleted. With cursors, none stays in a queue.
+    pub(crate) const fn first_queued_event(&self) -> u64 {
+        if self.supports(crate::Feature::SessionCursors) { 0 } else { self.events.first }
+    }
+
     pub(crate) fn is_there(&self, pointer: MessageRef) -> bool {
         match pointer {
-            MessageRef::Event(sequence) => sequence >= self.events.first,
+            MessageRef::Event(sequence) => sequence >= self.first_queued_event(),
             MessageRef::Message(number) => self.messages.contains_key(&number),
         }
     }

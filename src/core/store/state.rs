@@ -162,6 +162,10 @@ pub(crate) struct Core {
     #[n(23)]
     #[cbor(with = "mac::cbor_default", has_nil)]
     pub(crate) ancestors: Vec<(Id, WallTime)>,
+    /// The oldest spared event of each application that a persistent session may wait for.
+    #[n(24)]
+    #[cbor(with = "mac::cbor_default", has_nil)]
+    pub(crate) session_positions: BTreeMap<Id, u64>,
 }
 
 /// The downlink frame counters of a session that has ended. The counters are saved because a later

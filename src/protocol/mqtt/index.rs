@@ -466,6 +466,18 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "known fault: thousands of overlapping filters can hide a message from another"]
+    fn known_fault_a_lookup_finds_every_filter() {
+        let mut index = TopicIndex::new();
+        for bits in 0..1_u32 << 13 {
+            let level = |at: u32| if bits >> at & 1 == 0 { "a" } else { "+" };
+            index.insert(&filter(&(0..13).map(level).collect::<Vec<_>>().join("/")), 1_u8, bits);
+        }
+        let name: TopicName = ["a"; 13].join("/").parse().unwrap();
+        assert_eq!(index.lookup(&name, LOOKUP_BUDGET).matches.len(), index.len());
+    }
+
+    #[test]
     fn many_keys_of_one_filter() {
         let mut index = TopicIndex::new();
         for key in (0..=u8::MAX).rev() {

@@ -38,23 +38,14 @@ impl ClientSession {
         self.node.is_some() && self.queue.len() < SESSION_EVENTS_MAX
     }
 
-    /// Drops the oldest entries while there are too many, or their events have left the log.
-    fn cut_queue(&mut self, first_event: u64) {
+    fn push(&mut self, place: QueueEntry) {
+        self.queue.insert(self.next, place);
+        self.next += 1;
         // The limit of all queues together is not modelled: a fuzz run is too short to reach it.
-        while let Some((_, oldest)) = self.queue.first_key_value() {
-            let gone = matches!(oldest.pointer, MessageRef::Event(record) if record < first_event);
-            if !gone && self.queue.len() <= LONG_QUEUE_MAX {
-                break;
-            }
+        if self.queue.len() > LONG_QUEUE_MAX {
             self.queue.pop_first();
             self.dropped += 1;
         }
-    }
-
-    fn push(&mut self, place: QueueEntry, first_event: u64) {
-        self.queue.insert(self.next, place);
-        self.next += 1;
-        self.cut_queue(first_event);
     }
 }
 
@@ -215,7 +206,7 @@ impl Model {
         self.messages.insert(number, (message.clone(), self.now));
         for (client_id, qos) in places {
             let place = QueueEntry { pointer: MessageRef::Message(number), qos, options: None };
-            self.sessions.get_mut(&client_id).expect("listed").push(place, self.first_event);
+            self.sessions.get_mut(&client_id).expect("listed").push(place);
         }
         DONE
     }
@@ -257,7 +248,7 @@ impl Model {
                 continue;
             }
             if session.behind.is_empty() && session.has_room_for_event() {
-                session.push(event_entry(record.sequence), self.first_event);
+                session.push(event_entry(record.sequence));
             } else {
                 session.behind.insert(record.sequence, filters);
             }
@@ -266,22 +257,12 @@ impl Model {
 
     fn catch_up(&mut self, client_id: &str, count: usize) {
         let Some(session) = self.sessions.get_mut(client_id) else { return };
-        session.cut_queue(self.first_event);
         for _ in 0..count {
             if session.has_room_for_event()
                 && let Some((sequence, _)) = session.behind.pop_first()
             {
-                session.push(event_entry(sequence), self.first_event);
+                session.push(event_entry(sequence));
             }
-        }
-    }
-
-    /// Notes where the event log begins now.
-    pub(crate) fn forget_events_below(&mut self, first: u64) {
-        self.first_event = first;
-        for session in self.sessions.values_mut() {
-            let gone = session.behind.extract_if(..first, |_, _| true);
-            session.dropped += gone.map(|(_, filters)| filters).sum::<u64>();
         }
     }
 }

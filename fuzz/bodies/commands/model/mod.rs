@@ -79,9 +79,6 @@ pub(crate) struct Model {
     /// The sequence numbers of the current entry's warnings that a MAC request pauses. The model
     /// does not follow MAC requests, so it takes these from the state machine.
     pub(crate) pause_warnings: BTreeSet<u64>,
-    /// The sequence number of the oldest stored event. This field is updated only between Raft log
-    /// entries.
-    pub(crate) first_event: u64,
     /// Cached replies for answering retried requests. Replies to commands about a device's frames
     /// (`AcceptUplink`, `AcceptJoin` and `PlanDownlink`) are cached per device, not here.
     answers: BTreeMap<RequestId, Reply>,

@@ -9,7 +9,7 @@ use mqtt::{PacketId, ReasonCode, Version};
 use rand_chacha::rand_core::Rng;
 use store::audit::Caller;
 use store::model::QueueItem;
-use store::{Command, LogCode, ProposalError, Refusal, RefusedDownlink, Reply, RequestId};
+use store::{Command, DeviceLog, LogCode, ProposalError, Refusal, Reply, RequestId};
 
 use crate::cluster::pending::{Waiter, is_resent};
 use crate::connection::client::Identity;
@@ -55,7 +55,7 @@ impl Broker {
             && self.is_final(&waiting, why)
         {
             let reason = format!("{REFUSED}: {why}");
-            let refused = RefusedDownlink::new(dev_eui, Some(item.id), LogCode::Unknown, &reason);
+            let refused = DeviceLog::of_refusal(dev_eui, Some(item.id), LogCode::Unknown, &reason);
             self.log_refusal(view, refused);
         }
         self.handle_result(view, waiting, reply);

@@ -14,9 +14,7 @@ use lorawan::DevEui;
 use mqtt::{Delivery, Incoming, Publish, ReasonCode, TopicName};
 use rand_chacha::rand_core::Rng;
 use store::model::{Device, ItemState, MqttAccount, QueueItem};
-use store::{
-    Command, Feature, Id, LogCode, MqttAction, Qos2Publish, Refusal, RefusedDownlink, Reply,
-};
+use store::{Command, DeviceLog, Feature, Id, LogCode, MqttAction, Qos2Publish, Refusal, Reply};
 
 use crate::cluster::pending::Waiter;
 use crate::connection::client::Identity;
@@ -213,7 +211,7 @@ impl Broker {
             Some(Ok(item)) => return PublishCheck::Downlink(Box::new((dev_eui, item))),
             Some(Err(refused)) => {
                 let field = if refused.code == LogCode::DownlinkCodec { "object: " } else { "" };
-                let error = format!("{field}{}", refused.reason);
+                let error = format!("{field}{}", refused.description);
                 self.log_refusal(view, refused);
                 error
             }
@@ -224,8 +222,8 @@ impl Broker {
     }
 
     /// Tells the application of a command that is not queued. A PUBACK of MQTT 3.1.1 cannot.
-    pub(crate) fn log_refusal(&mut self, view: BrokerView<'_>, refused: RefusedDownlink) {
-        if view.state.supports(Feature::RefusedDownlinks) {
+    pub(crate) fn log_refusal(&mut self, view: BrokerView<'_>, refused: DeviceLog) {
+        if view.state.supports(Feature::DeviceLogs) {
             self.propose(Waiter::Nobody, refused.into());
         } else {
             self.incidents.push(Incident::Unlogged(refused));
@@ -252,23 +250,23 @@ impl Broker {
         true
     }
 
-    fn downlink(
+    pub(crate) fn downlink(
         &mut self,
         view: BrokerView<'_>,
         device: &Device,
         payload: &[u8],
         report: Option<Report>,
-    ) -> Result<QueueItem, RefusedDownlink> {
+    ) -> Result<QueueItem, DeviceLog> {
         let dev_eui = device.dev_eui;
         let down = command_down::parse(dev_eui, payload).map_err(|error| {
             let id = command_down::id_of(payload);
-            RefusedDownlink::new(dev_eui, id, LogCode::Unknown, &format!("{REFUSED}: {error}"))
+            DeviceLog::of_refusal(dev_eui, id, LogCode::Unknown, &format!("{REFUSED}: {error}"))
         })?;
         let (f_port, data) = match down.payload {
             Payload::Data { f_port, data } => (f_port, data),
             Payload::Object { f_port, object } => encoded(view, device, f_port, object, report)
                 .map_err(|why| {
-                    RefusedDownlink::new(dev_eui, down.id, LogCode::DownlinkCodec, &why)
+                    DeviceLog::of_refusal(dev_eui, down.id, LogCode::DownlinkCodec, &why)
                 })?,
         };
         let mut drawn = [0; 16];

@@ -186,12 +186,13 @@ impl Broker {
         let Some(client) = self.clients.get(&stream) else { return Ok(filter) };
         let limit = view.state.mqtt_count_limit(MqttLimit::SessionSubscriptions);
         let is_stored = client.persistent || is_shared(text);
+        let account = client.identity.as_ref().map_or("", |identity| &identity.account.name);
         let known = client.subscriptions.contains_key(text);
         let from_shared = || client.subscriptions.range("$share/".to_owned()..);
         let shared = || from_shared().take_while(|(text, _)| is_shared(text)).count();
         let is_full = client.subscriptions.len() >= limit
             || is_shared(text) && shared() >= SHARED_MAX
-            || is_stored && !view.state.has_room_for_subscriptions();
+            || is_stored && !view.state.has_room_for_subscriptions(account);
         let has_room = known || !is_full;
         if has_room { Ok(filter) } else { Err(ReasonCode::QuotaExceeded) }
     }

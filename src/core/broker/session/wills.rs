@@ -13,7 +13,7 @@ use clock::{Duration, Instant};
 use integration::command_down;
 use mqtt::{ReasonCode, Will};
 use planted_bugs::Bug;
-use store::{Command, MqttMessage, MqttWill, NodeId, Stamp};
+use store::{Command, Feature, MqttMessage, MqttWill, NodeId, Stamp, WillDownlink};
 
 use crate::cluster::pending::Waiter;
 use crate::connection::client::Identity;
@@ -147,22 +147,25 @@ impl Broker {
     /// removed. Publishing is skipped only if the Last Will has a delay and the client resumes its
     /// session.
     pub(crate) fn will_command(
-        &self,
+        &mut self,
         view: BrokerView<'_>,
         stream: StreamId,
         resumes: bool,
     ) -> Option<Command> {
         let client = self.clients.get(&stream)?;
-        let Identity { account, name, stamp, .. } = &**client.identity.as_ref()?;
+        let identity = client.identity.clone()?;
+        let Identity { account, name, stamp, .. } = &*identity;
         if !self.quorum {
             return None;
         }
-        // Publishing to a `command/down` topic normally enqueues a downlink. If the replicated
-        // state machine published a Last Will to a `command/down` topic, no downlink would be
-        // enqueued. This node therefore keeps such a will message in memory and does not replicate
-        // it.
-        let is_plain = |will: &&Will| command_down::parse_topic(will.topic.as_str()).is_none();
-        let Some(will) = client.will.as_ref().map(|last| &last.will).filter(is_plain) else {
+        let (session_s, keep_alive_s) = (client.expiry_s, client.connection.keep_alive_secs());
+        let will = client.will.as_ref().map(|last| last.will.clone());
+        let downlink = will.as_ref().and_then(|will| self.downlink_in(view, &identity, will));
+        // A command that is not valid stays on this node, which refuses it when it is due.
+        let is_stored = |will: &Will| {
+            downlink.is_some() || command_down::parse_topic(will.topic.as_str()).is_none()
+        };
+        let Some(will) = will.filter(is_stored) else {
             let old = view.state.will(name)?;
             let publish = old.is_due_at_reconnect(resumes);
             return Some(Command::EndWill { client_id: name.clone(), stamp: old.stamp, publish });
@@ -173,11 +176,27 @@ impl Broker {
             account: account.name.clone(),
             stamp: *stamp,
             boot: self.boot,
-            delay_s: will.delay_secs.min(client.expiry_s),
+            delay_s: will.delay_secs.min(session_s),
             expiry_s: will.properties.message_expiry_secs,
-            keep_alive_s: Some(client.connection.keep_alive_secs()).filter(|secs| *secs > 0),
+            keep_alive_s: Some(keep_alive_s).filter(|secs| *secs > 0),
+            downlink,
         });
         Some(Command::SetWill { will, resumes })
+    }
+
+    /// Returns what a will queues, if it is a valid downlink command.
+    fn downlink_in(
+        &mut self,
+        view: BrokerView<'_>,
+        identity: &Identity,
+        will: &Will,
+    ) -> Option<Box<WillDownlink>> {
+        let named = command_down::parse_topic(will.topic.as_str());
+        let (application, dev_eui) =
+            named.filter(|_| view.state.supports(Feature::WillDownlinks))?;
+        let device = view.state.device(dev_eui).filter(|it| it.application_id == application)?;
+        let item = self.downlink(view, device, &will.payload, None).ok()?;
+        Some(Box::new(WillDownlink { application, dev_eui, item, caller: identity.caller() }))
     }
 
     /// Schedules a will to be published when its Will Delay Interval has elapsed or the session

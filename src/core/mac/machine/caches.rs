@@ -307,7 +307,7 @@ const LOGS_PER_SECOND: u32 = 50;
 /// per combination of device and event code.
 const LOG_KINDS_MAX: usize = 4_096;
 
-/// Rate-limits the `log` events that a node publishes directly, without going through Raft.
+/// Rate-limits the `log` events of the MAC layer, because anybody with a radio can cause them.
 #[derive(Debug, Default)]
 pub(super) struct LogLimit {
     last: BTreeMap<(DevEui, LogCode), Instant>,

@@ -80,7 +80,7 @@ impl Senders {
     /// Looks at the groups that may have changed.
     pub(crate) fn follow(&self, cx: &mut Context, now: Now, advance: Advance<'_>) {
         let changed: Vec<_> = match advance {
-            Advance::Entry { applied, .. } => applied.multicast_groups.iter().copied().collect(),
+            Advance::Entry { applied, .. } => applied.multicast_groups.clone(),
             Advance::Snapshot { .. } => cx.state.multicast_groups().map(|group| group.id).collect(),
         };
         for id in changed {
@@ -104,12 +104,7 @@ impl Senders {
     }
 
     /// Proposes the step that is due. Returns when to look at the group again, if it waits.
-    fn serve_group(
-        cx: &mut Context,
-        now: Now,
-        id: Id,
-        sender: &mut Sender,
-    ) -> Option<Instant> {
+    fn serve_group(cx: &mut Context, now: Now, id: Id, sender: &mut Sender) -> Option<Instant> {
         let group = cx.state.multicast_group(id)?;
         let (f_cnt, item) = cx.state.multicast_queue(id).next()?;
         if !cx.is_leader() || cx.phase == Phase::Starting || cx.halted {

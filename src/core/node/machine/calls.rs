@@ -283,14 +283,14 @@ impl Node {
     pub fn refuse_downlink(
         &mut self,
         now: Now,
-        refused: Option<store::RefusedDownlink>,
+        refused: Option<store::DeviceLog>,
     ) -> Option<Command> {
         self.count_delivery("downlink_refused");
         let refused = refused?;
-        if self.cx.state.supports(store::Feature::RefusedDownlinks) {
+        if self.cx.state.supports(store::Feature::DeviceLogs) {
             return Some(refused.into());
         }
-        notices::publish_error(&mut self.cx, now, refused.dev_eui, refused.code, &refused.reason);
+        notices::publish(&mut self.cx, now, &refused);
         None
     }
 

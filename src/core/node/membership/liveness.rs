@@ -329,11 +329,7 @@ impl Liveness {
     /// Sends the failure detector's pings and indirect probes to other nodes, and publishes the
     /// detector's findings as events. On the Raft leader, this function also proposes any necessary
     /// changes to member statuses.
-    pub(crate) fn poll_detector(
-        &mut self,
-        cx: &mut Context,
-        now: Now,
-    ) {
+    pub(crate) fn poll_detector(&mut self, cx: &mut Context, now: Now) {
         while let Some(effect) = self.detector.poll_effect() {
             match effect {
                 Effect::Ping { to } => cx.peers.send(NodeId(to), PeerMessage::Ping),
@@ -471,7 +467,10 @@ impl Liveness {
             let returns = matches!(member.status, Down | Healing | Cleaned);
             match wanted(member, life, report, applied) {
                 Some(status) => changes.push((id, status)),
-                None if returns && life == PeerState::Alive && !cx.timers.is_set(Timer::MemberStatuses) => {
+                None if returns
+                    && life == PeerState::Alive
+                    && !cx.timers.is_set(Timer::MemberStatuses) =>
+                {
                     cx.peers.send(id, PeerMessage::Ping);
                     proposed = true;
                 }
@@ -486,13 +485,7 @@ impl Liveness {
         }
     }
 
-    fn write_status(
-        &mut self,
-        cx: &mut Context,
-        now: Instant,
-        id: NodeId,
-        status: MemberStatus,
-    ) {
+    fn write_status(&mut self, cx: &mut Context, now: Instant, id: NodeId, status: MemberStatus) {
         if cx.outbox.is_open(Owner::MemberStatus(id)) {
             return;
         }

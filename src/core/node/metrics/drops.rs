@@ -402,7 +402,7 @@ pub(crate) fn count_broker_drops(cx: &mut Context, now: Now) -> Vec<WatchLine> {
         cx.metrics.count_incident(&note);
         cx.note_incident(now, &note);
         if let Incident::Unlogged(refused) = &note {
-            notices::publish_error(cx, now, refused.dev_eui, refused.code, &refused.reason);
+            notices::publish(cx, now, refused);
         }
         if let Incident::NotAllowed { name, .. } = &note {
             cx.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);

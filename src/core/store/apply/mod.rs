@@ -24,7 +24,7 @@ use clock::WallTime;
 use cluster::bootstrap::BootstrapParams;
 pub use cluster::renew::{Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage};
 pub(crate) use event_writer::EventWriter;
-pub use frames::queue::RefusedDownlink;
+pub use frames::device_log::DeviceLog;
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
 use planted_bugs::Bug;
@@ -240,26 +240,30 @@ impl State {
     /// to the remaining commands go into a single cluster-wide list of limited length.
     fn apply_proposal(&mut self, proposal: &Proposal, applied: &mut Applied) -> Reply {
         let (request, command) = (proposal.request, &proposal.command);
-        let class = command.properties().class;
-        let about_frame = class == Class::Frame;
+        let about_frame = command.properties().class == Class::Frame;
         if !about_frame && let Some(reply) = self.recorded_reply(request) {
             planted_bugs::sometimes("request-answered-again");
             return reply.clone();
         }
-        // A change is described before it is made, while its object is as it was.
-        let record = self.audit_record(proposal);
-        let decision = self
-            .check_not_dissolved(class)
-            .and_then(|()| self.check_old_level(command))
-            .and_then(|()| self.apply_command(request, command, applied));
-        if let (Ok(_), Some(record)) = (&decision, record) {
-            self.append_audit_record(record, applied);
-        }
-        let reply = decision.unwrap_or_else(Reply::Refused);
+        let reply = self.decide(proposal, applied).unwrap_or_else(Reply::Refused);
         if !about_frame {
             self.record_reply(request, &reply);
         }
         reply
+    }
+
+    /// Makes a change together with its audit record, or refuses it.
+    fn decide(&mut self, proposal: &Proposal, applied: &mut Applied) -> ApplyResult {
+        let Proposal { request, command, .. } = proposal;
+        self.check_not_dissolved(command.properties().class)?;
+        self.check_old_level(command)?;
+        // A change is described before it is made, while its object is as it was.
+        let record = self.audit_record(proposal);
+        let reply = self.apply_command(*request, command, applied)?;
+        if let Some(record) = record {
+            self.append_audit_record(record, applied);
+        }
+        Ok(reply)
     }
 
     fn apply_command(
@@ -371,7 +375,7 @@ impl State {
             C::Activate { dev_eui, session } => self.activate(*dev_eui, session, applied),
             C::Deactivate(dev_eui) => self.deactivate(*dev_eui, applied),
             C::Enqueue { dev_eui, item } => self.enqueue_for_application(*dev_eui, item, applied),
-            C::RefuseDownlink(refused) => self.log_refused_downlink(refused, applied),
+            C::WriteLog(log) => self.write_log(DeviceLog::clone(log), applied),
             C::FlushQueue(dev_eui) => self.flush_queue(*dev_eui, applied),
             C::CancelItem { dev_eui, item_id } => self.cancel_item(*dev_eui, *item_id, applied),
             C::OpenClientSession { client_id, account, clean_start, expiry_s, node } => {

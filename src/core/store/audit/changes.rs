@@ -189,7 +189,7 @@ impl State {
             | C::RecordTxAck(_)
             | C::FinishDecodes(_)
             | C::CorrectValues(_)
-            | C::RefuseDownlink(_)
+            | C::WriteLog(_)
             | C::ReportGateway(..)
             | C::OpenClientSession { .. }
             | C::CloseClientSession { .. }

@@ -4,8 +4,13 @@
 
 use bytes::Bytes;
 use clock::WallTime;
+use lorawan::DevEui;
 use mac::NodeId;
 use minicbor::{Decode, Encode};
+
+use crate::Id;
+use crate::audit::Caller;
+use crate::model::QueueItem;
 
 /// One subscription of a persistent session.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -128,6 +133,26 @@ pub struct MqttWill {
     /// The keep-alive of the client's connection in seconds, if it has one.
     #[n(6)]
     pub keep_alive_s: Option<u16>,
+    /// What the message queues, if it is a downlink command.
+    #[n(7)]
+    pub downlink: Option<Box<WillDownlink>>,
+}
+
+/// The downlink command in a will.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct WillDownlink {
+    /// The application that the topic names.
+    #[n(0)]
+    pub application: Id,
+    /// The device that it names.
+    #[n(1)]
+    pub dev_eui: DevEui,
+    /// The downlink.
+    #[n(2)]
+    pub item: QueueItem,
+    /// The client, for the audit log.
+    #[n(3)]
+    pub caller: Caller,
 }
 
 impl MqttWill {

@@ -96,12 +96,12 @@ impl State {
         block.get(usize::try_from(place % BLOCK).ok()?).copied()
     }
 
-    /// Returns the first place of a list whose event is still in the log.
-    pub(crate) fn first_kept_place(&self, list: &ListKey) -> u64 {
+    /// Returns the first place of a list whose event has the sequence number `from` or a later one.
+    pub(crate) fn first_place_from(&self, list: &ListKey, from: u64) -> u64 {
         let EventList { first, end } = self.event_list(list);
         let blocks = self.listed_events.range((list.clone(), 0)..=(list.clone(), u64::MAX));
         let mut kept = blocks.filter_map(|((_, number), block)| {
-            let gone = block.partition_point(|sequence| *sequence < self.first_event());
+            let gone = block.partition_point(|sequence| *sequence < from);
             (gone < block.len()).then_some(number * BLOCK + gone as u64)
         });
         kept.next().map_or(end, |place| place.max(first))

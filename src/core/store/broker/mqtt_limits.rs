@@ -6,6 +6,7 @@ use core::ops::RangeInclusive;
 
 use minicbor::{Decode, Encode};
 
+use super::holdings::Holder;
 use crate::State;
 use crate::legacy::{self, OldRule};
 use crate::limits::{
@@ -100,10 +101,10 @@ impl State {
         usize::try_from(self.mqtt_limit(limit)).unwrap_or(usize::MAX)
     }
 
-    /// Whether the stored sessions together can take more subscriptions.
-    pub fn has_room_for_subscriptions(&self) -> bool {
+    /// Whether the stored sessions of an account can take more subscriptions.
+    pub fn has_room_for_subscriptions(&self, account: &str) -> bool {
         let stored = self.index.subscriptions.len() + self.index.shares.len();
-        stored < self.mqtt_count_limit(MqttLimit::Subscriptions)
+        self.has_room(MqttLimit::Subscriptions, &Holder::account(account), stored as u64, 1)
     }
 
     /// The size to which a queue is cut after it has taken a message. A queue that was over its

@@ -107,6 +107,7 @@ impl Core {
             last_audit_record: _,
             spared_limits: _,
             ancestors: _,
+            session_positions: _,
             audit_target,
         } = self;
         let is_restored = cluster.as_ref().is_some_and(|cluster| cluster.parent.is_some());

@@ -6,4 +6,5 @@ pub mod held_events;
 pub(super) mod history_registry;
 pub(super) mod missing_events;
 pub(crate) mod retention;
+pub(crate) mod session_waits;
 pub(crate) mod spared;

@@ -16,9 +16,11 @@ const SAMPLE_MIN: Duration = Duration::from_secs(60);
 /// Under a retention that an operator has set, one segment is deleted in so many microseconds.
 /// That is 40 MiB a second, several times what a node can write.
 const TRIM_EVERY_MICROS: u64 = 100_000;
+/// How often the sessions are searched for spared events that they have passed.
+const SESSIONS_EVERY_MICROS: u64 = 60_000_000;
 
 /// The bounds of the event log. The oldest events are deleted when either is reached, unless an
-/// integration waits for them.
+/// integration or a persistent session waits for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Retention {
     /// The size of all encoded events, in bytes.
@@ -109,7 +111,10 @@ impl State {
         let mut dropped = DroppedSpans::default();
         if trimmed.is_some() {
             self.spare_awaited(&mut dropped);
-            self.skip_deleted_events(applied);
+        } else if self.core.ticks % SESSIONS_EVERY_MICROS < elapsed_micros
+            && !self.core.session_positions.is_empty()
+        {
+            self.note_session_positions();
         }
         if is_due {
             self.drop_spared(&mut dropped, applied);

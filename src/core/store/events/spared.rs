@@ -1,8 +1,9 @@
-//! Keeps the events for which an integration waits beyond the bounds of the event log.
+//! Keeps the events for which somebody waits beyond the bounds of the event log.
 //!
 //! From [`State::first_event`] on, the log is whole. When a segment leaves that part, the events of
-//! an application stay if one of its integrations has not passed them: they are *spared*. All other
-//! events of the segment are deleted, so a target that is away costs only the room of its own.
+//! an application stay if an integration or a persistent session has not passed them: they are
+//! *spared*. All other events of the segment are deleted, so a reader that is away costs only the
+//! room of its own.
 //!
 //! A member that lacks room limits the spared bytes. Beyond that limit, the tenant that has the
 //! most loses its oldest.
@@ -18,7 +19,7 @@ use crate::integrations::Integration;
 use crate::{Feature, Id, NodeId, Reply, State};
 
 /// Stands for all applications in the segments from before [`Feature::SparedEvents`].
-const ANY: Id = Id([0; 16]);
+pub(super) const ANY: Id = Id([0; 16]);
 /// Even a member without room spares this fraction of the size of the event log.
 const SPARED_FRACTION_MIN: u64 = 16;
 /// One log entry lets go of no more shares, and stops when they span so many events. Commits wait
@@ -142,6 +143,7 @@ impl State {
 
     /// Call this when [`Feature::SparedEvents`] begins.
     pub(crate) fn begin_sparing(&mut self) {
+        self.skip_deleted_events(ANY, self.first_event(), &mut Applied::default());
         self.event_shares.extend(self.events.whole_shares().map(|it| ((it.first, ANY), it)));
         for id in self.integrations.keys().copied().collect::<Vec<_>>() {
             let first = self.first_event();
@@ -155,17 +157,22 @@ impl State {
 
     /// Spares what is awaited of the segments that have left the whole part of the log.
     pub(super) fn spare_awaited(&mut self, dropped: &mut DroppedSpans) {
+        let Some(&((oldest, _), _)) = self.event_shares.get_min() else { return };
+        let waits = self.session_waits(oldest);
         while let Some(&((segment, application), share)) = self.event_shares.get_min()
             && segment < self.first_event()
         {
             self.event_shares.remove(&(segment, application));
-            if self.readers_of(application).any(|reader| share.is_awaited_by(reader)) {
+            if waits.position(self, application).is_some_and(|position| position < share.end)
+                || self.readers_of(application).any(|reader| share.is_awaited_by(reader))
+            {
                 self.spared.insert((application, segment), share);
                 *self.index.spared_bytes.entry(application).or_default() += share.bytes;
             } else {
                 dropped.add(segment, share);
             }
         }
+        self.note_session_positions();
     }
 
     /// Lets go of the spared events that nobody awaits any more, and of those beyond the limit.
@@ -177,6 +184,11 @@ impl State {
             self.index.unspare(application, share.bytes);
             self.count_lost(application, share, applied);
             dropped.add(segment, share);
+            if self.session_position(application) < share.end {
+                // This searches all sessions, so the next share waits for another entry.
+                self.skip_deleted_events(application, share.end, applied);
+                return self.note_session_positions();
+            }
             if dropped.events() >= DROPPED_SPAN_MAX {
                 return;
             }
@@ -201,7 +213,9 @@ impl State {
     /// The index must be built anew afterwards.
     pub(crate) fn forget_events_below(&mut self, first: u64, applied: &mut Applied) {
         self.events.forget_below(first);
-        self.skip_deleted_events(applied);
+        if self.supports(Feature::SessionCursors) {
+            self.skip_deleted_events(ANY, first, applied);
+        }
         let whole = self.event_shares.iter().map(|((_, application), it)| (*application, *it));
         let spared = self.spared.iter().map(|((application, _), it)| (*application, *it));
         let cut: Vec<_> = whole.chain(spared).filter(|(_, share)| share.first < first).collect();
@@ -227,10 +241,15 @@ impl State {
         all.into_iter().flatten().chain(self.integrations_of(application))
     }
 
+    fn session_position(&self, application: Id) -> u64 {
+        self.core.session_positions.get(&application).copied().unwrap_or(u64::MAX)
+    }
+
     fn passed_share(&self) -> Option<(Id, u64)> {
         self.index.spared_bytes.keys().find_map(|&application| {
             let readers = || self.readers_of(application);
-            let position = readers().map(|it| it.progress.next).min().unwrap_or(u64::MAX);
+            let positions = readers().map(|it| it.progress.next);
+            let position = positions.fold(self.session_position(application), u64::min);
             let mut passed = self.spared_of(application).take_while(|(_, it)| it.end <= position);
             let (segment, _) =
                 passed.find(|(_, share)| !readers().any(|it| share.is_awaited_by(it)))?;

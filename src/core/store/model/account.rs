@@ -105,7 +105,7 @@ pub struct ApiKey {
 }
 
 /// The set of topics that an MQTT account is allowed to access.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum MqttScope {
     /// Every topic of every tenant.
     #[n(0)]

@@ -616,9 +616,9 @@ pub enum Command {
     /// A member has room for so many bytes of spared events, or for any number again.
     #[n(143)]
     LimitSparedBytes(#[n(0)] NodeId, #[n(1)] Option<u64>),
-    /// Write the `log` event about a downlink command that was not queued.
+    /// Write a `log` event about a command or a frame that a node has refused.
     #[n(144)]
-    RefuseDownlink(#[n(0)] Box<crate::RefusedDownlink>),
+    WriteLog(#[n(0)] Box<crate::DeviceLog>),
     /// Let a member leave, unless the one that asks for it is leaving itself.
     #[n(145)]
     RemoveMember {

@@ -92,7 +92,7 @@ impl Command {
             | Self::Deactivate(_)
             | Self::ForceRejoin(..)
             | Self::Enqueue { .. }
-            | Self::RefuseDownlink(_)
+            | Self::WriteLog(_)
             | Self::PutChannelPlan(_)
             | Self::PutJoinServer(_)
             | Self::AddRelayDevice(..)

@@ -211,7 +211,7 @@ pub(super) fn samples() -> Vec<Command> {
             object: "{}".into(),
         }]),
         Command::LimitSparedBytes(NodeId(1), Some(2)),
-        crate::RefusedDownlink::new(DevEui::from_be_bytes([1; 8]), None, LogCode::Unknown, "no")
+        crate::DeviceLog::of_refusal(DevEui::from_be_bytes([1; 8]), None, LogCode::Unknown, "no")
             .into(),
         Command::RemoveMember { node: NodeId(1), by: NodeId(2) },
     ]
@@ -481,7 +481,7 @@ const BYTES: &[&str] = &[
     "82188e8181844801010101010101010203627b7d",
     // LimitSparedBytes
     "82188f820102",
-    // RefuseDownlink
+    // WriteLog
     "8218908184480101010101010101f600626e6f",
     // RemoveMember
     "821891820102",

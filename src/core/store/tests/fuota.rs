@@ -287,6 +287,13 @@ fn known_fault_an_unchanged_status_is_no_evidence_of_the_image() {
 }
 
 #[test]
+#[ignore = "known fault: an update overwrites the device's multicast group 0"]
+fn known_fault_an_update_asks_which_multicast_groups_are_free() {
+    const MC_GROUP_STATUS_REQ: u8 = 1;
+    assert_eq!(Update::started(1).send(1, &[])[..2], [MULTICAST, MC_GROUP_STATUS_REQ]);
+}
+
+#[test]
 fn a_count_above_what_was_sent_is_no_success() {
     let mut update = Update::started(1);
     update.round([1, 0, 3, 0, 0]);

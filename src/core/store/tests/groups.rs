@@ -70,7 +70,9 @@ fn the_other_strategies_keep_a_device_with_one_member() {
 pub(super) fn set_will(count: u64, delay_s: u32, resumes: bool) -> Command {
     let (message, stamp) = (message("will", b"x", 1, false), Stamp { count, node: NODE });
     let (account, expiry_s, keep_alive_s) = ("all".into(), None, None);
-    let will = MqttWill { message, account, stamp, boot: 1, delay_s, expiry_s, keep_alive_s };
+    let (boot, downlink) = (1, None);
+    let will =
+        MqttWill { message, account, stamp, boot, delay_s, expiry_s, keep_alive_s, downlink };
     Command::SetWill { will: Box::new(will), resumes }
 }
 
@@ -98,5 +100,25 @@ fn a_will_is_published_once_whichever_node_asks_first() {
     ] {
         assert_eq!(log.done(command.clone()).retained.len(), published, "{command:?}");
         through_a_snapshot(&mut log);
+    }
+}
+
+#[test]
+fn a_will_that_is_a_command_queues_it_once_or_says_why_not() {
+    for (application, f_port, outcome) in
+        [(APPLICATION, 1, (1, 0)), (APPLICATION, 0, (0, 1)), (Id([51; 16]), 1, (0, 0))]
+    {
+        let mut log = with_accounts();
+        let Command::SetWill { mut will, .. } = set_will(1, 0, false) else { panic!() };
+        let item = QueueItem { f_port, ..item(1, false, 1) };
+        let (dev_eui, caller) = (log.device().dev_eui, crate::audit::Caller::default());
+        will.downlink = Some(Box::new(crate::WillDownlink { application, dev_eui, item, caller }));
+        log.done(Command::SetWill { will, resumes: false });
+        through_a_snapshot(&mut log);
+        let records = log.state.audit_record_count();
+        let events = log.done(publish_will(1)).events.len();
+        log.done(publish_will(1));
+        assert_eq!((log.device().queue.len(), events), outcome);
+        assert_eq!(log.state.audit_record_count() - records, outcome.0);
     }
 }

@@ -145,3 +145,42 @@ fn a_message_costs_a_step_for_each_session_that_gets_it() {
     let steps = ["t", "u"].map(|topic| log.state.steps_of(&publish(topic, 1, false)));
     assert_eq!(steps, [4, 1]);
 }
+
+#[test]
+fn one_tenant_cannot_take_the_share_of_another() {
+    type Store = fn(&mut Log, &str) -> bool;
+    let session: Store = |log, name| {
+        let account = name.split('/').next().unwrap();
+        !matches!(log.propose(open(name, account, false, FOREVER, 1)).0, Reply::Refused(_))
+    };
+    let subscription: Store = |log, name| {
+        let account = name.split('/').next().unwrap();
+        let (_, fence) = opened(log, open(name, account, false, FOREVER, 1));
+        log.propose(subscribe(name, fence, "a", 1)).0 == Reply::Done
+    };
+    let retained: Store = |log, name| {
+        let topic = name.replace("app/", &format!("application/{APPLICATION}/"));
+        log.propose(publish(&topic, 1, true)).0 == Reply::Done
+    };
+    let will: Store = |log, name| {
+        let Command::SetWill { mut will, .. } = groups::set_will(1, 0, false) else { panic!() };
+        will.account = name.split('/').next().unwrap().into();
+        will.message.publisher = name.into();
+        log.done(Command::SetWill { will, resumes: false });
+        log.state.will(name).is_some()
+    };
+    for (which, store) in [
+        (MqttLimit::Sessions, session),
+        (MqttLimit::Subscriptions, subscription),
+        (MqttLimit::RetainedMessages, retained),
+        (MqttLimit::Wills, will),
+    ] {
+        let mut log = with_accounts();
+        log.done(limit(which, 6));
+        let stored = ["all", "app"].map(|account| {
+            (0..9).filter(|number| store(&mut log, &format!("{account}/{number}"))).count()
+        });
+        assert_eq!(stored, [6, 3], "{which:?}");
+        log.state.assert_consistent();
+    }
+}

@@ -206,16 +206,79 @@ fn after_a_long_absence() -> (Log, Applied) {
 }
 
 #[test]
-fn a_session_counts_its_own_events_that_leave_the_log() {
+fn events_outlast_the_log_until_their_session_has_read_them() {
     let (mut log, applied) = after_a_long_absence();
-    assert_eq!(applied.dropped, [Dropped::QueueFull { client_id: "app/c".into(), messages: 600 }]);
-    assert_eq!(waiting_and_dropped(&log, "app/c"), (1, 600));
-    assert_eq!(return_and_read(&mut log, "app/c"), [608]);
+    assert_eq!((applied.dropped, log.state.first_event()), (vec![], 608));
+    assert_eq!(log.state.next_kept_event(OTHER, 1), 608, "nobody waits for these");
+    log.state = restore(&log.state);
+    log.pass(3_600);
+    assert_eq!((log.state.oldest_event(), waiting_and_dropped(&log, "app/c")), (1, (601, 0)));
+    assert!(return_and_read(&mut log, "app/c").into_iter().eq((1..=600).chain([608])));
+    log.pass(60);
+    assert_eq!(log.state.spared_bytes(), 0);
 }
 
 #[test]
-#[ignore = "known fault: events are spared for integrations, but not for persistent sessions"]
-fn known_fault_events_outlast_the_log_for_a_session_that_waits() {
-    let (log, _) = after_a_long_absence();
-    assert_eq!(waiting_and_dropped(&log, "app/c"), (601, 0));
+fn the_events_in_the_queue_of_a_session_are_spared_too() {
+    let mut log = with_accounts();
+    let fence = connect(&mut log, "app/c");
+    log.done(subscribe("app/c", fence, "$share/all/#", 1));
+    write(&mut log, APPLICATION, 3);
+    log.pass(EVENT_SEGMENT_AGE.as_secs());
+    write(&mut log, OTHER, 1);
+    log.pass(EVENT_AGE_MAX.as_secs());
+    write(&mut log, APPLICATION, 1);
+    assert_eq!((log.state.oldest_event(), log.state.first_event()), (1, 4));
+    assert_eq!(read_all(&mut log, "app/c", fence), [1, 2, 3, 5]);
+}
+
+#[test]
+fn without_room_the_session_of_the_largest_tenant_counts_its_losses() {
+    let mut log = with_accounts();
+    leave_with(&mut log, "app/few", &["#"]);
+    leave_with(&mut log, "all/many", &[&format!("application/{OTHER}/#")]);
+    write(&mut log, APPLICATION, 5);
+    write(&mut log, OTHER, 600);
+    log.pass(EVENT_SEGMENT_AGE.as_secs());
+    write(&mut log, OTHER, 1);
+    log.pass(EVENT_AGE_MAX.as_secs());
+    let half = log.state.spared_bytes() / 2;
+    log.state.events.bounds.bytes = half;
+    log.done(Command::LimitSparedBytes(NODE, Some(half)));
+    log.pass(1);
+    assert_eq!(waiting_and_dropped(&log, "app/few"), (5, 0));
+    assert_eq!(waiting_and_dropped(&log, "all/many"), (1, 600));
+    assert_eq!(return_and_read(&mut log, "all/many"), [606]);
+}
+
+#[test]
+fn a_session_that_keeps_changing_its_filters_has_a_bounded_number_of_cursors() {
+    let mut log = with_accounts();
+    log.done(mqtt_limits::limit(MqttLimit::SessionSubscriptions, 1));
+    for _ in 0..5 {
+        leave_with(&mut log, "app/c", &["#"]);
+        write(&mut log, APPLICATION, 2 * SESSION_EVENTS_MAX);
+        let fence = connect(&mut log, "app/c");
+        let (client_id, remove) = ("app/c".into(), vec!["#".to_owned()]);
+        log.done(Command::Subscribe { client_id, fence, add: vec![], remove });
+    }
+    assert_eq!(log.state.cursors_of("app/c").count(), 2);
+    let (waiting, dropped) = waiting_and_dropped(&log, "app/c");
+    assert!(dropped > 0 && waiting + dropped == 10 * SESSION_EVENTS_MAX as u64);
+}
+
+#[test]
+fn an_event_from_a_list_has_the_identifiers_of_its_subscriptions() {
+    let mut log = with_accounts();
+    let fence = connect(&mut log, "app/c");
+    let marked = |filter, id| crate::MqttSubscription { identifier: Some(id), ..wish(filter, 1) };
+    let add = vec![marked("#", 7), marked("application/#", 9)];
+    log.done(Command::Subscribe { client_id: "app/c".into(), fence, add, remove: vec![] });
+    log.done(close("app/c", fence, false));
+    write(&mut log, APPLICATION, 1);
+    connect(&mut log, "app/c");
+    let queue = log.state.client_queue("app/c", 0);
+    let identifiers: Vec<_> =
+        queue.map(|(_, it)| it.options.clone().unwrap().identifiers).collect();
+    assert_eq!(identifiers, [[7, 9]]);
 }

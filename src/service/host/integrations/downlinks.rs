@@ -12,7 +12,7 @@ use lorawan::DevEui;
 use store::audit::{ActorKind, Caller, Channel, Origin};
 use store::integrations::Integration;
 use store::model::{ItemState, QueueItem};
-use store::{Command, Id, LogCode, RefusedDownlink};
+use store::{Command, DeviceLog, Id, LogCode};
 
 use crate::alerts::search::commit;
 use crate::env::world::World;
@@ -78,7 +78,7 @@ async fn queue(
     tracing::info!(%application, ?named, why, "a downlink from another broker is refused");
     let why = format!("a downlink from the other broker is refused: {why}");
     let item_id = command_down::id_of(&downlink.payload);
-    let refused = device.map(|it| RefusedDownlink::new(it, item_id, LogCode::Unknown, &why));
+    let refused = device.map(|it| DeviceLog::of_refusal(it, item_id, LogCode::Unknown, &why));
     let event = context.with_node(|node, now| node.refuse_downlink(now, refused)).await?;
     match event {
         Some(event) => commit(world, context, event).await.then_some(()),

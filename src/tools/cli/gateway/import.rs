@@ -22,7 +22,8 @@ pub(super) const HELP: &str = "\
   tern gateway import sites.csv --replace    also changes existing gateways
 FILE is xlsx, or CSV as spreadsheets save it, with column names in the first line:
   gateway_id,name,latitude,longitude,tag.site
-or JSON as ChirpStack lists gateways. Nothing is written unless every row is good.";
+or JSON as ChirpStack lists gateways. Nothing is written unless every row is good.
+The reports of a gateway no longer overwrite a location that the file gives it.";
 
 /// How long a row is retried while the cluster is unavailable. An election ends well within it.
 const RETRY_FOR: Duration = Duration::from_secs(15);

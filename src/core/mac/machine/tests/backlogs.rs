@@ -132,6 +132,17 @@ fn a_gps_time_needs_no_counter() {
     assert_eq!(world.seen.accepted[0].received_at, heard);
 }
 
+#[test]
+#[ignore = "known fault: a copy without a time can give a frame of a backlog its arrival time"]
+fn known_fault_the_copy_with_a_gps_time_dates_a_frame() {
+    let mut world = world();
+    let heard = world.now().wall.saturating_sub(Duration::from_secs(3_600));
+    world.hear_868(1_000, &plain_up(11));
+    hear_old(&mut world, 1_050, 11, heard);
+    world.run_to(10_000);
+    assert_eq!(world.seen.accepted[0].received_at, heard);
+}
+
 /// Returns by how many seconds the time of an uplink is wrong, which a gateway with a proven clock
 /// has brought so many seconds late.
 fn error_after_delay(delay_s: u64) -> u64 {

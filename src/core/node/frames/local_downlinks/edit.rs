@@ -96,7 +96,9 @@ impl QueueEdit {
             false => (LogLevel::Warning, LogCode::FCntDown, WAITS),
         };
         // A PUBACK cannot say this.
-        notices::tell_of_item(cx, now, (dev_eui, item.id), level, code, text);
+        let context = [("queue_item_id".to_owned(), item.id.to_string())].into();
+        let log = store::DeviceLog { dev_eui, level, code, description: text.into(), context };
+        notices::publish(cx, now, &log);
         cx.metrics.downlinks.count("queued_without_quorum");
         Ok((key, Reply::Local(can_send)))
     }

@@ -13,6 +13,7 @@ use crate::apply::{Applied, ApplyResult, Change, Dropped};
 use crate::broker::client_session::{
     DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage,
 };
+use crate::broker::holdings::{Count, Holder};
 use crate::broker::subscriptions::{Interest, Matching};
 use crate::legacy::OldRule;
 use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_MAX};
@@ -167,12 +168,13 @@ impl State {
     pub(super) fn check_retained(&self, message: &MqttMessage) -> Result<(), Refusal> {
         let old = self.retained.get(&message.topic).map_or(0, |old| old.message.weight());
         let new = if message.payload.is_empty() { 0 } else { message.weight() };
-        let bytes = self.index.retained_bytes.saturating_sub(old).saturating_add(new);
-        if new > old && bytes > self.mqtt_limit(MqttLimit::RetainedBytes) {
+        let (holder, bytes) = (Holder::of_retained(message), self.index.retained_bytes);
+        if new > old && !self.has_room(MqttLimit::RetainedBytes, &holder, bytes, new - old) {
             return Err(Refusal::LimitReached("too many bytes are retained".into()));
         }
-        let max = self.mqtt_count_limit(MqttLimit::RetainedMessages);
-        if new > 0 && old == 0 && self.retained.len() >= max {
+        let topics = self.retained.len() as u64;
+        if new > 0 && old == 0 && !self.has_room(MqttLimit::RetainedMessages, &holder, topics, 1) {
+            let max = self.mqtt_limit(MqttLimit::RetainedMessages);
             let text = format!("{max} topics have a retained message already");
             return Err(Refusal::LimitReached(text));
         }
@@ -188,11 +190,14 @@ impl State {
             self.retained.remove(topic)
         } else {
             self.index.retained_bytes += message.weight();
+            self.index.holdings.count_retained(Count::In, message);
             let retained = Retained { message: self.message_to_store(message), at: self.time() };
             self.retained.insert(topic.clone(), Arc::new(retained))
         };
-        let freed = old.map_or(0, |old| old.message.weight());
-        self.index.retained_bytes = self.index.retained_bytes.saturating_sub(freed);
+        if let Some(old) = old {
+            self.index.retained_bytes -= old.message.weight();
+            self.index.holdings.count_retained(Count::Out, &old.message);
+        }
     }
 
     /// Removes acknowledged messages from a client's session queue.
@@ -237,18 +242,18 @@ impl State {
     }
 
     /// Drops and counts the oldest entries of a queue while it is longer than `len_max`, or while
-    /// their events have left the log.
-    pub(super) fn cut_queue(&mut self, client_id: &str, len_max: usize, applied: &mut Applied) {
+    /// their events have left a log that spares none.
+    fn cut_queue(&mut self, client_id: &str, len_max: usize, applied: &mut Applied) {
+        let first = self.first_queued_event();
         while let Some(queue) = self.client_session(client_id).map(|session| &session.queue)
             && let Some(&(oldest, QueueEntry { pointer, .. })) = queue.get_min()
-            && (queue.len() > len_max
-                || matches!(pointer, MessageRef::Event(sequence) if sequence < self.first_event()))
+            && (queue.len() > len_max || matches!(pointer, MessageRef::Event(at) if at < first))
         {
             self.drop_entry(client_id, (oldest, pointer), applied);
         }
     }
 
-    fn drop_entry(
+    pub(super) fn drop_entry(
         &mut self,
         client_id: &str,
         (sequence, pointer): (u64, MessageRef),

@@ -12,6 +12,7 @@ use planted_bugs::Bug;
 
 use crate::apply::{Applied, ApplyResult, Change, Dropped};
 use crate::broker::client_session::ClientSession;
+use crate::broker::holdings::{Count, Holder};
 use crate::legacy::OldRule;
 use crate::limits::{CLEANED_GRACE_MICROS, ENTRY_STEPS, FIRST_EVENTS};
 use crate::{MqttLimit, MqttSubscription, Refusal, Reply, State, is_shared};
@@ -42,13 +43,14 @@ impl State {
             self.end_session(client_id, applied);
         }
         let old = self.client_sessions.get(client_id).cloned();
-        let sessions_max = self.mqtt_count_limit(MqttLimit::Sessions);
+        let sessions = self.client_sessions.len() as u64;
         match &old {
             Some(old) if old.account != account => {
                 let text = format!("client identifier {client_id} belongs to another account");
                 return Err(Refusal::InUse(text));
             }
-            None if self.client_sessions.len() >= sessions_max => {
+            None if !self.has_room(MqttLimit::Sessions, &Holder::account(account), sessions, 1) => {
+                let sessions_max = self.mqtt_limit(MqttLimit::Sessions);
                 let text = format!("{sessions_max} persistent sessions exist already");
                 return Err(Refusal::LimitReached(text));
             }
@@ -146,9 +148,13 @@ impl State {
             check_filter(&subscription.filter, !self.is_under(OldRule::NoSharedSubscriptions))?;
             wanted.insert(subscription.filter.clone(), subscription.clone());
         }
-        if wanted.len() > session.subscriptions.len() {
-            self.check_subscriptions(wanted.len())?;
+        let (holder, before) = (Holder::account(&session.account), session.subscriptions.len());
+        if wanted.len() > before {
+            self.check_subscriptions(&session.account, wanted.len())?;
         }
+        let holdings = &mut self.index.holdings;
+        holdings.count(Count::Out, MqttLimit::Subscriptions, &holder, before as u64);
+        holdings.count(Count::In, MqttLimit::Subscriptions, &holder, wanted.len() as u64);
         remove.iter().for_each(|filter| self.index.unsubscribed(client_id, filter));
         add.iter().for_each(|subscription| self.index.subscribed(client_id, subscription));
         self.change_client(client_id, |session| {
@@ -164,11 +170,13 @@ impl State {
     }
 
     /// Checks whether a session can grow to `count` subscriptions.
-    fn check_subscriptions(&self, count: usize) -> Result<(), Refusal> {
+    fn check_subscriptions(&self, account: &str, count: usize) -> Result<(), Refusal> {
         let max = self.mqtt_count_limit(MqttLimit::SessionSubscriptions);
         let text = if count > max {
             format!("a session has at most {max} subscriptions")
-        } else if !self.is_under(OldRule::FixedMqttLimits) && !self.has_room_for_subscriptions() {
+        } else if !self.is_under(OldRule::FixedMqttLimits)
+            && !self.has_room_for_subscriptions(account)
+        {
             format!(
                 "{} subscriptions are stored already",
                 self.mqtt_limit(MqttLimit::Subscriptions)

@@ -12,8 +12,9 @@ use mqtt::TopicName;
 use crate::apply::{Applied, Dropped};
 use crate::broker::event_lists::{Cursor, CursorKey, ListKey};
 use crate::broker::subscriptions::Interest;
+use crate::events::session_waits::queued_events;
 use crate::limits::{LISTED_PER_QUEUED, SESSION_EVENTS_MAX};
-use crate::{Feature, MessageRef, MqttLimit, State};
+use crate::{Feature, Id, MessageRef, MqttLimit, State};
 
 impl State {
     /// Returns whether a new event can go straight into the queue of a session.
@@ -73,7 +74,6 @@ impl State {
         if !self.supports(Feature::SessionCursors) {
             return;
         }
-        self.cut_queue(client_id, usize::MAX, applied);
         for _ in 0..count {
             let next = self.cursors_of(client_id).next().map(|((_, sequence, _), _)| *sequence);
             let Some(sequence) = next.filter(|_| self.has_room_for_event(client_id)) else {
@@ -127,10 +127,21 @@ impl State {
         }
     }
 
-    /// Moves all cursors past the events that have left the log.
-    pub(crate) fn skip_deleted_events(&mut self, applied: &mut Applied) {
-        for list in self.event_lists.keys().cloned().collect::<Vec<_>>() {
-            self.cut_list(&list, self.first_kept_place(&list), applied);
+    /// Takes the events below `end` from all lists and queues that can have an application's.
+    pub(crate) fn skip_deleted_events(&mut self, application: Id, end: u64, applied: &mut Applied) {
+        let is_cut = |list: &&ListKey| self.scope_covers(self.scope_of_list(list), application);
+        for list in self.event_lists.keys().filter(is_cut).cloned().collect::<Vec<_>>() {
+            self.cut_list(&list, self.first_place_from(&list, end), applied);
+        }
+        let mut deleted = Vec::new();
+        for session in self.client_sessions.values() {
+            if self.scope_covers(self.scope_of_account(&session.account), application) {
+                let old = queued_events(session).filter(|(_, sequence)| *sequence < end);
+                deleted.extend(old.map(|event| (session.client_id.clone(), event)));
+            }
+        }
+        for (client_id, (place, sequence)) in deleted {
+            self.drop_entry(&client_id, (place, MessageRef::Event(sequence)), applied);
         }
     }
 

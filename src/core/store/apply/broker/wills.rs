@@ -11,10 +11,11 @@ use clock::Duration;
 use mac::RequestId;
 
 use crate::apply::{Applied, ApplyResult, Change, Dropped};
+use crate::broker::holdings::{Count, Holder};
 use crate::legacy::OldRule;
 use crate::{
-    Lifetime, MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State,
-    client_id_in,
+    Command, DeviceLog, Lifetime, LogCode, MqttAction, MqttLimit, MqttMessage, MqttWill, Proposal,
+    Refusal, Reply, Stamp, State, WillDownlink, client_id_in,
 };
 
 impl State {
@@ -49,11 +50,13 @@ impl State {
         }
         // If there is no room for it, the will message is not replicated. Only the client's node
         // then stores it.
-        let bytes = self.index.will_bytes + will.message.weight();
-        if self.wills.len() < self.mqtt_count_limit(MqttLimit::Wills)
-            && bytes <= self.mqtt_limit(MqttLimit::WillBytes)
+        let holder = Holder::account(&will.account);
+        let (wills, weight) = (self.wills.len() as u64, will.message.weight());
+        if self.has_room(MqttLimit::Wills, &holder, wills, 1)
+            && self.has_room(MqttLimit::WillBytes, &holder, self.index.will_bytes, weight)
         {
-            self.index.will_bytes = bytes;
+            self.index.will_bytes += weight;
+            self.index.holdings.count_will(Count::In, will);
             self.wills.insert(client_id.clone(), Arc::new(will.clone()));
             applied.changes.push(Change::Will(client_id.clone()));
         } else {
@@ -74,12 +77,16 @@ impl State {
         };
         self.wills.remove(client_id);
         self.index.will_bytes -= will.message.weight();
+        self.index.holdings.count_will(Count::Out, &will);
         applied.changes.push(Change::Will(client_id.to_owned()));
         let allowed = self.mqtt_account(&will.account).is_some_and(|account| {
             let client_id = client_id_in(client_id, &will.account);
             self.mqtt_allows(account, client_id, MqttAction::Publish, &will.message.topic)
         });
         if !publish || !allowed {
+            return Ok(Reply::Done);
+        }
+        if will.downlink.as_ref().is_some_and(|it| !self.enqueue_will(request, it, applied)) {
             return Ok(Reply::Done);
         }
         let after = |secs: u32| self.time().saturating_add(Duration::from_secs(secs.into()));
@@ -99,5 +106,27 @@ impl State {
             applied.retained.push((request, Arc::new(message)));
         }
         Ok(Reply::Done)
+    }
+
+    /// Queues the downlink of a will as its client would have. Returns whether it is queued.
+    fn enqueue_will(
+        &mut self,
+        request: RequestId,
+        downlink: &WillDownlink,
+        applied: &mut Applied,
+    ) -> bool {
+        let WillDownlink { application, dev_eui, item, caller } = downlink.clone();
+        // The client's rights do not follow a device into another application.
+        if self.device(dev_eui).is_none_or(|device| device.application_id != application) {
+            return false;
+        }
+        let item_id = Some(item.id);
+        let command = Command::Enqueue { dev_eui, item };
+        let proposal = Proposal { request, command, caller: Some(Box::new(caller)) };
+        let Err(refusal) = self.decide(&proposal, applied) else { return true };
+        let reason = format!("the downlink of a will is refused: {refusal}");
+        let log = DeviceLog::of_refusal(dev_eui, item_id, LogCode::Unknown, &reason);
+        self.write_log(log, applied).ok();
+        false
     }
 }

@@ -1,6 +1,7 @@
 //! Applies the traffic of devices: joins, uplinks, downlinks and the downlink queue.
 
 mod class_b_c;
+pub(super) mod device_log;
 mod downlink;
 mod dropped_items;
 mod join;
@@ -9,7 +10,7 @@ mod late_device_mode;
 mod late_uplink;
 mod local_join;
 mod local_queue;
-pub(super) mod queue;
+mod queue;
 mod ranges_ahead;
 mod relay;
 mod unchecked_f_cnt;

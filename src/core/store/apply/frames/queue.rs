@@ -3,46 +3,12 @@
 //! already be transmitting it.
 
 use lorawan::DevEui;
-use minicbor::{Decode, Encode};
 use planted_bugs::Bug;
 
-use crate::apply::{Applied, ApplyResult, Change, EventWriter};
+use crate::apply::{Applied, ApplyResult, Change};
 use crate::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX};
 use crate::model::{ItemState, QueueItem};
-use crate::{Id, LogCode, LogLevel, Refusal, Reply, State};
-
-/// A reason can quote the command, which is as long as its sender likes.
-const REASON_CHARS_MAX: usize = 500;
-
-/// A downlink command that has come by MQTT, and is not queued.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RefusedDownlink {
-    /// Its device.
-    #[n(0)]
-    pub dev_eui: DevEui,
-    /// Its id, if it was readable.
-    #[n(1)]
-    pub item_id: Option<Id>,
-    /// The code of the `log` event.
-    #[n(2)]
-    pub code: LogCode,
-    /// Why it is not queued.
-    #[n(3)]
-    pub reason: String,
-}
-
-impl RefusedDownlink {
-    /// Cuts a long reason short.
-    pub fn new(dev_eui: DevEui, item_id: Option<Id>, code: LogCode, reason: &str) -> Self {
-        Self { dev_eui, item_id, code, reason: reason.chars().take(REASON_CHARS_MAX).collect() }
-    }
-}
-
-impl From<RefusedDownlink> for crate::Command {
-    fn from(refused: RefusedDownlink) -> Self {
-        Self::RefuseDownlink(Box::new(refused))
-    }
-}
+use crate::{Id, Refusal, Reply, State};
 
 impl State {
     /// Queues a downlink that counts against the quota of its tenant.
@@ -88,18 +54,6 @@ impl State {
             }
         });
         applied.changes.push(Change::DeviceQueue(dev_eui));
-        Ok(Reply::Done)
-    }
-
-    pub(crate) fn log_refused_downlink(
-        &mut self,
-        refused: &RefusedDownlink,
-        applied: &mut Applied,
-    ) -> ApplyResult {
-        let device = self.need_device(refused.dev_eui)?.clone();
-        let id = refused.item_id.map(|id| ("queue_item_id".to_owned(), id.to_string()));
-        let mut events = EventWriter::of(self, applied, &device);
-        events.log(LogLevel::Error, refused.code, &*refused.reason, id.into_iter().collect());
         Ok(Reply::Done)
     }
 
