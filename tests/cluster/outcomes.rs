@@ -102,9 +102,9 @@ fn a_will_that_is_a_command_outlasts_its_node() {
 fn an_uplink_with_a_wrong_mic_is_an_event_for_integrations() {
     let (node, hook) = (single(), Webhook::start(|_| 200));
     add(&node, "hook", &hook.url(), &[]);
-    let mut frame = traffic::data(0, 1, false).to_vec();
+    let mut frame = traffic::data(0, 1, false);
     *frame.last_mut().unwrap() ^= 1;
-    let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, frame.into());
+    let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, frame);
     UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&push, node.udp()).unwrap();
     eventually("the event arrives", SOON, || {
         hook.endpoint().taken.iter().any(|post| post.body["code"] == "UPLINK_MIC").then_some(())
@@ -161,9 +161,11 @@ fn a_refused_command_of_mqtt_3_is_an_event_with_its_id() {
         let command = json!({"id": id, "fPort": f_port, "data": data}).to_string();
         client.publish(&topic, &command, AtLeastOnce).unwrap();
     }
-    let events = eventually("two events", SOON, || {
+    let unknown = topic.replace(&traffic::dev_eui(0).to_string(), "00000000000000aa");
+    client.publish(&unknown, &json!({"id": id, "fPort": 1}).to_string(), AtLeastOnce).unwrap();
+    let events = eventually("three events", SOON, || {
         let (_, page) = node.call("GET", "/api/v1/events?event=log", "");
-        page["events"].as_array().filter(|events| events.len() == 2).cloned()
+        page["events"].as_array().filter(|events| events.len() == 3).cloned()
     });
     assert!(events.iter().all(|it| it["body"]["context"]["queue_item_id"] == id), "{events:?}");
 }

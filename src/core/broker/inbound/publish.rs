@@ -215,7 +215,11 @@ impl Broker {
                 self.log_refusal(view, refused);
                 error
             }
-            None => format!("application {application} has no device {dev_eui}"),
+            None => {
+                let id = command_down::id_of(payload);
+                self.log_refusal(view, DeviceLog::of_unknown_device(application, dev_eui, id));
+                format!("application {application} has no device {dev_eui}")
+            }
         };
         self.incidents.push(Incident::BadCommand { topic: topic.as_str().to_owned(), error });
         PublishCheck::Refused(ReasonCode::PayloadFormatInvalid)

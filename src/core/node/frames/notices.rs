@@ -21,6 +21,7 @@ pub(crate) fn write_log(cx: &mut Context, now: Now, event: LogEvent) {
         code: live_view::log_code(code),
         description,
         context: context.collect(),
+        application: None,
     };
     if cx.quorum && cx.state.supports(Feature::DeviceLogs) {
         return cx.propose_unawaited(log.into());
@@ -30,8 +31,8 @@ pub(crate) fn write_log(cx: &mut Context, now: Now, event: LogEvent) {
 
 /// Publishes an event to this node's MQTT clients only.
 pub(crate) fn publish(cx: &mut Context, now: Now, log: &DeviceLog) {
-    let DeviceLog { dev_eui, level, code, description, context } = log;
-    let Some(device) = cx.state.device(*dev_eui) else { return };
+    let DeviceLog { dev_eui, level, code, description, context, application } = log;
+    let Some(device) = cx.state.device(*dev_eui).filter(|_| application.is_none()) else { return };
     let info = cx.state.device_info(device);
     let (topic, json) = event_json::log_event(now.wall, &info, *level, *code, description, context);
     cx.publish_notice(now, &topic, json);

@@ -23,8 +23,16 @@ impl<'a> EventWriter<'a> {
     /// Creates a writer for event log records about `device`. Each record includes the device's
     /// current names and tags.
     pub(super) fn of(state: &'a mut State, applied: &'a mut Applied, device: &Device) -> Self {
-        let device = Arc::new(state.device_info(device));
-        Self { state, applied, device }
+        let device = state.device_info(device);
+        Self::about(state, applied, device)
+    }
+
+    pub(super) fn about(
+        state: &'a mut State,
+        applied: &'a mut Applied,
+        device: DeviceInfo,
+    ) -> Self {
+        Self { state, applied, device: Arc::new(device) }
     }
 
     /// Creates a writer for records about the device of an earlier one, as that describes it.

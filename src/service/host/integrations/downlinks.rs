@@ -78,7 +78,10 @@ async fn queue(
     tracing::info!(%application, ?named, why, "a downlink from another broker is refused");
     let why = format!("a downlink from the other broker is refused: {why}");
     let item_id = command_down::id_of(&downlink.payload);
-    let refused = device.map(|it| DeviceLog::of_refusal(it, item_id, LogCode::Unknown, &why));
+    let refused = named.map(|dev_eui| match device {
+        Some(_) => DeviceLog::of_refusal(dev_eui, item_id, LogCode::Unknown, &why),
+        None => DeviceLog::of_unknown_device(application, dev_eui, item_id),
+    });
     let event = context.with_node(|node, now| node.refuse_downlink(now, refused)).await?;
     match event {
         Some(event) => commit(world, context, event).await.then_some(()),

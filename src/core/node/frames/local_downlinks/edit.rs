@@ -97,7 +97,14 @@ impl QueueEdit {
         };
         // A PUBACK cannot say this.
         let context = [("queue_item_id".to_owned(), item.id.to_string())].into();
-        let log = store::DeviceLog { dev_eui, level, code, description: text.into(), context };
+        let log = store::DeviceLog {
+            dev_eui,
+            level,
+            code,
+            description: text.into(),
+            context,
+            application: None,
+        };
         notices::publish(cx, now, &log);
         cx.metrics.downlinks.count("queued_without_quorum");
         Ok((key, Reply::Local(can_send)))

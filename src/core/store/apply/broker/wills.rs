@@ -116,11 +116,13 @@ impl State {
         applied: &mut Applied,
     ) -> bool {
         let WillDownlink { application, dev_eui, item, caller } = downlink.clone();
+        let item_id = Some(item.id);
         // The client's rights do not follow a device into another application.
         if self.device(dev_eui).is_none_or(|device| device.application_id != application) {
+            self.write_log(DeviceLog::of_unknown_device(application, dev_eui, item_id), applied)
+                .ok();
             return false;
         }
-        let item_id = Some(item.id);
         let command = Command::Enqueue { dev_eui, item };
         let proposal = Proposal { request, command, caller: Some(Box::new(caller)) };
         let Err(refusal) = self.decide(&proposal, applied) else { return true };
