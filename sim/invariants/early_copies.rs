@@ -44,11 +44,10 @@ impl EarlyCopies {
             .then(|| format!("{early:?} differs from its final event {last:?}"))
     }
 
-    /// If both sides hear an uplink, each has its own reception and time.
     fn other_time(&self) -> Option<String> {
         self.early.iter().find_map(|early| {
             let last = self.finals.get(&early.id)?;
-            (early.reception == last.reception && early.time != last.time).then(|| {
+            (early.time != last.time).then(|| {
                 format!("event {} has the times {} and {}", last.id, early.time, last.time)
             })
         })
@@ -69,7 +68,6 @@ mod tests {
             reading: reading(1, "21.5"),
             object: None,
             time: WallTime::UNIX_EPOCH,
-            reception: Some(1),
         }
     }
 

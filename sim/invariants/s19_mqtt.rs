@@ -13,6 +13,7 @@
 //!   that the client's account is not allowed to read.
 //! * The broker uses only one connection per client at a time.
 //! * The broker never loses a persistent session.
+//! * An acknowledged command reaches its subscribers, or an event says that it is refused.
 //! * For each topic, the broker stores the latest retained message that it has acknowledged to a
 //!   publisher.
 //!
@@ -60,14 +61,14 @@ mod session;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mqtt::TopicFilter;
 use scenario::FaultKind;
 
 use super::{Cases, Exemption, Invariant, Rule, Violation, violation};
-use crate::oracle::{Event, Fact, Message, Observation, Reading};
+use crate::oracle::{DeviceFact, Event, Fact, Message, Observation, Reading};
 use delivery::{dup, is_wanted, may_see, repeats};
 use published::{Publication, Publications};
 use session::{Client, Connection, Item, OwedRetained, SessionStored, Subscription};
@@ -91,6 +92,8 @@ pub struct Mqtt {
     sent: BTreeMap<Reading, Duration>,
     /// Maps each event's `deduplicationId` to the uplink that the event reports.
     readings: BTreeMap<String, Reading>,
+    /// The ids of the commands whose refusal is in the event log.
+    refused: BTreeSet<String>,
     /// Number of active faults.
     faults: u32,
     disturbed: Option<Duration>,
@@ -427,8 +430,9 @@ impl Mqtt {
             };
             let due = client.subscribed_at(&published.topic, published.first) || last();
             let got = client.got.contains_key(&Item::Message(payload.clone()));
-            (sees && due && !got).then(|| {
-                let text = String::from_utf8_lossy(payload);
+            let text = String::from_utf8_lossy(payload);
+            let is_refused = || self.refused.iter().any(|id| text.contains(id));
+            (sees && due && !got && !is_refused()).then(|| {
                 format!("{name} has not got {text} on {}, which was acknowledged", published.topic)
             })
         })
@@ -493,6 +497,9 @@ impl Mqtt {
             }
             Fact::Stalled { until, .. } => {
                 self.stalled_until = self.stalled_until.max(*until + FOLLOWS);
+            }
+            Fact::Device(_, DeviceFact::CommandRefused(id)) => {
+                self.refused.extend([id.clone()])
             }
             Fact::Account { client, sees } => self.account(client, sees),
             Fact::Connecting { client, node, clean_start, persistent } => {

@@ -87,7 +87,6 @@ mod tests {
                 reading: reading(1, "21.5"),
                 object: None,
                 time: clock::WallTime::UNIX_EPOCH,
-                reception: None,
             };
             let (nodes, within) = (vec![node.to_owned()], Duration::from_secs(seconds));
             let end =

@@ -21,8 +21,6 @@ pub struct EventCopy {
     pub object: Option<String>,
     /// Its time.
     pub time: WallTime,
-    /// The `uplinkId` of its first reception.
-    pub reception: Option<u32>,
 }
 
 /// An observation about one integration.

@@ -21,6 +21,8 @@ pub enum DeviceFact {
     Registered(Capabilities),
     /// A node has applied its deletion.
     Deleted,
+    /// The event log says that the command with this id is not queued.
+    CommandRefused(String),
     /// The event log has a session with this address that no join-request has begun.
     Rejoined(DevAddr),
     /// This node writes a join to its disk, which it or another node answers without a quorum.

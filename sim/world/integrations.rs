@@ -205,7 +205,6 @@ impl Client {
             reading,
             object: up.object.clone(),
             time: event.time,
-            reception: up.receptions.first().map(|first| first.uplink_id),
         };
         record.fact(node, &text, Fact::Delivery(DeliveryFact::AtSite(Box::new(copy))));
         if self.is_local {

@@ -38,7 +38,7 @@ impl World {
         }
         let Some(limit) = limit else { return Ok(()) };
         let (password, prefix) = self.register_neighbour().await?;
-        let (id, _) = self.host(NAME, 13, 0);
+        let (id, _) = self.host(NAME, 14, 0);
         let host = Handle::current().get_node(id).ok_or("a host that was built is there")?;
         let node = self.machines[0].socket(PORT_MQTT);
         host.spawn(take_all(node, password, prefix, limit)).await.map_err(|it| it.to_string())?

@@ -102,6 +102,7 @@ fn a_will_that_is_a_command_outlasts_its_node() {
 fn an_uplink_with_a_wrong_mic_is_an_event_for_integrations() {
     let (node, hook) = (single(), Webhook::start(|_| 200));
     add(&node, "hook", &hook.url(), &[]);
+    node.ok(&["integration", "update", "hook", "--events", "log"]);
     let mut frame = traffic::data(0, 1, false);
     *frame.last_mut().unwrap() ^= 1;
     let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, frame);

@@ -81,6 +81,14 @@ impl ApplyRecorder {
         }
     }
 
+    fn report_refusal(&self, command: &Command, reply: &Reply) {
+        if let (Command::WriteLog(log), Reply::Done) = (command, reply)
+            && let Some(id) = log.context.get("queue_item_id")
+        {
+            self.record.observe(Fact::Device(log.dev_eui, DeviceFact::CommandRefused(id.clone())));
+        }
+    }
+
     fn report_claim(&self, command: &Command, reply: &Reply, state: &State) {
         if let (Command::StepDelivery(id, DeliveryStep::Claim(owner, _)), Reply::Done) =
             (command, reply)
@@ -216,6 +224,7 @@ impl ApplyObserver for ApplyRecorder {
             self.report_claim(&proposal.command, reply, state);
             self.report_multicast(&proposal.command, reply, state);
             self.report_deleted(&proposal.command, state);
+            self.report_refusal(&proposal.command, reply);
             if let Some(change) = applied_change(&self.node, proposal, reply, state) {
                 self.record.observe(Fact::Admin(AdminStep::Applied(change)));
             }

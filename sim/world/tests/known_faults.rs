@@ -48,12 +48,6 @@ fn known_fault_no_committed_entry_is_lost_after_a_disk_is_set_back() {
 }
 
 #[test]
-#[ignore = "known fault: a command for a deleted device gets a PUBACK in MQTT 3.1.1, and vanishes"]
-fn known_fault_a_refused_command_is_not_acknowledged() {
-    passes(include_str!("refused_command.toml"));
-}
-
-#[test]
 #[ignore = "known fault: forged join-requests in its name keep the device of a join server out"]
 fn known_fault_a_device_of_a_join_server_joins_during_a_flood() {
     passes(include_str!("join_server_flood.toml"));

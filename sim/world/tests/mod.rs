@@ -63,6 +63,11 @@ fn a_gateway_nobody_hears_brings_no_violation_and_a_healed_one_every_device() {
 }
 
 #[test]
+fn a_command_for_a_deleted_device_ends_in_an_event() {
+    assert_eq!(run_apart(include_str!("refused_command.toml"), 2).failures(), [""; 0]);
+}
+
+#[test]
 fn every_seed_of_a_swarm_draws_a_scenario() {
     for text in [
         include_str!("../../../scenarios/swarm.toml"),

@@ -304,8 +304,9 @@ fn a_full_queue_loses_its_oldest_and_counts_it() {
 }
 
 #[test]
-fn places_of_records_that_are_gone_go_too() {
+fn before_the_upgrade_is_finished_places_of_records_that_are_gone_go_too() {
     let mut log = with_accounts();
+    log.state.core.feature_level = crate::limits::PREVIOUS_LEVEL;
     let (_, fence) = opened(&mut log, open("c", "all", false, FOREVER, 1));
     log.done(subscribe("c", fence, "#", 1));
     log.state.events.bounds.segment_bytes = 1;
@@ -317,6 +318,8 @@ fn places_of_records_that_are_gone_go_too() {
     log.propose(accept(uplink(10)));
     assert_eq!(pointers(&log, "c"), [MessageRef::Event(3)]);
     assert_eq!(log.state.client_session("c").unwrap().dropped, 1);
+    log.state.rise_to(FEATURE_LEVEL);
+    assert_eq!(pointers(&log, "c"), [MessageRef::Event(3)]);
 }
 
 #[test]
