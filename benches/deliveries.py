@@ -171,23 +171,24 @@ def stalled(node: Node, fleet: Fleet) -> str:
     frames = enumerate(fleet.frames(2 * STALLED_EVENTS))
     uplinks = [gateways[it % GATEWAYS].encode(frame, 0, it * 1_000) for it, frame in frames]
 
-    def peak_mib(part: list[bytes]) -> int:
-        overload.offer(gateways, quick, part, RATE)
+    def peak_mib(first: int) -> int:
+        overload.offer(gateways, quick, uplinks[first : first + STALLED_EVENTS], RATE, first)
         for _ in range(int(2 / overload.TICK_S)):
             overload.tick([*gateways, quick])
         return node.peak_rss_mib()
 
     overload.connect([*gateways, quick])
-    without = peak_mib(uplinks[:STALLED_EVENTS])
+    without = peak_mib(0)
     slow = [Subscriber(node, late, fleet) for _ in range(STALLED_SUBSCRIBERS)]
     overload.connect(slow)
-    with_them = peak_mib(uplinks[STALLED_EVENTS:])
+    with_them = peak_mib(STALLED_EVENTS)
     late.last_event_at = time.monotonic()
     while time.monotonic() - late.last_event_at < 2:
         overload.tick(slow[:1])
     return (
         f"{without} MiB without, {with_them} MiB with; {len(ledger.events)} events for another; "
-        f"{len(late.events)} of {STALLED_EVENTS} for one that reads on"
+        f"{len(late.events)} of {STALLED_EVENTS} for one that reads on; "
+        f"{ledger.answered} of {ledger.confirmed} confirmed uplinks answered in time"
     )
 
 

@@ -453,14 +453,16 @@ def connect(links: Sequence[Link]) -> None:
         tick(links)
 
 
-def offer(gateways: list[Gateway], subscriber: Subscriber, uplinks: list[bytes], rate: int) -> None:
-    """Hand the uplinks to the gateways on schedule."""
+def offer(
+    gateways: list[Gateway], subscriber: Subscriber, uplinks: list[bytes], rate: int, first: int = 0
+) -> None:
+    """Hand the uplinks to the gateways on schedule. `first` is the number of the first one."""
     begun, offered = time.monotonic(), 0
     while offered < len(uplinks):
         due = min(len(uplinks), int((time.monotonic() - begun) * rate))
         for number in range(offered, due):
             gateways[number % GATEWAYS].uplinks.append(uplinks[number])
-            subscriber.ledger.note_offer(number)
+            subscriber.ledger.note_offer(first + number)
         offered = due
         tick([*gateways, subscriber])
     for gateway in gateways:
