@@ -498,9 +498,7 @@ impl Mqtt {
             Fact::Stalled { until, .. } => {
                 self.stalled_until = self.stalled_until.max(*until + FOLLOWS);
             }
-            Fact::Device(_, DeviceFact::CommandRefused(id)) => {
-                self.refused.extend([id.clone()])
-            }
+            Fact::Device(_, DeviceFact::CommandRefused(id)) => self.refused.extend([id.clone()]),
             Fact::Account { client, sees } => self.account(client, sees),
             Fact::Connecting { client, node, clean_start, persistent } => {
                 self.connecting((at, client, node), *clean_start, *persistent);

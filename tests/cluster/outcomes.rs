@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use mqtt::Qos::AtLeastOnce;
-use mqtt::{ClientConfig, MessageProperties, Version, Will};
+use mqtt::{ClientConfig, MessageProperties, Publish, ReasonCode, Version, Will};
 use serde_json::json;
 use tests::mqtt_client::MqttClient;
 use tests::webhook::Webhook;
@@ -75,40 +75,86 @@ fn commander(node: &Tern, version: Version) -> (ClientConfig, String) {
     (config, format!("application/{application}/device/{device}/command/down"))
 }
 
+fn with_will(node: &Tern, command: &serde_json::Value) -> MqttClient {
+    let (mut config, topic) = commander(node, Version::V311);
+    config.connect.will = Some(Will {
+        topic: topic.parse().unwrap(),
+        payload: command.to_string().into(),
+        qos: AtLeastOnce,
+        retain: false,
+        delay_secs: 0,
+        properties: MessageProperties::default(),
+    });
+    MqttClient::connect(node.mqtt(), &config)
+}
+
 fn queue_length(node: &Tern) -> Option<u64> {
     let path = format!("/api/devices/{}/queue", traffic::dev_eui(0));
     node.call("GET", &path, "").1["totalCount"].as_u64()
 }
 
 #[test]
+fn a_command_with_a_wrong_topic_or_a_used_id_is_refused_and_a_retained_one_can_be_cleared() {
+    let node = single();
+    let (config, topic) = commander(&node, Version::V5);
+    let mut client = MqttClient::connect(node.mqtt(), &config);
+    let id = "539f1aac-e912-41c5-b46c-46c5ea04ce46";
+    let command = |f_port: u8| json!({"id": id, "fPort": f_port, "data": "AA=="}).to_string();
+    let by_name = topic.replace(&traffic::dev_eui(0).to_string(), "valve");
+    assert_eq!(
+        client.publish(&by_name, &command(1), AtLeastOnce),
+        Some(ReasonCode::TopicNameInvalid)
+    );
+    for payload in [command(1), String::new()] {
+        let retained = Publish { retain: true, ..Publish::new(topic.parse().unwrap(), payload) };
+        assert!(!client.send(retained, AtLeastOnce).unwrap().is_error());
+    }
+    for f_port in [1, 2] {
+        assert!(client.publish(&topic, &command(f_port), AtLeastOnce).unwrap().is_error());
+    }
+    eventually("one event, for the command that is no repeat", SOON, || {
+        let (_, page) = node.call("GET", "/api/v1/events?event=log", "");
+        page["events"].as_array().filter(|events| events.len() == 1).map(drop)
+    });
+    assert_eq!(queue_length(&node), Some(1));
+}
+
+#[test]
+#[ignore = "known fault: a will whose object needs a script is refused when it is due"]
+fn known_fault_the_object_in_a_will_is_encoded_by_a_script() {
+    let node = single();
+    let mut profile = node.call("GET", "/api/device-profiles/load", "").1;
+    profile["deviceProfile"]["payloadCodecRuntime"] = "JS".into();
+    profile["deviceProfile"]["payloadCodecScript"] =
+        "function encodeDownlink(i) { return {bytes: [0]} }".into();
+    assert_eq!(node.call("PUT", "/api/device-profiles/load", &profile.to_string()).0, 200);
+    drop(with_will(&node, &json!({"fPort": 1, "object": {}})));
+    eventually("the command is queued", SOON, || queue_length(&node).filter(|items| *items == 1));
+}
+
+#[test]
 fn a_will_that_is_a_command_outlasts_its_node() {
     let mut node = single();
-    let (mut config, topic) = commander(&node, Version::V311);
-    config.connect.will = Some(Will {
-        topic: topic.parse().unwrap(),
-        payload: json!({"fPort": 1, "data": "AA=="}).to_string().into(),
-        qos: AtLeastOnce,
-        retain: false,
-        delay_secs: 0,
-        properties: MessageProperties::default(),
-    });
-    let _client = MqttClient::connect(node.mqtt(), &config);
+    let _client = with_will(&node, &json!({"fPort": 1, "data": "AA=="}));
     node.kill();
     node.start_again();
     eventually("the command is queued", SOON, || queue_length(&node).filter(|items| *items == 1));
 }
 
 #[test]
-fn an_uplink_with_a_wrong_mic_is_an_event_for_integrations() {
+fn a_frame_that_the_cluster_does_not_store_is_an_event_for_integrations() {
     let (node, hook) = (single(), Webhook::start(|_| 200));
     add(&node, "hook", &hook.url(), &[]);
     node.ok(&["integration", "update", "hook", "--events", "log"]);
-    let mut frame = traffic::data(0, 1, false);
-    *frame.last_mut().unwrap() ^= 1;
-    let push = traffic::push(GATEWAY.parse().unwrap(), 1, 1, frame);
+    send(&node, 1, 1);
+    let push = traffic::push(GATEWAY.parse().unwrap(), 2, 9_000_000, traffic::data(0, 1, true));
     UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&push, node.udp()).unwrap();
     eventually("the event arrives", SOON, || {
-        hook.endpoint().taken.iter().any(|post| post.body["code"] == "UPLINK_MIC").then_some(())
+        hook.endpoint()
+            .taken
+            .iter()
+            .any(|post| post.body["code"] == "UPLINK_F_CNT_RESET")
+            .then_some(())
     });
 }
 
@@ -154,7 +200,7 @@ fn known_fault_the_command_of_another_broker_is_queued_once_if_its_puback_is_los
 
 #[test]
 fn a_refused_command_of_mqtt_3_is_an_event_with_its_id() {
-    let node = single();
+    let mut node = single();
     let (config, topic) = commander(&node, Version::V311);
     let mut client = MqttClient::connect(node.mqtt(), &config);
     let id = "539f1aac-e912-41c5-b46c-46c5ea04ce46";
@@ -164,10 +210,11 @@ fn a_refused_command_of_mqtt_3_is_an_event_with_its_id() {
     }
     let unknown = topic.replace(&traffic::dev_eui(0).to_string(), "00000000000000aa");
     client.publish(&unknown, &json!({"id": id, "fPort": 1}).to_string(), AtLeastOnce).unwrap();
-    let events = eventually("three events", SOON, || {
-        let (_, page) = node.call("GET", "/api/v1/events?event=log", "");
-        page["events"].as_array().filter(|events| events.len() == 3).cloned()
-    });
+    node.kill();
+    node.start_again();
+    let (_, page) = node.call("GET", "/api/v1/events?event=log", "");
+    let events = page["events"].as_array().unwrap();
+    assert_eq!(events.len(), 3, "each was stored before its PUBACK");
     assert!(events.iter().all(|it| it["body"]["context"]["queue_item_id"] == id), "{events:?}");
 }
 

@@ -215,6 +215,15 @@ impl Index {
         }
     }
 
+    /// Counts an entry of a session's queue, with the size of its message.
+    pub(crate) fn count_queued(&mut self, count: Count, session: &ClientSession, bytes: u64) {
+        self.holdings.count_queued(count, &session.account, bytes);
+        match count {
+            Count::In => self.queue_bytes.add(&session.client_id, bytes),
+            Count::Out => self.queue_bytes.take(&session.client_id, bytes),
+        }
+    }
+
     fn count_session(&mut self, count: Count, session: &ClientSession) {
         let holder = Holder::account(&session.account);
         let subscriptions = session.subscriptions.len() as u64;
@@ -280,7 +289,7 @@ impl Index {
                 index.subscribed(&session.client_id, subscription);
             }
             for place in session.queue.values() {
-                index.queue_bytes.add(&session.client_id, state.weight_of(place.pointer));
+                index.count_queued(Count::In, session, state.weight_of(place.pointer));
             }
         }
         for ((client_id, _, filter), cursor) in &state.cursors {

@@ -51,27 +51,40 @@ impl Broker {
             self.incidents
                 .push(Incident::QuotaExceeded { name: dev_eui.to_string(), why: why.to_string() });
         }
-        if let (Some((dev_eui, item)), Reply::Refused(why)) = (downlink_of(&command), reply)
-            && self.is_final(&waiting, why)
-        {
-            let reason = format!("{REFUSED}: {why}");
-            let refused = DeviceLog::of_refusal(dev_eui, Some(item.id), LogCode::Unknown, &reason);
-            self.log_refusal(view, refused);
-        }
-        self.handle_result(view, waiting, reply);
+        let refused = self.final_refusal(view, &waiting, &command, reply);
+        self.handle_result(view, waiting, reply, refused);
         self.retained_failed(view, request, &command);
         self.resume_after(view, request);
     }
 
-    /// Returns whether a downlink is neither queued already, nor going to be sent again.
-    fn is_final(&self, waiting: &Waiter, why: &Refusal) -> bool {
-        let is_v311 = |stream| {
-            self.clients.get(stream).is_some_and(|it| it.connection.version() < Version::V5)
+    /// Returns the event about a refused downlink, unless that is queued already or comes again.
+    fn final_refusal(
+        &self,
+        view: BrokerView<'_>,
+        waiting: &Waiter,
+        command: &Command,
+        reply: &Reply,
+    ) -> Option<DeviceLog> {
+        let (Some((dev_eui, item)), Reply::Refused(why)) = (downlink_of(command), reply) else {
+            return None;
         };
         let comes_again = matches!(why, Refusal::LimitReached(_))
-            && matches!(waiting, Waiter::Publish { stream, .. } if is_v311(stream))
+            && matches!(waiting, Waiter::Publish { stream, .. } if self.is_v311(*stream))
             && !self.is_last_attempt(waiting);
-        !comes_again && !matches!(why, Refusal::Fenced | Refusal::AlreadyExists(_))
+        let is_taken = matches!(why, Refusal::AlreadyExists(_));
+        let is_another = |queued: &QueueItem| {
+            queued.id == item.id && (queued.f_port, &queued.data) != (item.f_port, &item.data)
+        };
+        let is_repeat = is_taken && !view.state.device(dev_eui)?.queue.iter().any(is_another);
+        // With the id, the event would pass for the outcome of the item that has it.
+        let id = (!is_taken).then_some(item.id);
+        (!comes_again && !is_repeat && *why != Refusal::Fenced).then(|| {
+            DeviceLog::of_refusal(dev_eui, id, LogCode::Unknown, &format!("{REFUSED}: {why}"))
+        })
+    }
+
+    pub(crate) fn is_v311(&self, stream: StreamId) -> bool {
+        self.clients.get(&stream).is_some_and(|client| client.connection.version() < Version::V5)
     }
 
     /// Returns whether this was the publisher's last attempt to send the message. If the cluster
@@ -97,7 +110,13 @@ impl Broker {
         }
     }
 
-    fn handle_result(&mut self, view: BrokerView<'_>, waiting: Waiter, reply: &Reply) {
+    fn handle_result(
+        &mut self,
+        view: BrokerView<'_>,
+        waiting: Waiter,
+        reply: &Reply,
+        refused: Option<DeviceLog>,
+    ) {
         match waiting {
             Waiter::Open(stream) => self.session_committed(view, stream, reply),
             Waiter::Will(stream) => self.will_committed(view, stream),
@@ -114,7 +133,12 @@ impl Broker {
                     let (name, why) = (client.name().to_owned(), why.to_string());
                     self.incidents.push(Incident::QuotaExceeded { name, why });
                 }
-                self.acknowledge(view, stream, packet_id, qos, reason);
+                return match refused {
+                    Some(refused) => {
+                        self.refuse_command(view, refused, Some((stream, packet_id, qos)), reason);
+                    }
+                    None => self.acknowledge(view, stream, packet_id, qos, reason),
+                };
             }
             Waiter::Subscribe { stream, ack, retained } => {
                 self.subscribe_committed(view, stream, *ack, retained, reply);
@@ -124,6 +148,9 @@ impl Broker {
                 self.forget_received(&name, packet_id);
             }
             Waiter::Left { .. } | Waiter::BesideDownlink { .. } | Waiter::Nobody => {}
+        }
+        if let Some(refused) = refused {
+            self.refuse_command(view, refused, None, reason_of(reply));
         }
     }
 

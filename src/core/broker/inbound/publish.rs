@@ -13,7 +13,7 @@ use integration::command_down::{self, Payload};
 use lorawan::DevEui;
 use mqtt::{Delivery, Incoming, Publish, ReasonCode, TopicName};
 use rand_chacha::rand_core::Rng;
-use store::model::{Device, ItemState, MqttAccount, QueueItem};
+use store::model::{ItemState, MqttAccount, QueueItem};
 use store::{Command, DeviceLog, Feature, Id, LogCode, MqttAction, Qos2Publish, Refusal, Reply};
 
 use crate::cluster::pending::Waiter;
@@ -26,6 +26,7 @@ use crate::message::Message;
 use crate::session::qos2;
 use crate::{Broker, BrokerView, Incident, StreamId};
 
+const COMMAND_TOPICS: &str = "application/+/device/+/command/down";
 /// How the `log` event about a refused command begins.
 pub(crate) const REFUSED: &str = "the downlink is refused";
 
@@ -64,17 +65,31 @@ impl Broker {
         if self.publish_for_gateway(view, stream, &identity, &publish) {
             return;
         }
-        let downlink =
-            match self.check_publish(view, &identity, &publish.topic, &publish.payload, report) {
-                PublishCheck::Refused(reason) => {
-                    if let Some(packet_id) = packet_id {
-                        self.acknowledge(view, stream, packet_id, qos, reason);
-                    }
-                    return;
+        let check = match publish.retain && publish.payload.is_empty() {
+            // It clears the topic, and is no command.
+            true if self.authorize(view, &identity, &publish.topic) => PublishCheck::Plain,
+            true => PublishCheck::Refused(ReasonCode::NotAuthorized),
+            false => self.check_publish(view, &identity, &publish.topic, &publish.payload, report),
+        };
+        let downlink = match check {
+            PublishCheck::BadCommand(refused) => {
+                let packet = packet_id.map(|packet_id| (stream, packet_id, qos));
+                return self.refuse_command(
+                    view,
+                    refused,
+                    packet,
+                    ReasonCode::PayloadFormatInvalid,
+                );
+            }
+            PublishCheck::Refused(reason) => {
+                if let Some(packet_id) = packet_id {
+                    self.acknowledge(view, stream, packet_id, qos, reason);
                 }
-                PublishCheck::Plain => None,
-                PublishCheck::Downlink(downlink) => Some(downlink),
-            };
+                return;
+            }
+            PublishCheck::Plain => None,
+            PublishCheck::Downlink(downlink) => Some(downlink),
+        };
         let message = Message::from_publish(view.now.wall, publish, &identity.name);
         if let Some(id) = replicated {
             let command = Command::PublishQos2(Box::new(Qos2Publish {
@@ -153,6 +168,9 @@ impl Broker {
         let Message { topic, payload, .. } = &message;
         let downlink = match self.check_publish(view, identity, topic, payload, None) {
             PublishCheck::Refused(_) => return,
+            PublishCheck::BadCommand(refused) => {
+                return self.refuse_command(view, refused, None, ReasonCode::PayloadFormatInvalid);
+            }
             PublishCheck::Plain => None,
             PublishCheck::Downlink(downlink) => Some(enqueue(*downlink)),
         };
@@ -203,34 +221,58 @@ impl Broker {
         if !self.authorize(view, identity, topic) {
             return PublishCheck::Refused(ReasonCode::NotAuthorized);
         }
-        let Some((application, dev_eui)) = command_down::parse_topic(topic.as_str()) else {
+        if !mqtt::filter_matches(COMMAND_TOPICS, topic.as_str()) {
             return PublishCheck::Plain;
+        }
+        let topic = topic.as_str().to_owned();
+        let Some(named @ (application, dev_eui)) = command_down::parse_topic(&topic) else {
+            let error = "the topic must have the application's id and the DevEUI".to_owned();
+            self.incidents.push(Incident::BadCommand { topic, error });
+            return PublishCheck::Refused(ReasonCode::TopicNameInvalid);
         };
-        let device = view.state.device(dev_eui).filter(|it| it.application_id == application);
-        let error = match device.map(|device| self.downlink(view, device, payload, report)) {
-            Some(Ok(item)) => return PublishCheck::Downlink(Box::new((dev_eui, item))),
-            Some(Err(refused)) => {
+        if view.state.device(dev_eui).is_none_or(|device| device.application_id != application) {
+            let error = format!("application {application} has no device {dev_eui}");
+            self.incidents.push(Incident::BadCommand { topic, error });
+            let id = command_down::id_of(payload);
+            return PublishCheck::BadCommand(DeviceLog::of_unknown_device(
+                application,
+                dev_eui,
+                id,
+            ));
+        }
+        match self.downlink(view, named, payload, report) {
+            Ok(item) => PublishCheck::Downlink(Box::new((dev_eui, item))),
+            Err(refused) => {
                 let field = if refused.code == LogCode::DownlinkCodec { "object: " } else { "" };
                 let error = format!("{field}{}", refused.description);
-                self.log_refusal(view, refused);
-                error
+                self.incidents.push(Incident::BadCommand { topic, error });
+                PublishCheck::BadCommand(refused)
             }
-            None => {
-                let id = command_down::id_of(payload);
-                self.log_refusal(view, DeviceLog::of_unknown_device(application, dev_eui, id));
-                format!("application {application} has no device {dev_eui}")
-            }
-        };
-        self.incidents.push(Incident::BadCommand { topic: topic.as_str().to_owned(), error });
-        PublishCheck::Refused(ReasonCode::PayloadFormatInvalid)
+        }
     }
 
-    /// Tells the application of a command that is not queued. A PUBACK of MQTT 3.1.1 cannot.
-    pub(crate) fn log_refusal(&mut self, view: BrokerView<'_>, refused: DeviceLog) {
+    /// Tells the application of a command that is not queued, and answers its PUBLISH.
+    ///
+    /// A PUBACK of MQTT 3.1.1 cannot say that, so it waits until the event is stored.
+    pub(crate) fn refuse_command(
+        &mut self,
+        view: BrokerView<'_>,
+        refused: DeviceLog,
+        mut packet: Option<(StreamId, mqtt::PacketId, mqtt::Qos)>,
+        reason: ReasonCode,
+    ) {
         if view.state.supports(Feature::DeviceLogs) {
-            self.propose(Waiter::Nobody, refused.into());
+            let held = packet.take_if(|(stream, _, qos)| {
+                self.quorum && *qos == mqtt::Qos::AtLeastOnce && self.is_v311(*stream)
+            });
+            let waiter =
+                held.map(|(stream, packet_id, qos)| Waiter::Publish { stream, packet_id, qos });
+            self.propose(waiter.unwrap_or(Waiter::Nobody), refused.into());
         } else {
             self.incidents.push(Incident::Unlogged(refused));
+        }
+        if let Some((stream, packet_id, qos)) = packet {
+            self.acknowledge(view, stream, packet_id, qos, reason);
         }
     }
 
@@ -257,21 +299,24 @@ impl Broker {
     pub(crate) fn downlink(
         &mut self,
         view: BrokerView<'_>,
-        device: &Device,
+        (application, dev_eui): (Id, DevEui),
         payload: &[u8],
         report: Option<Report>,
     ) -> Result<QueueItem, DeviceLog> {
-        let dev_eui = device.dev_eui;
         let down = command_down::parse(dev_eui, payload).map_err(|error| {
             let id = command_down::id_of(payload);
             DeviceLog::of_refusal(dev_eui, id, LogCode::Unknown, &format!("{REFUSED}: {error}"))
         })?;
         let (f_port, data) = match down.payload {
             Payload::Data { f_port, data } => (f_port, data),
-            Payload::Object { f_port, object } => encoded(view, device, f_port, object, report)
-                .map_err(|why| {
-                    DeviceLog::of_refusal(dev_eui, down.id, LogCode::DownlinkCodec, &why)
-                })?,
+            Payload::Object { f_port, object } => {
+                let device =
+                    view.state.device(dev_eui).filter(|it| it.application_id == application);
+                let unknown = || DeviceLog::of_unknown_device(application, dev_eui, down.id);
+                encoded(view, device.ok_or_else(unknown)?, f_port, object, report).map_err(
+                    |why| DeviceLog::of_refusal(dev_eui, down.id, LogCode::DownlinkCodec, &why),
+                )?
+            }
         };
         let mut drawn = [0; 16];
         self.rng.fill_bytes(&mut drawn);
@@ -331,6 +376,8 @@ fn enqueue((dev_eui, item): (DevEui, QueueItem)) -> Command {
 enum PublishCheck {
     /// The message is invalid or not allowed, so the broker drops it.
     Refused(ReasonCode),
+    /// The message is a downlink command that cannot be queued.
+    BadCommand(DeviceLog),
     /// The message is an ordinary MQTT message, not a downlink command.
     Plain,
     /// The message is a downlink command. The broker enqueues the downlink and also delivers the

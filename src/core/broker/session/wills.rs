@@ -161,7 +161,7 @@ impl Broker {
         let (session_s, keep_alive_s) = (client.expiry_s, client.connection.keep_alive_secs());
         let will = client.will.as_ref().map(|last| last.will.clone());
         let downlink = will.as_ref().and_then(|will| self.downlink_in(view, &identity, will));
-        // A command that is not valid stays on this node, which refuses it when it is due.
+        // Before the upgrade is finished, a command stays on this node.
         let is_stored = |will: &Will| {
             downlink.is_some() || command_down::parse_topic(will.topic.as_str()).is_none()
         };
@@ -184,7 +184,7 @@ impl Broker {
         Some(Command::SetWill { will, resumes })
     }
 
-    /// Returns what a will queues, if it is a valid downlink command.
+    /// Returns what a will queues, if it is a downlink command.
     fn downlink_in(
         &mut self,
         view: BrokerView<'_>,
@@ -194,8 +194,7 @@ impl Broker {
         let named = command_down::parse_topic(will.topic.as_str());
         let (application, dev_eui) =
             named.filter(|_| view.state.supports(Feature::WillDownlinks))?;
-        let device = view.state.device(dev_eui).filter(|it| it.application_id == application)?;
-        let item = self.downlink(view, device, &will.payload, None).ok()?;
+        let item = self.downlink(view, (application, dev_eui), &will.payload, None);
         Some(Box::new(WillDownlink { application, dev_eui, item, caller: identity.caller() }))
     }
 

@@ -301,38 +301,20 @@ impl PendingTxAcks {
 
 /// Minimum time between two `log` events of one kind for one device.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum number of `log` events per second for all devices together.
-const LOGS_PER_SECOND: u32 = 50;
-/// Maximum number of entries in the rate limiter for `log` events. The rate limiter keeps one entry
-/// per combination of device and event code.
-const LOG_KINDS_MAX: usize = 4_096;
 
-/// Rate-limits the `log` events of the MAC layer, because anybody with a radio can cause them.
+/// Thins the `log` events of each device, because anybody with a radio can cause them.
 #[derive(Debug, Default)]
-pub(super) struct LogLimit {
-    last: BTreeMap<(DevEui, LogCode), Instant>,
-    second: Option<(Instant, u32)>,
-}
+pub(super) struct LogLimit(BTreeMap<(DevEui, LogCode), Instant>);
 
 impl LogLimit {
     pub(super) fn allows(&mut self, now: Instant, dev_eui: DevEui, code: LogCode) -> bool {
-        let (since, count) = match self.second {
-            Some((since, count)) if now.since(since) < Duration::from_secs(1) => (since, count),
-            Some(_) | None => (now, 0),
-        };
-        self.second = Some((since, count));
-        let last = self.last.get(&(dev_eui, code));
-        if count >= LOGS_PER_SECOND || last.is_some_and(|at| now.since(*at) < LOG_INTERVAL) {
+        let is_recent = |at: &Instant| now.since(*at) < LOG_INTERVAL;
+        if self.0.get(&(dev_eui, code)).is_some_and(is_recent) {
             return false;
         }
-        if self.last.len() >= LOG_KINDS_MAX {
-            self.last.retain(|_, at| now.since(*at) < LOG_INTERVAL);
+        if self.0.insert((dev_eui, code), now).is_none() && self.0.len().is_power_of_two() {
+            self.0.retain(|_, at| is_recent(at));
         }
-        if self.last.len() >= LOG_KINDS_MAX {
-            return false;
-        }
-        self.last.insert((dev_eui, code), now);
-        self.second = Some((since, count + 1));
         true
     }
 }
@@ -419,12 +401,5 @@ mod tests {
         assert!(!limit.allows(at(9_999), DEVICE, LogCode::UplinkMic));
         assert!(limit.allows(at(9_999), DEVICE, LogCode::Otaa));
         assert!(limit.allows(at(10_000), DEVICE, LogCode::UplinkMic));
-        let passed = (0..1_000_u64)
-            .filter(|n| {
-                let device = DevEui::from_be_bytes((n + 9).to_be_bytes());
-                limit.allows(at(20_000), device, LogCode::UplinkMic)
-            })
-            .count();
-        assert_eq!(passed, 50);
     }
 }

@@ -557,8 +557,7 @@ impl UplinkError {
     }
 }
 
-/// The code of a `log` event. A node publishes these events directly to applications, without going
-/// through Raft. ChirpStack uses the same codes for its `log` events.
+/// The code of a `log` event. ChirpStack uses the same codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogCode {
     /// None of the other codes fits.

@@ -303,7 +303,9 @@ impl Node {
                 return self.history.count_transmitted(&self.cx.state, dev_eui, airtime);
             }
             mac::Effect::Reached { step, after } => return self.cx.metrics.reached(step, after),
-            mac::Effect::Log(event) => return notices::write_log(&mut self.cx, now, event),
+            mac::Effect::Log(event) => {
+                return notices::write_log(&mut self.cx, &mut self.log_rates, now, event);
+            }
         };
         self.cx.effects.push_back(Effect::Propose(Proposal::new(request, command)));
     }

@@ -57,6 +57,7 @@ use crate::frames::local_sessions::LocalSessions;
 use crate::frames::mesh_heartbeats::ProposedHeartbeats;
 use crate::frames::multicast::Senders;
 use crate::frames::no_quorum::QuorumLoss;
+use crate::frames::notices::LogRates;
 use crate::frames::receipts::Receipts;
 use crate::fuota::Fuota;
 use crate::history::History;
@@ -78,6 +79,7 @@ pub struct Node {
     cx: Context,
     proposed_reports: ProposedReports,
     proposed_heartbeats: ProposedHeartbeats,
+    log_rates: LogRates,
     stations: Stations,
     receipts: Receipts,
     load: Load,
@@ -180,6 +182,7 @@ impl Node {
             cx,
             proposed_reports: ProposedReports::default(),
             proposed_heartbeats: ProposedHeartbeats::default(),
+            log_rates: LogRates::default(),
             stations,
             receipts: Receipts::default(),
             load: Load::Normal,

@@ -8,9 +8,9 @@ use lorawan::DevEui;
 use mac::NodeId;
 use minicbor::{Decode, Encode};
 
-use crate::Id;
 use crate::audit::Caller;
 use crate::model::QueueItem;
+use crate::{DeviceLog, Id};
 
 /// One subscription of a persistent session.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -147,9 +147,9 @@ pub struct WillDownlink {
     /// The device that it names.
     #[n(1)]
     pub dev_eui: DevEui,
-    /// The downlink.
+    /// The downlink, or the event that says why the command is none.
     #[n(2)]
-    pub item: QueueItem,
+    pub item: Result<QueueItem, DeviceLog>,
     /// The client, for the audit log.
     #[n(3)]
     pub caller: Caller,

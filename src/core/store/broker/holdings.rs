@@ -1,7 +1,9 @@
 //! Gives each tenant a share of the broker's limits that no other tenant can take.
 //!
 //! A limit that is reached refuses only those who hold their share already. The shares are equal,
-//! and what belongs to no tenant has one, too. So less than twice the limit is stored.
+//! and what belongs to no tenant has one, too. At most twice the limit is stored.
+
+use std::collections::BTreeMap;
 
 use imbl::OrdMap;
 
@@ -61,6 +63,14 @@ impl Holdings {
         self.count(count, MqttLimit::WillBytes, &holder, will.message.weight());
     }
 
+    pub(crate) fn count_queued(&mut self, count: Count, account: &str, bytes: u64) {
+        let holder = Holder::account(account);
+        self.count(count, MqttLimit::QueuedMessages, &holder, 1);
+        if bytes > 0 {
+            self.count(count, MqttLimit::QueuedBytes, &holder, bytes);
+        }
+    }
+
     fn of(&self, limit: MqttLimit) -> impl Iterator<Item = (&Holder, u64)> {
         let from_first = self.0.range((limit, Holder::Topic(None))..);
         let own = from_first.take_while(move |((of, _), _)| *of == limit);
@@ -78,14 +88,15 @@ impl State {
         more: u64,
     ) -> bool {
         let max = self.mqtt_limit(limit);
-        if stored.saturating_add(more) <= max {
+        let total = stored.saturating_add(more);
+        if total <= max {
             return true;
         }
         let share = max / (self.tenants.len() as u64 + 1);
         let holdings = &self.index.holdings;
         let own = holdings.0.get(&(limit, holder.clone())).copied().unwrap_or(0);
         // One that floods the broker is refused without a look at the others.
-        if !self.supports(Feature::TenantShares) || own + more > share {
+        if !self.supports(Feature::TenantShares) || own + more > share || total > 2 * max {
             return false;
         }
         let tenant = self.tenant_of_holder(holder);
@@ -93,10 +104,29 @@ impl State {
         of_tenant.map(|(_, amount)| amount).sum::<u64>() + more <= share
     }
 
-    fn tenant_of_holder(&self, holder: &Holder) -> Option<Id> {
+    /// Returns the session that has to give up a queued message: the largest of the largest tenant.
+    pub(crate) fn heaviest_session(&self) -> Option<&str> {
+        let amounts = self.index.holdings.of(MqttLimit::QueuedBytes);
+        let tenant =
+            largest(amounts.map(|(holder, bytes)| (self.tenant_of_holder(holder), bytes)))?;
+        self.index.queue_bytes.heaviest_first().find(|client_id| {
+            let session = self.client_session(client_id);
+            !self.supports(Feature::TenantShares)
+                || session.is_some_and(|session| self.tenant_of_session(session) == tenant)
+        })
+    }
+
+    pub(crate) fn tenant_of_holder(&self, holder: &Holder) -> Option<Id> {
         match holder {
             Holder::Topic(application) => self.tenant_of((*application)?),
             Holder::Account(name) => self.tenant_of_account(self.mqtt_account(name)?),
         }
     }
+}
+
+/// Returns the tenant whose amounts have the largest sum.
+pub(crate) fn largest<T: Ord>(amounts: impl Iterator<Item = (T, u64)>) -> Option<T> {
+    let mut sums = BTreeMap::new();
+    amounts.for_each(|(tenant, amount)| *sums.entry(tenant).or_insert(0) += amount);
+    sums.into_iter().max_by_key(|(_, sum)| *sum).map(|(tenant, _)| tenant)
 }

@@ -18,10 +18,9 @@ impl QueueBytes {
         self.sessions.get(client_id).copied().unwrap_or(0)
     }
 
-    /// The session with the most queued bytes; `None` if no session has a client-published message
-    /// in its queue.
-    pub(crate) fn heaviest(&self) -> Option<&str> {
-        self.by_weight.get_max().map(|(_, client_id)| client_id.as_str())
+    /// The sessions that have client-published messages, the one with the most bytes first.
+    pub(crate) fn heaviest_first(&self) -> impl Iterator<Item = &str> {
+        self.by_weight.iter().rev().map(|(_, client_id)| client_id.as_str())
     }
 
     /// The total number of entries across all queues.

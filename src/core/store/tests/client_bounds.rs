@@ -54,7 +54,7 @@ fn the_session_for_which_most_waits_gives_way_first() {
     assert_eq!(left.iter().sum::<usize>(), 62);
     assert!(left.iter().all(|count| (12..=13).contains(count)), "{left:?}");
     let twin = snapshots::restore(&log.state);
-    assert_eq!(twin.index.queue_bytes.heaviest(), log.state.index.queue_bytes.heaviest());
+    assert_eq!(twin.heaviest_session(), log.state.heaviest_session());
     log.done(ack("small", small, &[1]));
     assert_eq!(log.state.index.queue_bytes.of("small"), 0);
 }

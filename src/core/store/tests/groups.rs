@@ -110,7 +110,7 @@ fn a_will_that_is_a_command_queues_it_once_or_says_why_not() {
     {
         let mut log = with_accounts();
         let Command::SetWill { mut will, .. } = set_will(1, 0, false) else { panic!() };
-        let item = QueueItem { f_port, ..item(1, false, 1) };
+        let item = Ok(QueueItem { f_port, ..item(1, false, 1) });
         let (dev_eui, caller) = (log.device().dev_eui, crate::audit::Caller::default());
         will.downlink = Some(Box::new(crate::WillDownlink { application, dev_eui, item, caller }));
         log.done(Command::SetWill { will, resumes: false });

@@ -184,3 +184,41 @@ fn one_tenant_cannot_take_the_share_of_another() {
         log.state.assert_consistent();
     }
 }
+
+/// Leaves sessions of an account behind, each of which waits for messages on a topic of its own.
+fn queue_for_sessions(log: &mut Log, account: &str, sessions: usize, sizes: &[usize]) {
+    for name in (0..sessions).map(|number| format!("{account}/{number}")) {
+        let (_, fence) = opened(log, open(&name, account, false, FOREVER, 1));
+        let topic = format!("application/{APPLICATION}/{name}");
+        log.done(subscribe(&name, fence, &topic, 1));
+        sizes.iter().for_each(|bytes| drop(log.done(publish(&topic, *bytes, false))));
+    }
+}
+
+#[test]
+fn the_queues_of_the_largest_tenant_give_way_however_it_spreads_them() {
+    let mut log = with_accounts();
+    log.done(limit(MqttLimit::QueuedBytes, 2 << 20));
+    queue_for_sessions(&mut log, "app", 1, &[10_000; 30]);
+    queue_for_sessions(&mut log, "all", 30, &[100_000]);
+    assert_eq!(log.state.client_session("app/0").unwrap().dropped, 0);
+    assert!(log.state.index.queued_bytes <= 2 << 20);
+
+    let mut log = with_accounts();
+    log.done(limit(MqttLimit::QueuedMessages, 2_400));
+    queue_for_sessions(&mut log, "all", 5, &[1; 500]);
+    queue_for_sessions(&mut log, "app", 1, &[1; 1_100]);
+    assert_eq!(log.state.client_session("app/0").unwrap().dropped, 0);
+    log.state.assert_consistent();
+}
+
+#[test]
+fn the_retained_messages_of_an_application_go_with_it() {
+    let mut log = with_accounts();
+    for topic in [&format!("application/{APPLICATION}/a"), "application/other/a", "b"] {
+        log.done(publish(topic, 1, true));
+    }
+    log.done(Command::DeleteApplication(APPLICATION));
+    assert_eq!(log.state.retained_count(), 2);
+    log.state.assert_consistent();
+}

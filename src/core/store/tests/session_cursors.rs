@@ -282,3 +282,16 @@ fn an_event_from_a_list_has_the_identifiers_of_its_subscriptions() {
         queue.map(|(_, it)| it.options.clone().unwrap().identifiers).collect();
     assert_eq!(identifiers, [[7, 9]]);
 }
+
+#[test]
+fn many_short_lists_of_one_tenant_give_way_before_the_long_one_of_another() {
+    let mut log = with_accounts();
+    log.done(mqtt_limits::limit(MqttLimit::QueuedMessages, 1));
+    leave_with(&mut log, "app/long", &["#"]);
+    let filters = ["#", "+/#", "+/+/#", "device/#"].map(|it| format!("application/{OTHER}/{it}"));
+    leave_with(&mut log, "all/short", &filters.each_ref().map(String::as_str));
+    write(&mut log, APPLICATION, 12);
+    write(&mut log, OTHER, 8);
+    assert_eq!(waiting_and_dropped(&log, "app/long"), (12, 0));
+    assert_eq!(waiting_and_dropped(&log, "all/short"), (20, 12));
+}

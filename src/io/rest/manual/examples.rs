@@ -428,7 +428,7 @@ pub(super) const RESPONSES: &[(&str, &str)] = &[
     (
         "devices.errors",
         r#"{"name": "Errors", "timestamps": ["2026-11-20T12:00:00Z"],
-        "datasets": [{"label": "UPLINK_MIC", "data": [1]}], "kind": "ABSOLUTE"}"#,
+        "datasets": [{"label": "UPLINK_CODEC", "data": [1]}], "kind": "ABSOLUTE"}"#,
     ),
     ("kind", r#""uplink""#),
     ("cursor", r#""1-3-4711.2-1-902""#),

@@ -11,13 +11,13 @@ use planted_bugs::Bug;
 use super::shares::shared_place;
 use crate::apply::{Applied, ApplyResult, Change, Dropped};
 use crate::broker::client_session::{
-    DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage,
+    ClientSession, DeliveryOptions, MessageRef, QueueEntry, Retained, StoredMessage,
 };
 use crate::broker::holdings::{Count, Holder};
 use crate::broker::subscriptions::{Interest, Matching};
 use crate::legacy::OldRule;
 use crate::limits::{QUEUED_BYTES_MAX, SESSION_QUEUE_MAX};
-use crate::{EventRecord, MqttLimit, MqttMessage, Refusal, Reply, State};
+use crate::{EventRecord, Feature, Id, MqttLimit, MqttMessage, Refusal, Reply, State};
 
 /// Application events are published at QoS 1.
 const EVENT_QOS: u8 = 1;
@@ -143,7 +143,7 @@ impl State {
             }
         }
         while by_session && self.index.queued_bytes > bytes_max {
-            let heaviest = self.index.queue_bytes.heaviest().map(str::to_owned);
+            let heaviest = self.heaviest_session().map(str::to_owned);
             if !heaviest.is_some_and(|client_id| self.drop_oldest_message(&client_id, applied)) {
                 break;
             }
@@ -195,8 +195,26 @@ impl State {
             self.retained.insert(topic.clone(), Arc::new(retained))
         };
         if let Some(old) = old {
-            self.index.retained_bytes -= old.message.weight();
-            self.index.holdings.count_retained(Count::Out, &old.message);
+            self.forget_retained(&old.message);
+        }
+    }
+
+    fn forget_retained(&mut self, message: &MqttMessage) {
+        self.index.retained_bytes -= message.weight();
+        self.index.holdings.count_retained(Count::Out, message);
+    }
+
+    /// Deletes the retained messages on the topics of an application that is deleted.
+    pub(crate) fn remove_retained_of(&mut self, application: Id) {
+        if !self.supports(Feature::TenantShares) {
+            return;
+        }
+        // In ASCII, `0` follows `/`.
+        let topics = format!("application/{application}/")..format!("application/{application}0");
+        for topic in self.retained.range(topics).map(|(it, _)| it.clone()).collect::<Vec<_>>() {
+            if let Some(old) = self.retained.remove(&topic) {
+                self.forget_retained(&old.message);
+            }
         }
     }
 
@@ -226,8 +244,8 @@ impl State {
         let Some(session) = self.client_session(client_id) else { return };
         let (before, connected) = (session.queue.len(), session.node);
         applied.queued += 1;
-        self.index.queue_bytes.add(client_id, self.weight_of(place.pointer));
-        let queue_max = self.queue_ceiling(self.queue_max(), before);
+        self.count_queued(Count::In, client_id, place.pointer);
+        let queue_max = self.queue_ceiling(self.queue_max(client_id), before);
         self.change_client(client_id, |session| {
             session.queue.insert(session.next, place);
             session.next += 1;
@@ -268,12 +286,23 @@ impl State {
     }
 
     /// Returns the current maximum length of a session's queue.
-    pub(super) fn queue_max(&self) -> usize {
-        let is_short = self.is_under(OldRule::ShortQueues);
-        let is_crowded =
-            self.index.queue_bytes.entries() > self.mqtt_limit(MqttLimit::QueuedMessages);
+    pub(super) fn queue_max(&self, client_id: &str) -> usize {
+        let entries = self.index.queue_bytes.entries();
+        let has_share = |session: &ClientSession| {
+            self.has_room(MqttLimit::QueuedMessages, &Holder::account(&session.account), entries, 0)
+        };
+        let is_crowded = entries > self.mqtt_limit(MqttLimit::QueuedMessages)
+            && !self.client_session(client_id).is_some_and(has_share);
         let max = self.mqtt_count_limit(MqttLimit::SessionQueuedMessages);
-        if is_short || is_crowded { max.min(SESSION_QUEUE_MAX) } else { max }
+        let is_short = self.is_under(OldRule::ShortQueues) || is_crowded;
+        if is_short { max.min(SESSION_QUEUE_MAX) } else { max }
+    }
+
+    pub(super) fn count_queued(&mut self, count: Count, client_id: &str, pointer: MessageRef) {
+        let bytes = self.weight_of(pointer);
+        if let Some(session) = self.client_sessions.get(client_id) {
+            self.index.count_queued(count, session, bytes);
+        }
     }
 
     /// Returns the size of a queue entry in bytes, for the purpose of the queue size limits.
@@ -291,7 +320,7 @@ impl State {
     /// Subtracts the size of a removed queue entry from the session's byte count. If no other queue
     /// entry refers to the same message, the stored message is deleted.
     pub(super) fn release(&mut self, client_id: &str, pointer: MessageRef) {
-        self.index.queue_bytes.take(client_id, self.weight_of(pointer));
+        self.count_queued(Count::Out, client_id, pointer);
         let MessageRef::Message(number) = pointer else { return };
         let Some(stored) = self.messages.get_mut(&number) else { return };
         if stored.places > 1 {

@@ -291,14 +291,15 @@ impl State {
         applied: &mut Applied,
     ) -> Option<Arc<ClientSession>> {
         self.reassign(client_id, true, applied);
-        let session = self.client_sessions.remove(client_id)?;
+        let session = Arc::clone(self.client_sessions.get(client_id)?);
+        for place in session.queue.values() {
+            self.release(client_id, place.pointer);
+        }
+        self.client_sessions.remove(client_id);
         self.index.session_changed(Some(&session), None);
         self.drop_cursors(client_id);
         for filter in session.subscriptions.keys() {
             self.index.unsubscribed(client_id, filter);
-        }
-        for place in session.queue.values() {
-            self.release(client_id, place.pointer);
         }
         Some(session)
     }

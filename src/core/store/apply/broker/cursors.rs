@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use mqtt::TopicName;
 
 use crate::apply::{Applied, Dropped};
-use crate::broker::event_lists::{Cursor, CursorKey, ListKey};
+use crate::broker::event_lists::{Cursor, CursorKey, EventList, ListKey};
+use crate::broker::holdings::{Holder, largest};
 use crate::broker::subscriptions::Interest;
 use crate::events::session_waits::queued_events;
 use crate::limits::{LISTED_PER_QUEUED, SESSION_EVENTS_MAX};
@@ -25,7 +26,7 @@ impl State {
 
     /// Events leave half of a queue to the messages of clients.
     fn has_room_for_event(&self, client_id: &str) -> bool {
-        let room = self.queue_max().div_ceil(2).min(SESSION_EVENTS_MAX);
+        let room = self.queue_max(client_id).div_ceil(2).min(SESSION_EVENTS_MAX);
         self.client_session(client_id).is_some_and(|it| it.node.is_some() && it.queue.len() < room)
     }
 
@@ -145,17 +146,26 @@ impl State {
         }
     }
 
-    /// Takes the oldest events from the longest list while all together have too many.
+    /// Takes the oldest events from a list while all together have too many.
     pub(super) fn limit_lists(&mut self, applied: &mut Applied) {
         /// It gives up so small a part at once, because all lists are searched for it.
         const PART: u64 = 32;
         let listed_max = self.mqtt_limit(MqttLimit::QueuedMessages) * LISTED_PER_QUEUED;
         while self.index.listed_events > listed_max
-            && let Some((list, it)) =
-                self.event_lists.iter().max_by_key(|(_, it)| it.end - it.first)
+            && let Some((list, it)) = self.longest_list()
         {
             self.cut_list(&list.clone(), it.first + (it.end - it.first).div_ceil(PART), applied);
         }
+    }
+
+    /// Returns the longest list of the tenant that has the most listed events.
+    fn longest_list(&self) -> Option<(&ListKey, &EventList)> {
+        let tenant_of = |list: &ListKey| self.tenant_of_holder(&Holder::account(&list.account));
+        let lengths =
+            self.event_lists.iter().map(|(list, it)| (tenant_of(list), it.end - it.first));
+        let tenant = largest(lengths)?;
+        let own = self.event_lists.iter().filter(|(list, _)| tenant_of(list) == tenant);
+        own.max_by_key(|(_, it)| it.end - it.first)
     }
 
     /// Deletes the events of a list before a place, although cursors have not passed them.

@@ -8,6 +8,7 @@
 use mqtt::TopicName;
 use planted_bugs::Bug;
 
+use crate::broker::holdings::Count;
 use crate::apply::Applied;
 use crate::{
     ClientSession, DeliveryOptions, MessageRef, MqttSubscription, QueueEntry, ShareGroup,
@@ -83,7 +84,7 @@ impl State {
             let places = session.queue.iter().filter(moves);
             for ((successor, wanted), (sequence, place)) in successors.iter().cycle().zip(places) {
                 self.change_client(client_id, |session| drop(session.queue.remove(sequence)));
-                self.index.queue_bytes.take(client_id, self.weight_of(place.pointer));
+                self.count_queued(Count::Out, client_id, place.pointer);
                 self.queue_for(successor, shared_place(place.pointer, 1, false, wanted), applied);
             }
         }

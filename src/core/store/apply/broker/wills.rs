@@ -86,7 +86,10 @@ impl State {
         if !publish || !allowed {
             return Ok(Reply::Done);
         }
-        if will.downlink.as_ref().is_some_and(|it| !self.enqueue_will(request, it, applied)) {
+        if let Some(downlink) = will.downlink.clone()
+            && let Err(refusal) = self.enqueue_will(request, *downlink, applied)
+        {
+            self.write_log(refusal, applied).ok();
             return Ok(Reply::Done);
         }
         let after = |secs: u32| self.time().saturating_add(Duration::from_secs(secs.into()));
@@ -108,27 +111,26 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Queues the downlink of a will as its client would have. Returns whether it is queued.
+    /// Queues the downlink of a will as its client would have.
     fn enqueue_will(
         &mut self,
         request: RequestId,
-        downlink: &WillDownlink,
+        downlink: WillDownlink,
         applied: &mut Applied,
-    ) -> bool {
-        let WillDownlink { application, dev_eui, item, caller } = downlink.clone();
-        let item_id = Some(item.id);
+    ) -> Result<(), DeviceLog> {
+        let WillDownlink { application, dev_eui, item, caller } = downlink;
         // The client's rights do not follow a device into another application.
         if self.device(dev_eui).is_none_or(|device| device.application_id != application) {
-            self.write_log(DeviceLog::of_unknown_device(application, dev_eui, item_id), applied)
-                .ok();
-            return false;
+            let item_id = item.ok().map(|item| item.id);
+            return Err(DeviceLog::of_unknown_device(application, dev_eui, item_id));
         }
+        let item = item?;
+        let item_id = Some(item.id);
         let command = Command::Enqueue { dev_eui, item };
         let proposal = Proposal { request, command, caller: Some(Box::new(caller)) };
-        let Err(refusal) = self.decide(&proposal, applied) else { return true };
-        let reason = format!("the downlink of a will is refused: {refusal}");
-        let log = DeviceLog::of_refusal(dev_eui, item_id, LogCode::Unknown, &reason);
-        self.write_log(log, applied).ok();
-        false
+        self.decide(&proposal, applied).map(drop).map_err(|refusal| {
+            let reason = format!("the downlink of a will is refused: {refusal}");
+            DeviceLog::of_refusal(dev_eui, item_id, LogCode::Unknown, &reason)
+        })
     }
 }

@@ -66,6 +66,7 @@ impl State {
             self.remove_device(dev_eui, applied);
         }
         self.remove_accounts_within(MqttScope::Application(id), applied);
+        self.remove_retained_of(id);
         self.remove_integrations_of(id);
         if let Some(application) = self.applications.remove(&id) {
             let name = (application.tenant_id, application.name.clone(), id);
