@@ -273,7 +273,6 @@ pub(crate) const fn log_code(code: mac::LogCode) -> store::LogCode {
     match code {
         mac::LogCode::Otaa => store::LogCode::Otaa,
         mac::LogCode::Unknown => store::LogCode::Unknown,
-        mac::LogCode::UplinkMic => store::LogCode::UplinkMic,
         mac::LogCode::UplinkFCntReset => store::LogCode::UplinkFCntReset,
         mac::LogCode::UplinkFCntRetransmission => store::LogCode::UplinkFCntRetransmission,
         mac::LogCode::DownlinkGateway => store::LogCode::DownlinkGateway,

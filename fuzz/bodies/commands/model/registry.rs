@@ -33,10 +33,10 @@ impl Model {
         DONE
     }
 
-    /// Removes an application, along with its devices and all MQTT accounts that are scoped to the
-    /// application.
+    /// Removes an application, along with its devices, MQTT accounts and retained messages.
     pub(super) fn remove_application(&mut self, id: Id) {
         self.applications.remove(&id);
+        self.retained.retain(|topic, _| !topic.starts_with(&format!("application/{id}/")));
         let its = self.devices.values().filter(|device| device.application_id == id);
         for dev_eui in its.map(|device| device.dev_eui).collect::<Vec<_>>() {
             self.remove_device(dev_eui);

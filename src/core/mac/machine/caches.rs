@@ -397,9 +397,9 @@ mod tests {
     fn log_events_are_thinned() {
         let mut limit = LogLimit::default();
         let at = Instant::from_millis;
-        assert!(limit.allows(at(0), DEVICE, LogCode::UplinkMic));
-        assert!(!limit.allows(at(9_999), DEVICE, LogCode::UplinkMic));
+        assert!(limit.allows(at(0), DEVICE, LogCode::UplinkFCntReset));
+        assert!(!limit.allows(at(9_999), DEVICE, LogCode::UplinkFCntReset));
         assert!(limit.allows(at(9_999), DEVICE, LogCode::Otaa));
-        assert!(limit.allows(at(10_000), DEVICE, LogCode::UplinkMic));
+        assert!(limit.allows(at(10_000), DEVICE, LogCode::UplinkFCntReset));
     }
 }

@@ -564,8 +564,6 @@ pub enum LogCode {
     Unknown,
     /// A device could not activate over the air.
     Otaa,
-    /// The MIC of an uplink is wrong.
-    UplinkMic,
     /// An uplink's frame counter is too low, too far ahead, or was already used for a different
     /// frame.
     UplinkFCntReset,
@@ -585,7 +583,6 @@ impl LogCode {
         match self {
             Self::Unknown => "UNKNOWN",
             Self::Otaa => "OTAA",
-            Self::UplinkMic => "UPLINK_MIC",
             Self::UplinkFCntReset => "UPLINK_F_CNT_RESET",
             Self::UplinkFCntRetransmission => "UPLINK_F_CNT_RETRANSMISSION",
             Self::DownlinkGateway => "DOWNLINK_GATEWAY",

@@ -8,8 +8,8 @@
 use mqtt::TopicName;
 use planted_bugs::Bug;
 
-use crate::broker::holdings::Count;
 use crate::apply::Applied;
+use crate::broker::holdings::Count;
 use crate::{
     ClientSession, DeliveryOptions, MessageRef, MqttSubscription, QueueEntry, ShareGroup,
     ShareStrategy, State,
