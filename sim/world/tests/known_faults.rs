@@ -113,7 +113,7 @@ fn known_fault_a_node_serves_soon_after_a_heal_by_reboot() {
 #[test]
 #[ignore = "known fault: after a kill, a shared subscription can miss a message or get it twice"]
 fn known_fault_a_shared_subscription_gets_each_message_once_after_a_kill() {
-    passes_with(include_str!("shared_group_misses.toml"), 4260);
+    passes_with(include_str!("shared_group_misses.toml"), 4);
 }
 
 #[test]
@@ -126,4 +126,10 @@ fn known_fault_a_device_is_acknowledged_after_stalled_streams() {
 #[ignore = "known fault: after a clock jump and a misdirected write, a device can get no commands"]
 fn known_fault_a_device_gets_commands_after_a_clock_jump() {
     passes_with(include_str!("no_command_after_jump.toml"), 4401);
+}
+
+#[test]
+#[ignore = "known fault: a foreign gateway that polls another node can miss its join-accepts"]
+fn known_fault_a_foreign_gateway_gets_downlinks_from_the_node_that_it_polls() {
+    passes_with(include_str!("foreign_gateway_moves.toml"), 5242);
 }
