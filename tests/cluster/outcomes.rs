@@ -133,6 +133,25 @@ fn known_fault_the_object_in_a_will_is_encoded_by_a_script() {
 }
 
 #[test]
+#[ignore = "known fault: a full queue counts a message as dropped that its client is about to get"]
+fn known_fault_a_session_counts_only_the_messages_that_its_client_misses() {
+    let node = single();
+    node.ok(&["cluster", "set", "--max-session-queued-messages", "5"]);
+    let (writer, commands) = commander(&node, Version::V5);
+    let topic = commands.replace("command/down", "note");
+    let mut reader = writer.clone().persistent(3_600);
+    reader.connect.client_id = "reader".into();
+    let mut reader = MqttClient::connect(node.mqtt(), &reader);
+    reader.subscribe(&topic, AtLeastOnce).unwrap();
+    let mut writer = MqttClient::connect(node.mqtt(), &writer);
+    for _ in 0..20 {
+        writer.publish(&topic, "a", AtLeastOnce).unwrap();
+    }
+    assert_eq!(reader.take(20).len(), 20);
+    assert_eq!(node.json(&["mqtt", "sessions"])["result"][0]["dropped"], 0);
+}
+
+#[test]
 fn a_will_that_is_a_command_outlasts_its_node() {
     let mut node = single();
     let _client = with_will(&node, &json!({"fPort": 1, "data": "AA=="}));

@@ -123,13 +123,31 @@ fn known_fault_a_device_is_acknowledged_after_stalled_streams() {
 }
 
 #[test]
-#[ignore = "known fault: after a clock jump and a misdirected write, a device can get no commands"]
+#[ignore = "known fault: after a clock jump and a power cut, a class B device can get no commands"]
 fn known_fault_a_device_gets_commands_after_a_clock_jump() {
-    passes_with(include_str!("no_command_after_jump.toml"), 4401);
+    passes_with(include_str!("no_command_after_jump.toml"), 5354);
 }
 
 #[test]
 #[ignore = "known fault: a foreign gateway that polls another node can miss its join-accepts"]
 fn known_fault_a_foreign_gateway_gets_downlinks_from_the_node_that_it_polls() {
     passes_with(include_str!("foreign_gateway_moves.toml"), 5242);
+}
+
+#[test]
+#[ignore = "known fault: healing by reboot can restart a member in RAM that was not cut off"]
+fn known_fault_only_a_member_that_was_cut_off_is_restarted() {
+    passes_with(include_str!("reboot_without_partition.toml"), 5309);
+}
+
+#[test]
+#[ignore = "known fault: during a stream of malformed datagrams, a device can stay unacknowledged"]
+fn known_fault_a_device_is_acknowledged_beside_malformed_datagrams() {
+    passes_with(include_str!("unacknowledged_beside_junk.toml"), 5393);
+}
+
+#[test]
+#[ignore = "known fault: with skipFCntCheck, a repeat that has waited out a pause is a new event"]
+fn known_fault_a_repeat_that_has_waited_for_a_frozen_server_is_no_new_reading() {
+    passes_with(include_str!("repeat_after_pause.toml"), 5495);
 }
