@@ -41,7 +41,8 @@ fn the_same_frame_from_the_air_again_is_answered_again_without_a_second_event() 
     loopback.pass(Duration::from_secs(3));
     loopback.datagram(&device.push(5, true, 4_000_000));
     loopback.pass(Duration::from_secs(3));
-    assert_eq!(loopback.events.len(), 1);
+    let uplinks = loopback.events.iter().filter(|record| matches!(record.event, Event::Up(_)));
+    assert_eq!(uplinks.count(), 1);
     let data = |text: &str| text.split("\"data\":\"").nth(1).map(|rest| rest.to_owned());
     let responses = pull_resps(&loopback);
     let first = responses.first().and_then(|text| data(text));

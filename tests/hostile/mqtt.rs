@@ -80,7 +80,9 @@ fn clients_that_break_the_protocol_or_do_not_read() {
     counted(&tern, CLOSED, "connect_timeout", 2, "no CONNECT at all, and half a one");
     seen(&tern, "mqtt", &format!("127.0.0.1:{}: no CONNECT in time", silent.port()));
     bystander.leave();
-    before.compare(&tern, 48 * 1_024);
+    // The command for a device that is not there has left one entry, with its event.
+    let (applied, events) = (before.applied + 1, serde_json::json!([1, 2]));
+    StateSnapshot { applied, events, ..before }.compare(&tern, 48 * 1_024);
 }
 
 #[test]
@@ -265,6 +267,8 @@ fn what_is_not_theirs(tern: &Tern, red: &Tenant, blue: &Tenant) {
     counted(tern, REFUSED, "not_authorized", 1, "a subscription that is not red's");
     seen(tern, "mqtt", &format!("subscription to application/{}/#", blue.application));
     red_peer.send(&publish(format!("{of_red}/command/down").as_bytes(), Some(8), down));
+    let (_, event) = red_peer.read().unwrap();
+    assert!(event.starts_with(&text(format!("{of_red}/event/log").as_bytes())));
     assert_eq!(red_peer.read(), Some((0x40, vec![0, 8])));
     counted(tern, REFUSED, "bad_command", 1, "a downlink for a device that is not there");
 
