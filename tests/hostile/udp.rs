@@ -303,6 +303,13 @@ fn unknown_gateways(tern: &Tern, socket: &UdpSocket) {
     let listed = listed["result"].as_array().unwrap_or_else(|| panic!("{listed}")).len();
     assert_eq!(listed, UNKNOWN_MAX, "the list is bounded, and full");
     is_shown_again(tern, socket);
-    socket.send(&head(2, 2, [0x0B; 8])).unwrap();
-    seen(tern, "gateway", "unknown gateway 0b0b0b0b0b0b0b0b");
+    // A gateway is shown once, and the rest of the flood may still crowd that line out.
+    let mut last_bytes = 0..=u8::MAX;
+    eventually("a new gateway is shown", SOON, || {
+        let mut eui = [0x0B; 8];
+        eui[7] = last_bytes.next()?;
+        socket.send(&head(2, 2, eui)).unwrap();
+        let is_shown = |(_, text): &(_, String)| text.contains("unknown gateway 0b0b0b0b0b0b0b");
+        watched(tern).iter().any(is_shown).then_some(())
+    });
 }
