@@ -128,7 +128,7 @@ fn known_fault_the_object_in_a_will_is_encoded_by_a_script() {
     profile["deviceProfile"]["payloadCodecScript"] =
         "function encodeDownlink(i) { return {bytes: [0]} }".into();
     assert_eq!(node.call("PUT", "/api/device-profiles/load", &profile.to_string()).0, 200);
-    drop(with_will(&node, &json!({"fPort": 1, "object": {}})));
+    drop(with_will(&node, &json!({"fPort": 1, "object": {"open": false}})));
     eventually("the command is queued", SOON, || queue_length(&node).filter(|items| *items == 1));
 }
 

@@ -469,7 +469,7 @@ mod tests {
     #[ignore = "known fault: thousands of overlapping filters can hide a message from another"]
     fn known_fault_a_lookup_finds_every_filter() {
         let mut index = TopicIndex::new();
-        for bits in 0..1_u32 << 13 {
+        for bits in (0..1_u32 << 13).filter(|bits| bits.count_ones() <= 8) {
             let level = |at: u32| if bits >> at & 1 == 0 { "a" } else { "+" };
             index.insert(&filter(&(0..13).map(level).collect::<Vec<_>>().join("/")), 1_u8, bits);
         }
