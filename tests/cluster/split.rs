@@ -352,6 +352,42 @@ fn a_node_that_was_removed_in_a_partition_hands_over_what_it_has_acknowledged() 
     sensor.all_logged(&nodes[1]);
 }
 
+#[test]
+#[ignore = "known fault: a downlink that a removed node has sent without a quorum gets no event"]
+fn known_fault_a_node_that_was_removed_in_a_partition_reports_what_it_has_sent() {
+    let mut nodes = joined(quick(&[]));
+    let mut sensor = Sensor::start(&nodes[0]);
+    nodes[0].ok(&["profile", "update", "room", "--local-downlinks", "true"]);
+    sensor.settle();
+    nodes[1..].iter_mut().for_each(Tern::kill);
+    eventually("the loss of the quorum", SOON, || {
+        nodes[0].get("/health/ready").filter(|(_, health)| health.contains("noquorum"))
+    });
+    let path = format!("/api/devices/{DEVICE}/queue");
+    let item = r#"{"queueItem": {"fPort": 9, "confirmed": true, "data": "AQ=="}}"#;
+    let (_, queued) = nodes[0].call("POST", &path, item);
+    eventually("an empty queue", SOON, || {
+        sensor.send();
+        (nodes[0].call("GET", &path, "").1["totalCount"] == 0).then_some(())
+    });
+    nodes[0].kill();
+    nodes[1..].iter_mut().for_each(Tern::spawn);
+    nodes[1..].iter_mut().for_each(Tern::wait_ready);
+    eventually("the removal", SOON, || {
+        nodes[1].run(&["cluster", "remove", &name(1)]).status.success().then_some(())
+    });
+
+    nodes[0].spawn();
+    sensor.all_logged(&nodes[1]);
+    eventually("the downlink's ack event", SOON, || {
+        let log = nodes[1].ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
+        let mut events = log.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        events.find(|event| {
+            event["body"]["queueItemId"] == queued["id"] && event["body"]["acknowledged"] == true
+        })
+    });
+}
+
 /// One of two nodes is lost for good. The other answers a join, is given the cluster, and still
 /// has the session and its readings.
 #[test]
