@@ -41,6 +41,9 @@ fi
 
 report=target/nextest/known-faults/junit.xml
 rm -f "$report"
+cargo build --locked --quiet -p sim --profile sim
+TERN_SIM=$(realpath "${CARGO_TARGET_DIR:-target}/sim/sim")
+export TERN_SIM
 # 100 means that tests have failed. Any other error, such as one of the build, ends this script.
 cargo nextest run --locked --workspace --exclude benches --profile known-faults \
   --run-ignored only --no-tests pass || (($? == 100))
