@@ -23,6 +23,7 @@ pub(super) struct Copies {
     pub(super) layout: Layout,
     /// When each member last lost its file, or its place in the layout.
     lost_all: BTreeMap<MemberId, Duration>,
+    first_lost_file: Option<Duration>,
     /// When each member last could lose rows of one table.
     lost_table: BTreeMap<(TableId, MemberId), Duration>,
     /// The copies that are in RAM, or are still on their way from there to the file.
@@ -37,6 +38,7 @@ impl Copies {
             self.members.insert(node.clone(), *member);
         } else if let HistoryFact::FileLost(node) = fact {
             self.lost_all.extend(self.members.get(node).map(|member| (*member, at)));
+            self.first_lost_file.get_or_insert(at);
         } else if let HistoryFact::Looked(look) = fact {
             self.looked(look);
         }
@@ -70,6 +72,13 @@ impl Copies {
     /// Returns whether a member has lost its file at or after `since`.
     pub(super) fn has_lost_file(&self, member: MemberId, since: Duration) -> bool {
         self.lost_all.get(&member).is_some_and(|at| *at >= since)
+    }
+
+    /// Returns whether a lost file can have taken the last copy of some rows with it.
+    pub(super) fn may_all_be_lost(&self) -> bool {
+        let mut tables = self.holders.keys().map(|(table, _)| *table);
+        self.first_lost_file
+            .is_some_and(|at| tables.any(|table| !self.must_survive(table, at, None)))
     }
 
     /// Returns whether a row that was written at or after `since` must still exist.

@@ -264,6 +264,7 @@ impl Invariant for LastOneWins {
             }
             HistoryFact::Opened(..)
             | HistoryFact::FileLost(_)
+            | HistoryFact::StaysIncomplete
             | HistoryFact::Counted(..)
             | HistoryFact::Listed(_) => {}
         }

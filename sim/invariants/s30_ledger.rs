@@ -7,6 +7,7 @@
 //! * The device's graphs count as many uplinks as its past frames show.
 //! * No counter of a gateway, node or tenant is above what the nodes have added to it. Nor does it
 //!   lack anything that a node added 15 s or more before it stopped.
+//! * No answer stays incomplete, unless a table may have lost all its copies.
 //!
 //! An uplink or an addition may be lost if as many members have lost their copy since as the table
 //! had holders. The sum of its hour may then lack it, too, even if the event log brings it back. An
@@ -121,7 +122,11 @@ impl Ledger {
                 let done = self.recent.extract_if(.., |one| one.looks >= DURABLE_AFTER_LOOKS);
                 self.durable.extend(done);
             }
-            HistoryFact::FileLost(_)
+            HistoryFact::StaysIncomplete if !self.copies.may_all_be_lost() => {
+                return vec!["answers stay incomplete, although a copy was left".to_owned()];
+            }
+            HistoryFact::StaysIncomplete
+            | HistoryFact::FileLost(_)
             | HistoryFact::Wrote(_)
             | HistoryFact::Confirmed(_)
             | HistoryFact::Acknowledged(_)
@@ -163,6 +168,17 @@ mod tests {
     fn after_looks(ledger: &mut Ledger, times: u32) {
         for look in (0..times).flat_map(|_| looks(AT, [0; 3])) {
             assert!(ledger.history(AT, &HistoryFact::Looked(look)).is_empty());
+        }
+    }
+
+    #[test]
+    fn answers_stay_incomplete_only_after_the_loss_of_all_copies() {
+        let mut ledger = Ledger::default();
+        after_looks(&mut ledger, 1);
+        for (member, violations) in [(1, 1), (2, 0)] {
+            ledger.history(AT, &HistoryFact::Opened(format!("n{member}"), member));
+            ledger.history(AT, &HistoryFact::FileLost(format!("n{member}")));
+            assert_eq!(ledger.history(AT, &HistoryFact::StaysIncomplete).len(), violations);
         }
     }
 

@@ -36,6 +36,8 @@ pub enum HistoryFact {
     Summed(BTreeMap<Cell, Counts>),
     /// A device's uplinks, read from the event log and from a history at rest.
     Listed(DeviceLedger),
+    /// A history at rest says that it lacks rows.
+    StaysIncomplete,
 }
 
 /// One member's history at one moment. The simulator looks once a second.

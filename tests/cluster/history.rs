@@ -149,7 +149,7 @@ fn frames_and_notes_outlast_a_kill_a_hang_lost_files_and_a_removal() {
     fs::write(file(&n1), bytes).unwrap();
     n1.start_again();
     is_filled(&n1, 1);
-    assert!(n1.log().contains("the history's file is damaged, and is made anew"), "{}", n1.log());
+    assert!(n1.data().join("history.redb.damaged-1").exists(), "{}", n1.log());
     n2.stop();
     fs::remove_file(file(&n2)).unwrap();
     n2.start_again();

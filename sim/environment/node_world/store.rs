@@ -123,6 +123,16 @@ impl ProcessDisk {
         let lives = self.disk.deaths() == self.deaths;
         lives.then_some(&self.disk).ok_or_else(|| io::Error::other("the machine has died"))
     }
+
+    fn give_up_history(&self) -> io::Result<&Disk> {
+        let disk = self.disk()?;
+        if let Some(onlooker) = self.onlooker.as_ref().filter(|_| disk.exists(disk.database_name()))
+        {
+            onlooker.history_deleted();
+        }
+        disk.remove(&suspect_flag(disk));
+        Ok(disk)
+    }
 }
 
 impl Medium for ProcessDisk {
@@ -172,16 +182,15 @@ impl Medium for ProcessDisk {
 }
 
 impl HistoryMedium for ProcessDisk {
-    fn remove(&self) -> io::Result<()> {
-        let disk = self.disk()?;
-        if let Some(onlooker) = self.onlooker.as_ref().filter(|_| disk.exists(disk.database_name()))
-        {
-            onlooker.history_deleted();
-        }
+    fn set_aside(&self) -> io::Result<()> {
+        let disk = self.give_up_history()?;
         disk.remove(disk.database_name());
-        disk.remove(&suspect_flag(disk));
         disk.sync_folder();
         Ok(())
+    }
+
+    fn replace(&self) -> io::Result<()> {
+        self.give_up_history()?.publish()
     }
 }
 

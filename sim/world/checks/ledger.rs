@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::wire::{Coverage, Frame, FrameKind, FrameResult, Resolution};
+use api::wire::{Frame, FrameKind, FrameResult, Resolution};
 use api::{ApiError, FrameFilter, GraphQuery, Operation, Outcome, TimeRange, ops};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -31,15 +31,20 @@ const HOUR: Duration = Duration::from_hours(1);
 
 impl World {
     /// Reads the history, and hands it to the checkers. Until `end` it tries again if a member is
-    /// missing, or if the event log has grown meanwhile.
+    /// missing, if an answer is incomplete, or if the event log has grown meanwhile.
     pub(super) async fn compare_history(
         &self,
         nodes: &[Machine],
         end: Duration,
     ) -> Result<(), String> {
         let facts = loop {
-            match self.read_history(nodes).await {
-                Ok(facts) => break facts,
+            let mut answers = Answers::default();
+            match self.read_history(nodes, &mut answers).await {
+                Ok(facts) if !answers.is_any_incomplete => break facts,
+                Ok(facts) if virtual_now() >= end => {
+                    break [facts, vec![HistoryFact::StaysIncomplete]].concat();
+                }
+                Ok(_) => self.record.note("world", "not at rest: an answer is incomplete"),
                 Err(why) if virtual_now() >= end => return Err(why),
                 Err(why) => self.record.note("world", &format!("not at rest: {why}")),
             }
@@ -50,7 +55,11 @@ impl World {
         Ok(())
     }
 
-    async fn read_history(&self, nodes: &[Machine]) -> Result<Vec<HistoryFact>, String> {
+    async fn read_history(
+        &self,
+        nodes: &[Machine],
+        answers: &mut Answers,
+    ) -> Result<Vec<HistoryFact>, String> {
         let reader = &nodes[self.seed.stream("ledger").index(nodes.len())];
         let operator = self.operator.of(reader);
         let log = uplinks(&operator).await?;
@@ -61,7 +70,7 @@ impl World {
             }
             for subject in self.note_subjects() {
                 let trust = read_note(machine, subject, &self.record).await;
-                trust.map_or(Ok(()), is_whole)?;
+                trust.map_or(Ok(()), |trust| answers.note(trust))?;
             }
         }
         // A node whose clock is ahead looks for sums of hours that are not over for their holders.
@@ -70,7 +79,7 @@ impl World {
         let mut facts = Vec::new();
         for (_, device, _) in &self.devices {
             let logged = log.iter().filter(|one| one.device == *device).cloned().collect();
-            let ledger = ledger_of(&operator, (*device, logged), &hours).await?;
+            let ledger = ledger_of(&operator, (*device, logged), &hours, answers).await?;
             facts.extend(ledger.map(HistoryFact::Listed));
         }
         facts.push(HistoryFact::Summed(counters(reader).await?));
@@ -81,12 +90,19 @@ impl World {
     }
 }
 
-fn is_whole(trust: Trust) -> Result<(), String> {
-    (trust == Trust::Whole).then_some(()).ok_or_else(|| format!("an answer is {trust:?}"))
+/// What the answers of one reading have said about themselves.
+#[derive(Default)]
+struct Answers {
+    is_any_incomplete: bool,
 }
 
-fn covers_all(coverage: &Coverage) -> Result<(), String> {
-    is_whole(trust_of(coverage)).map_err(|why| format!("{why}: {}", coverage.warning))
+impl Answers {
+    fn note(&mut self, trust: Trust) -> Result<(), String> {
+        self.is_any_incomplete |= trust == Trust::Incomplete;
+        (trust != Trust::MayBeOutdated)
+            .then_some(())
+            .ok_or_else(|| "a member is missing".to_owned())
+    }
 }
 
 fn hour_of(time: WallTime) -> WallTime {
@@ -106,12 +122,14 @@ async fn ledger_of(
     operator: &Operator,
     (device, logged): (DevEui, Vec<Reading>),
     present: &BTreeSet<WallTime>,
+    answers: &mut Answers,
 ) -> Result<Option<DeviceLedger>, String> {
-    let Some(past) = past_uplinks(operator, device).await? else { return Ok(None) };
+    let Some(past) = past_uplinks(operator, device, answers).await? else { return Ok(None) };
     let hours: BTreeSet<_> = past.iter().map(|frame| hour_of(frame.time)).collect();
-    let mut sums = vec![("minute", sum(operator, device, &hours, Resolution::Minute).await?)];
+    let mut sums =
+        vec![("minute", sum(operator, device, &hours, Resolution::Minute, answers).await?)];
     if present.len() == 1 {
-        let by_hour = sum(operator, device, &hours, Resolution::Hour).await?;
+        let by_hour = sum(operator, device, &hours, Resolution::Hour, answers).await?;
         sums.push(("hour", by_hour));
     }
     let payload = |frame: &Frame| STANDARD.decode(frame.data.as_deref().unwrap_or_default());
@@ -122,7 +140,11 @@ async fn ledger_of(
     Ok(Some(DeviceLedger { device, logged, frames: frames.collect::<Result<_, String>>()?, sums }))
 }
 
-async fn past_uplinks(operator: &Operator, device: DevEui) -> Result<Option<Vec<Frame>>, String> {
+async fn past_uplinks(
+    operator: &Operator,
+    device: DevEui,
+    answers: &mut Answers,
+) -> Result<Option<Vec<Frame>>, String> {
     let mut frames = Vec::new();
     let mut filter = FrameFilter {
         dev_eui: device.to_string(),
@@ -138,7 +160,7 @@ async fn past_uplinks(operator: &Operator, device: DevEui) -> Result<Option<Vec<
             Err(ApiError::NotFound(_)) => return Ok(None),
             other => return Err(format!("past frames were asked for, and {other:?} came")),
         };
-        covers_all(&page.coverage)?;
+        answers.note(trust_of(&page.coverage))?;
         frames.extend(page.frames);
         if page.cursor.is_empty() {
             return Ok(Some(frames));
@@ -153,6 +175,7 @@ async fn sum(
     device: DevEui,
     hours: &BTreeSet<WallTime>,
     resolution: Resolution,
+    answers: &mut Answers,
 ) -> Result<u64, String> {
     let mut total = 0.0;
     for start in hours {
@@ -161,7 +184,7 @@ async fn sum(
         let query = GraphQuery { range, resolution: Some(resolution) };
         let reply = operator.call(ops::GetDeviceGraph(device.to_string(), query).into()).await?;
         let Outcome::Graph(graph) = reply else { return Err("no graph has come".to_owned()) };
-        covers_all(&graph.coverage)?;
+        answers.note(trust_of(&graph.coverage))?;
         total += graph.total("uplinks");
     }
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a small count")]

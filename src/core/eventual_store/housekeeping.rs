@@ -91,9 +91,8 @@ impl EventualStore {
         self.flush_within(now, Duration::ZERO);
     }
 
-    /// Gives up about `bytes` of the oldest rows of the largest tables, because the disk runs full.
-    /// Tables whose rows do not expire are spared.
-    pub fn shed(&mut self, now: Now, bytes: u64) {
+    /// Gives up about `bytes` of the oldest rows of the tables that make room on a full disk.
+    pub(crate) fn shed(&mut self, now: Now, bytes: u64) {
         self.housekeeping.bytes_target = Some(self.local.bytes().saturating_sub(bytes));
         self.housekeeping.step_at = Some(now.instant);
     }
@@ -123,6 +122,8 @@ impl EventualStore {
         for table in self.local.update_floors(now.wall) {
             self.forget_pulls(|shard| shard.table == table);
         }
+        let holds = |shard| self.holders.get(&shard).is_some_and(|all| all.contains(&self.member));
+        self.local.forget_obsolete_losses(holds);
     }
 
     /// Looks at what the last summaries allow, once in a round.

@@ -11,7 +11,7 @@
 //! * `write`, `counter`, `read`: what callers ask for.
 //! * `summary`, `pull`, `hints`: how copies become level.
 //! * `housekeeping`: what is removed, and when that is safe.
-//! * `local`: this member's rows, in pages under a hash tree.
+//! * `local`: this member's rows, in pages under a hash tree, and what is left of them after damage.
 //!
 //! Sources: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (2007); Lamport,
 //! "Time, Clocks, and the Ordering of Events in a Distributed System" (1978).
@@ -38,7 +38,7 @@ mod write;
 
 pub use counter::Counts;
 pub use layout::{CopyKind, FactorError, Layout, Member, Shortage};
-pub use local::Change;
+pub use local::{Change, ReadFirst, Salvage};
 pub use machine::{Config, Effect, EventualStore, KeepAll, Rules};
 pub use message::{MESSAGE_BYTES_MAX, MessageError};
 pub use page::VALUE_BYTES_MAX;

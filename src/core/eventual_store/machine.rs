@@ -101,7 +101,7 @@ pub enum Effect {
     Written(CallId, Result<Receipt, WriteError>),
     /// The result of [`EventualStore::read`].
     Read(CallId, Result<Answer, ReadError>),
-    /// The store has stopped. Open a new one on an empty file, which the others will fill.
+    /// The store has stopped. Open a new one on what a [`crate::Salvage`] leaves of the file.
     Damaged(StorageError),
 }
 
@@ -127,6 +127,8 @@ pub struct EventualStore {
     pub(crate) is_stopped: bool,
     /// See [`Self::set_behind`].
     pub(crate) is_behind: bool,
+    /// See [`Self::set_restoring`].
+    pub(crate) is_restoring: bool,
     /// When a commit is tried again, while the disk is full.
     pub(crate) full_until: Option<Instant>,
     /// What the open [`Effect::Sync`] covers.
@@ -144,7 +146,7 @@ impl core::fmt::Debug for EventualStore {
 
 impl EventualStore {
     /// Starts a member on its file, which may be empty. Of the file it reads only the leaves of the
-    /// hash trees. After an error, start on an empty file.
+    /// hash trees. After [`StorageError::Damaged`], the file needs a [`crate::Salvage`].
     pub fn open(
         now: Now,
         config: Config,
@@ -169,6 +171,7 @@ impl EventualStore {
             effects: VecDeque::new(),
             is_stopped: false,
             is_behind: false,
+            is_restoring: false,
             full_until: None,
             syncing: None,
             flush_at: None,
@@ -296,7 +299,7 @@ impl EventualStore {
         Ok(())
     }
 
-    /// Says that an [`Effect::Sync`] is done. If it has failed, open a new store on an empty file.
+    /// Says that an [`Effect::Sync`] is done. If it has failed, the file counts as damaged.
     pub fn handle_synced(&mut self, now: Now) {
         let Some(progress) = self.syncing.take().filter(|_| !self.is_stopped) else { return };
         self.local.durable = progress;
@@ -361,6 +364,12 @@ impl EventualStore {
     /// so on all holders that take part in it.
     pub const fn set_behind(&mut self, is_behind: bool) {
         self.is_behind = is_behind;
+    }
+
+    /// Says whether the caller has yet to put rows that no other member has, like those of a
+    /// backup. Each answer in which this member takes part is incomplete meanwhile.
+    pub const fn set_restoring(&mut self, is_restoring: bool) {
+        self.is_restoring = is_restoring;
     }
 
     /// Returns whether every row that was taken is committed. It is durable after the next sync.

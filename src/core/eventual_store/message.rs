@@ -109,6 +109,9 @@ pub(crate) struct Root {
     /// Whether the digest is also that of the sender's disk, and no row waits.
     #[n(3)]
     pub(crate) is_settled: bool,
+    /// Where the sender's file has lost rows.
+    #[n(4)]
+    pub(crate) lost: Option<Span>,
 }
 
 /// One member's rows for a [`Query`].
@@ -128,6 +131,20 @@ pub(crate) struct Part {
     /// The partitions of the query that it holds, and for which its caller has yet to put rows.
     #[n(4)]
     pub(crate) behind: Vec<u8>,
+    #[n(5)]
+    pub(crate) lack: Option<Lack>,
+}
+
+/// Why an answer is incomplete, whatever the other members have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Lack {
+    /// See [`crate::EventualStore::set_restoring`].
+    #[n(0)]
+    Restoring,
+    /// A damaged file has lost rows of the query's span.
+    #[n(1)]
+    Lost,
 }
 
 #[derive(Debug, Encode, Decode)]

@@ -328,5 +328,8 @@ impl EventualStore {
         if root.is_filled || self.has_asked_all(shard) {
             self.local.set_filled(shard, true);
         }
+        if self.local.is_restored_by(shard, source, &root) {
+            self.local.forget_loss(shard);
+        }
     }
 }

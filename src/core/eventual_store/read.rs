@@ -11,7 +11,7 @@ use planted_bugs::Bug;
 use crate::layout::Shortage;
 use crate::local::Change;
 use crate::machine::{CALL_TIMEOUT, CALLS_MAX, Effect, EventualStore, FLUSH_AFTER};
-use crate::message::{Body, MessageError, Part, Rows};
+use crate::message::{Body, Lack, MessageError, Part, Rows};
 use crate::row::{Key, Row, Span, Subject};
 use crate::storage::StorageError;
 use crate::table::{Shard, TableId};
@@ -63,8 +63,10 @@ pub struct Answer {
     /// was confirmed before the read began.
     pub missing: BTreeSet<MemberId>,
     /// Whether old rows may be lacking, too: no member that answered has a whole copy of a
-    /// partition, or the callers of those that have are behind.
+    /// partition, the callers of those that have are behind, one restores, or one has lost rows.
     pub is_incomplete: bool,
+    /// Whether a damaged file has lost rows here. They may never come back.
+    pub has_lost_rows: bool,
     /// Why the table has too few copies, if it has.
     pub shortage: Option<Shortage>,
 }
@@ -101,7 +103,7 @@ pub enum ReadError {
     #[error("{CALLS_MAX} reads wait for other members already: try again later")]
     Busy,
     /// See [`Effect::Damaged`].
-    #[error("the file is damaged, and is being made anew")]
+    #[error("the file is damaged, and is being replaced")]
     Stopped,
 }
 
@@ -291,7 +293,14 @@ impl EventualStore {
             filled: filled.map(|shard| shard.partition).collect(),
             members: self.layout().members.keys().copied().collect(),
             behind: self.behind(now, query.table, &shards),
+            lack: self.lack(query.span, &shards),
         })
+    }
+
+    fn lack(&self, span: Span, shards: &[Shard]) -> Option<Lack> {
+        let mut lost = shards.iter().filter_map(|shard| self.local.lost_span(*shard));
+        let lost = lost.any(|lost| lost.overlaps(span)).then_some(Lack::Lost);
+        self.is_restoring.then_some(Lack::Restoring).or(lost)
     }
 
     fn behind(&self, now: Now, table: TableId, shards: &[Shard]) -> Vec<u8> {
@@ -380,8 +389,9 @@ impl EventualStore {
             parts.values().any(lacks) && !parts.values().any(has)
         };
         let shards = self.shards_of(&query);
-        let is_incomplete =
-            !missing.is_empty() && !shards.iter().all(is_whole) || shards.iter().any(is_behind);
+        let is_incomplete = !missing.is_empty() && !shards.iter().all(is_whole)
+            || shards.iter().any(is_behind)
+            || parts.values().any(|part| part.lack.is_some());
         let mut rows: Vec<_> = found.rows.into_values().filter(|row| row.value.is_some()).collect();
         if query.newest_first {
             rows.reverse();
@@ -391,6 +401,7 @@ impl EventualStore {
             rest: found.rest,
             missing,
             is_incomplete,
+            has_lost_rows: parts.values().any(|part| part.lack == Some(Lack::Lost)),
             shortage: self.shortage(query.table),
         }
     }

@@ -92,6 +92,15 @@ impl Span {
         Self { from: self.from, to: key.previous()?.min(self.to) }.non_empty()
     }
 
+    pub(crate) fn overlaps(self, other: Self) -> bool {
+        self.from <= other.to && other.from <= self.to
+    }
+
+    /// Returns the shortest span that contains both.
+    pub(crate) fn cover(self, other: Self) -> Self {
+        Self { from: self.from.min(other.from), to: self.to.max(other.to) }
+    }
+
     pub(crate) fn non_empty(self) -> Option<Self> {
         (self.from <= self.to).then_some(self)
     }

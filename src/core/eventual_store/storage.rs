@@ -16,7 +16,7 @@ pub enum StorageError {
     /// There is no room. Nothing of this commit was written, and all earlier commits stand.
     #[error("the disk is full")]
     Full,
-    /// Any other failure. The file is of no more use.
+    /// Any other failure. Only a [`crate::Salvage`] may still read the file.
     #[error("the file is damaged: {0}")]
     Damaged(String),
 }

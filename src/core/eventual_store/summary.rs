@@ -33,7 +33,8 @@ impl EventualStore {
         let roots = theirs.filter_map(|(shard, state)| {
             let (is_filled, is_settled) =
                 (self.local.is_filled(shard), self.local.is_settled(shard));
-            let root = Root { digest: state.root, version: state.version, is_filled, is_settled };
+            let (digest, version, lost) = (state.root, state.version, self.local.lost_span(shard));
+            let root = Root { digest, version, is_filled, is_settled, lost };
             (state.root.rows > 0 || is_filled || !is_settled).then_some((shard, root))
         });
         self.stats.summaries_sent += 1;
@@ -70,6 +71,7 @@ impl EventualStore {
         let is_wanted = |(shard, root): &(&Shard, &Root)| {
             peer.received.get(shard).is_none_or(|version| *version < root.version)
                 || root.is_filled && !self.local.is_filled(**shard)
+                || self.local.is_restored_by(**shard, from, root)
         };
         let wanted = summary.shards.iter().filter(is_wanted);
         self.pulls.wanted.extend(wanted.map(|(shard, _)| (*shard, from)));

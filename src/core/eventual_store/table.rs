@@ -30,6 +30,8 @@ pub struct Table {
     pub bytes_max: u64,
     /// Takes the place of `bytes_max`, if it is lower and the copy lies in memory.
     pub memory_bytes_max: u64,
+    /// Whether its oldest rows are given up when the disk is full.
+    pub makes_room: bool,
 }
 
 impl Table {

@@ -117,6 +117,7 @@ pub fn all(settings: &Settings) -> Vec<Table> {
         age_max: None,
         bytes_max: GIB / 16,
         memory_bytes_max: settings.memory_bytes,
+        makes_room: false,
     };
     let age_max = Some(days(400));
     let mut all =
@@ -142,6 +143,7 @@ pub fn all(settings: &Settings) -> Vec<Table> {
                 age_max: Some(age_max),
                 bytes_max,
                 memory_bytes_max: settings.memory_bytes,
+                makes_room: family.table(resolution) == FRAMES,
             });
         }
     }

@@ -119,7 +119,7 @@ pub struct HistoryReport {
     pub level: bool,
     /// Whether the member's last write found its disk full.
     pub disk_full: bool,
-    /// Why the member keeps its history only in memory, although it has a disk; otherwise empty.
+    /// Why the member has no file for its history, although it has a disk; otherwise empty.
     pub file_error: String,
     /// Why rows have fewer copies than they should, in EliasDB's words; empty if they have enough.
     pub shortage: String,

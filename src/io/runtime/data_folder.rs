@@ -5,6 +5,7 @@
 //! tern.redb        log, snapshot, event records, local records
 //! tern.wal         the last commits, while the node runs and after a crash
 //! history.redb     this node's copies of frames, sums and notes; made anew if it is lost
+//! history.redb.*   files of the history that were damaged, or belong to another cluster
 //! lock             held by the process that uses the storage
 //! boot.*           empty; its name tells the last boot, and gives away a copy put over the folder
 //! reserve          disk space held back for the case that the disk runs full

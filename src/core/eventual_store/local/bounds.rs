@@ -135,9 +135,10 @@ impl Local {
         sunk
     }
 
-    /// Gives up the oldest leaf of the largest table. Returns whether there was one to give up.
+    /// Gives up the oldest leaf of the largest table that makes room, if there is one.
     pub(crate) fn cut_largest(&mut self, wall: WallTime) -> bool {
-        let spare = self.tables.values_mut().filter_map(|one| Some((one.spare_leaf(wall)?, one)));
+        let tables = self.tables.values_mut().filter(|one| one.spec.makes_room);
+        let spare = tables.filter_map(|one| Some((one.spare_leaf(wall)?, one)));
         let Some((oldest, table)) = spare.max_by_key(|(_, table)| table.bytes) else {
             return false;
         };
@@ -153,10 +154,10 @@ impl Local {
     }
 }
 
-fn millis(wall: WallTime) -> u64 {
+pub(super) fn millis(wall: WallTime) -> u64 {
     u64::try_from(wall.unix_micros() / 1_000).unwrap_or(0)
 }
 
-fn seconds(millis: u64) -> u32 {
+pub(super) fn seconds(millis: u64) -> u32 {
     u32::try_from(millis / 1_000).unwrap_or(u32::MAX)
 }

@@ -16,7 +16,7 @@ use crate::storage::{StorageError, Update};
 use crate::table::Shard;
 
 /// What a page takes beside its rows: key and checksum.
-const PAGE_OVERHEAD_BYTES: u64 = 36;
+pub(super) const PAGE_OVERHEAD_BYTES: u64 = 36;
 
 /// The updates of one commit, and the leaves as they will be after it.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ pub(crate) struct Edit {
 }
 
 impl Leaf {
-    fn add(&mut self, row: &Row) {
+    pub(super) fn add(&mut self, row: &Row) {
         self.digest = self.digest.plus(Digest::of(slice::from_ref(row)));
         self.tombstones += u64::from(row.value.is_none());
     }
@@ -205,6 +205,6 @@ impl Local {
     }
 }
 
-fn record(key: Vec<u8>, value: &impl Encode<()>) -> Update {
+pub(super) fn record(key: Vec<u8>, value: &impl Encode<()>) -> Update {
     keys::seal(key, &minicbor::to_vec(value).expect("writing to a vector cannot fail"))
 }

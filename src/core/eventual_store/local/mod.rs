@@ -9,7 +9,9 @@ mod bounds;
 mod clock_steps;
 mod edit;
 mod keys;
+mod loss;
 mod media;
+mod salvage;
 mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,9 +20,10 @@ use minicbor::{Decode, Encode};
 
 pub(crate) use self::edit::Edit;
 use self::media::Media;
+pub use self::salvage::{ReadFirst, Salvage};
 use crate::layout::{CopyKind, Layout};
 use crate::row::{Digest, Key, Row};
-use crate::storage::{Storage, StorageError};
+use crate::storage::{Entry, Storage, StorageError};
 use crate::table::{Shard, Table, TableId};
 use crate::write::WriteError;
 
@@ -63,6 +66,8 @@ pub(crate) struct MemberRecord {
     /// The steps of a clock that seemed to be set.
     #[n(9)]
     clock_steps: Option<Vec<clock_steps::ClockStep>>,
+    #[n(10)]
+    losses: Option<BTreeMap<Shard, loss::Loss>>,
 }
 
 /// What a copy says about its table. It is lost with a copy in RAM.
@@ -351,9 +356,12 @@ fn read_record<T: for<'b> Decode<'b, ()>>(
     media: &Media,
     key: &[u8],
 ) -> Result<Option<T>, StorageError> {
-    let Some(entry) = media.source(key).first(key, key)? else { return Ok(None) };
-    let record = minicbor::decode(&keys::unseal(&entry)?);
-    record.map(Some).map_err(|_| keys::damaged(key, "cannot be decoded"))
+    media.source(key).first(key, key)?.as_ref().map(decode_record).transpose()
+}
+
+fn decode_record<T: for<'b> Decode<'b, ()>>(entry: &Entry) -> Result<T, StorageError> {
+    let record = minicbor::decode(&keys::unseal(entry)?);
+    record.map_err(|_| keys::damaged(&entry.0, "cannot be decoded"))
 }
 
 fn open_table(media: &Media, spec: Table) -> Result<TableState, StorageError> {

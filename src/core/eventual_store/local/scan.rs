@@ -16,7 +16,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    fn of(entry: &Entry) -> Result<Self, StorageError> {
+    pub(super) fn of(entry: &Entry) -> Result<Self, StorageError> {
         let bytes = keys::unseal(entry)?;
         let rows = page::decode(&bytes).filter(|rows| !rows.is_empty());
         let rows = rows.ok_or_else(|| keys::damaged(&entry.0, "is no page"))?;

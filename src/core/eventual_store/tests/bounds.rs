@@ -174,6 +174,18 @@ fn a_full_disk_costs_old_rows_and_no_note() {
 }
 
 #[test]
+fn a_full_disk_costs_no_row_of_a_table_that_makes_no_room() {
+    let mut cluster = Cluster::new(1, 1, 1, &[Table { makes_room: false, ..FRAMES }]);
+    fill(&mut cluster, 1, 20);
+    cluster.run(6);
+    let disk = cluster.nodes[&1].disk.clone();
+    disk.image().capacity = Some(disk.bytes());
+    cluster.put(1, (FRAMES.id, key(START, 99)), 1_000);
+    cluster.run(20);
+    assert_eq!((rows(&cluster, 1), cluster.status(1).is_disk_full), (20, true));
+}
+
+#[test]
 fn without_any_room_rows_wait_within_a_bound_and_nothing_is_confirmed() {
     let mut cluster = Cluster::new(1, 1, 1, &[NOTES]);
     cluster.nodes[&1].disk.image().capacity = Some(0);

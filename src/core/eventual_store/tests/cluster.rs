@@ -9,8 +9,8 @@ use super::disk::Disk;
 use super::{Rng, START, all_of};
 use crate::{
     Answer, CallId, Config, Effect, EventualStore, KeepAll, Key, Layout, MESSAGE_BYTES_MAX, Member,
-    MemberId, MessageError, Query, ReadError, Receipt, Row, Rules, Span, Status, Table, TableId,
-    WriteError,
+    MemberId, MessageError, Query, ReadError, Receipt, Row, Rules, Salvage, Span, Status,
+    Storage as _, Table, TableId, WriteError,
 };
 
 pub(super) struct Node {
@@ -22,7 +22,7 @@ pub(super) struct Node {
     pub(super) incarnation: u64,
     /// How often its file was made anew.
     pub(super) new_files: u64,
-    /// The clock floor when it was last admitted.
+    /// The clock floor when it was last admitted, or its file was damaged.
     admitted_at: u64,
 }
 
@@ -128,7 +128,7 @@ impl Cluster {
                     assert!(self.written.insert(call, result).is_none())
                 }
                 Effect::Read(call, result) => assert!(self.answers.insert(call, result).is_none()),
-                Effect::Damaged(_) => self.lose_file(id),
+                Effect::Damaged(_) => self.salvage_file(id),
             }
         }
         result
@@ -217,7 +217,7 @@ impl Cluster {
         let config = Config { member, incarnation, tables: self.tables.clone(), layout };
         match EventualStore::open(self.now_at(member), config, file, (self.rules)()) {
             Ok(store) => self.node(member).store = Some(store),
-            Err(_) => return self.lose_file(member),
+            Err(_) => return self.salvage_file(member),
         }
         self.with(member, |store, _| store.raise_clock(floor));
         self.report_links();
@@ -238,8 +238,26 @@ impl Cluster {
     }
 
     pub(super) fn lose_file(&mut self, id: MemberId) {
+        self.replace_file(id, Disk::default());
+    }
+
+    fn salvage_file(&mut self, member: MemberId) {
+        let Node { disk: damaged, layout, incarnation, .. } = &self.nodes[&member];
+        let (tables, layout) = (self.tables.clone(), layout.clone());
+        let config = Config { member, incarnation: *incarnation, tables, layout };
+        let (mut salvage, mut new) =
+            (Salvage::new(self.now_at(member).wall, config), Disk::default());
+        while !salvage.is_done() {
+            new.commit(&salvage.step(&mut |from, to| damaged.first(from, to))).unwrap();
+            new.sync(1);
+        }
+        self.node(member).admitted_at = self.clock_floor;
+        self.replace_file(member, new);
+    }
+
+    fn replace_file(&mut self, id: MemberId, disk: Disk) {
         self.kill(id);
-        self.node(id).disk = Disk::default();
+        self.node(id).disk = disk;
         self.node(id).new_files += 1;
         self.start(id);
     }

@@ -155,7 +155,7 @@ fn a_pull_is_confirmed_only_when_its_table_is_saved() {
 }
 
 #[test]
-fn a_turned_bit_costs_the_file_and_the_others_fill_a_new_one() {
+fn the_others_give_back_what_a_turned_bit_has_cost() {
     let mut cluster = filled(2, FRAMES);
     let disk = cluster.nodes[&1].disk.clone();
     disk.rot(disk.entries().pop().unwrap());

@@ -3,6 +3,7 @@
 mod bounds;
 mod cluster;
 mod copies;
+mod damage;
 mod disk;
 mod oracle;
 mod races;
@@ -27,12 +28,14 @@ const NOTES: Table = Table {
     age_max: None,
     bytes_max: 1 << 30,
     memory_bytes_max: 1 << 30,
+    makes_room: false,
 };
 const FRAMES: Table = Table {
     id: 1,
     name: "frames",
     leaf_secs: 10,
     age_max: Some(Duration::from_hours(24)),
+    makes_room: true,
     ..NOTES
 };
 const COUNTS: Table = Table { id: 2, name: "counts", partitions: 2, ..FRAMES };

@@ -24,8 +24,14 @@ impl Side {
 
     fn read(&self) -> NoteVersions {
         let rows = self.0.values().filter(|row| row.value.is_some()).cloned().collect();
-        let answer =
-            Answer { rows, rest: None, missing: [9].into(), is_incomplete: false, shortage: None };
+        let answer = Answer {
+            rows,
+            rest: None,
+            missing: [9].into(),
+            is_incomplete: false,
+            has_lost_rows: false,
+            shortage: None,
+        };
         NoteVersions::of(device(1), &answer)
     }
 

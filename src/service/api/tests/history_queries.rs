@@ -23,6 +23,7 @@ impl History for LargeHistory {
             rest: Some(Span { to, ..query.span }),
             missing: [7].into(),
             is_incomplete: reads == 1,
+            has_lost_rows: false,
             shortage: None,
         };
         Box::pin(async { Ok(answer) })

@@ -108,7 +108,7 @@ async fn restore_notes(context: &MemberContext, now: WallTime) -> bool {
             {
                 return false;
             }
-            if answer.is_incomplete {
+            if answer.is_incomplete && !answer.has_lost_rows {
                 return false;
             }
             rest = answer.rest;

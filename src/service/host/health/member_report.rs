@@ -82,7 +82,10 @@ impl MemberContext {
 
     /// Describes this node's part of the history, if it keeps one.
     pub(crate) async fn history_report(&self, peers: &Peers) -> Option<HistoryReport> {
-        let status = self.history.status()?;
+        let file_error = self.history.health().file_error;
+        let Some(status) = self.history.status() else {
+            return file_error.map(|file_error| HistoryReport { file_error, ..Default::default() });
+        };
         let cluster = self.with_state(|state| {
             let names = state.live_members().map(|(id, one)| (id.0, one.identity.name.clone()));
             (names.collect(), super::history_metrics::needs_no_copies(state))
@@ -92,8 +95,7 @@ impl MemberContext {
         if needs_no_copies {
             report.shortage.clear();
         }
-        let file_error = self.history.health().file_error.unwrap_or_default();
-        Some(HistoryReport { file_error, ..report })
+        Some(HistoryReport { file_error: file_error.unwrap_or_default(), ..report })
     }
 }
 

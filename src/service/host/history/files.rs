@@ -4,20 +4,20 @@
 //! | the file | what follows |
 //! |---|---|
 //! | is missing | a new one is made; the event log and the other members fill it |
-//! | is damaged | it is deleted, and a new one is made |
+//! | is damaged | it is set aside, and a new one gets its sound rows |
 //! | belongs to another cluster | it is set aside |
-//! | cannot be opened on a full disk | the store stays closed, and tries again |
+//! | cannot be opened or replaced on a full disk | the store stays closed, and tries again |
 //! | cannot be opened or made for another reason | the store runs in memory until the next start |
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use clock::{Duration, Instant, Now};
-use eventual_store::{Config, EventualStore, MemoryStorage, Storage, Table};
+use eventual_store::{Config, EventualStore, MemoryStorage, Salvage, Storage, Table};
 use history::{HistoryRules, Recorder, tables};
 
 use crate::history::mailbox::Basis;
-use crate::storage::history_file::{FileFlags, HistoryFile, OpenError};
+use crate::storage::history_file::{FileFlags, HistoryFile, OpenError, Replacement};
 use crate::storage::{HistoryMedium, StorageError};
 
 /// The first and the longest pause before a file is opened again. It doubles with each failure.
@@ -33,6 +33,8 @@ pub(crate) struct Files {
     member: u64,
     settings: tables::Settings,
     flags: Arc<FileFlags>,
+    is_damaged: bool,
+    replacement: Option<Replacement>,
     tries: u32,
     failed_at: Option<Instant>,
     pause: Duration,
@@ -54,6 +56,8 @@ impl Files {
             member,
             settings,
             flags: Arc::default(),
+            is_damaged: false,
+            replacement: None,
             tries: 0,
             failed_at: None,
             pause: Duration::ZERO,
@@ -85,13 +89,22 @@ impl Files {
     }
 
     /// Opens a store. After `None`, try again at [`Self::open_at`].
+    ///
+    /// * `room`: how many bytes the replacement of a damaged file may take.
     pub(crate) fn open(
         &mut self,
         now: Now,
         basis: &Basis,
         incarnation: u64,
+        room: u64,
     ) -> Option<EventualStore> {
-        let error = match self.try_open(now, basis, incarnation) {
+        let layout = basis.layout.clone();
+        let config = Config { member: self.member, incarnation, tables: self.tables(), layout };
+        let replaced = self.replace_damaged(now, basis, &config, room);
+        if self.replacement.is_some() {
+            return None;
+        }
+        let error = match replaced.and_then(|()| self.try_open(now, basis, config)) {
             Ok(store) => {
                 self.error.take_if(|_| self.medium.is_some());
                 self.tries = 0;
@@ -99,35 +112,64 @@ impl Files {
             }
             Err(error) => error,
         };
-        self.tries += u32::from(error != OpenError::Unavailable(StorageError::Full));
+        let is_full =
+            matches!(error, OpenError::Unavailable(StorageError::Full) | OpenError::NoRoom(_));
+        self.tries += u32::from(!is_full);
         match error {
             OpenError::Damaged(why) => self.handle_damage(now.instant, &why),
             OpenError::Foreign => {
                 tracing::warn!("the history's file is that of another cluster, and is set aside");
                 let moved = self.medium.as_ref().map_or(Ok(()), |medium| medium.set_aside());
                 self.error = moved.err().map(|error| format!("cannot set it aside: {error}"));
+                self.is_damaged = false;
                 self.pause(now.instant);
             }
-            OpenError::Unavailable(error) => {
-                if self.error.replace(error.to_string()).is_none() {
-                    tracing::warn!(%error, "the history's file cannot be opened: trying again");
-                }
-                self.pause(now.instant);
+            OpenError::Unavailable(error) => self.wait(now.instant, error.to_string()),
+            OpenError::NoRoom(bytes) => {
+                let mib = bytes.div_ceil(1 << 20);
+                let why = format!("it is damaged: free {mib} MiB for a copy of its sound rows");
+                self.wait(now.instant, why);
             }
         }
         if self.tries >= TRIES_MAX && self.medium.take().is_some() {
-            let error = self.error.as_deref().unwrap_or_default();
+            let error =
+                self.error.get_or_insert_with(|| "each new one is damaged".to_owned()).as_str();
             tracing::error!(error, "the history has no file, and lies in memory until a restart");
             self.open_at = now.instant;
         }
         None
     }
 
+    /// Takes the next step in the replacement of a damaged file, if there is one.
+    fn replace_damaged(
+        &mut self,
+        now: Now,
+        basis: &Basis,
+        config: &Config,
+        room: u64,
+    ) -> Result<(), OpenError> {
+        let Some(medium) = self.medium.clone().filter(|_| self.is_damaged) else { return Ok(()) };
+        let lacking = medium.disk_bytes().unwrap_or(0).saturating_sub(room);
+        let replacement = match self.replacement.take() {
+            Some(replacement) => replacement,
+            None if lacking > 0 => return Err(OpenError::NoRoom(lacking)),
+            None => {
+                Replacement::begin(medium, basis.cluster, Salvage::new(now.wall, config.clone()))?
+            }
+        };
+        self.replacement = replacement.step()?;
+        if self.replacement.is_none() {
+            self.is_damaged = false;
+            self.replaced += 1;
+        }
+        Ok(())
+    }
+
     fn try_open(
         &self,
         now: Now,
         basis: &Basis,
-        incarnation: u64,
+        config: Config,
     ) -> Result<EventualStore, OpenError> {
         self.flags.is_intact.store(false, Ordering::Relaxed);
         let (file, is_parents): (Box<dyn Storage>, _) = match &self.medium {
@@ -138,8 +180,6 @@ impl Files {
             }
             None => (Box::new(MemoryStorage::default()), false),
         };
-        let layout = basis.layout.clone();
-        let config = Config { member: self.member, incarnation, tables: self.tables(), layout };
         let rules = Box::new(HistoryRules(basis.registry.clone()));
         let opened = EventualStore::open(now, config, file, rules);
         let mut store = opened.map_err(|error| match error {
@@ -156,24 +196,23 @@ impl Files {
         Ok(store)
     }
 
-    /// Deletes a file whose store has stopped. The store must have been dropped.
+    /// Notes that a store has stopped. It must have been dropped.
     pub(crate) fn handle_damage(&mut self, now: Instant, why: &str) {
-        self.error = Some(why.to_owned());
-        if self.flags.is_intact.load(Ordering::Relaxed) {
-            tracing::warn!(why, "the history's file is closed, and will be opened again");
+        self.is_damaged = !self.flags.is_intact.load(Ordering::Relaxed);
+        if self.is_damaged {
+            tracing::warn!(why, "the history's file is damaged, and is replaced");
         } else {
-            tracing::warn!(why, "the history's file is damaged, and is made anew");
-            self.remove();
+            tracing::warn!(why, "the history's file is closed, and will be opened again");
         }
         self.pause(now);
     }
 
-    /// Deletes the file. Its store must have been dropped.
-    fn remove(&mut self) {
-        match self.medium.as_ref().map_or(Ok(()), |medium| medium.remove()) {
-            Ok(()) => self.replaced += 1,
-            Err(error) => self.error = Some(format!("cannot delete the file: {error}")),
+    fn wait(&mut self, now: Instant, error: String) {
+        if self.error.is_none() {
+            tracing::warn!(error, "the history's file cannot be opened: trying again");
         }
+        self.error = Some(error);
+        self.pause(now);
     }
 
     fn pause(&mut self, now: Instant) {

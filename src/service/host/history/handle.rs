@@ -30,13 +30,12 @@ impl HistoryHandle {
     /// Reads from all members in reach. It waits at most two seconds for them.
     pub async fn read(&self, query: Query) -> Result<Answer, HistoryError> {
         let (to, answer) = reply();
-        let is_restoring = self.0.iter().any(|it| it.is_restoring.load(Ordering::Relaxed));
         self.call(Call::Read(query, to))?;
-        let answer = answer.await?;
-        Ok(Answer { is_incomplete: answer.is_incomplete || is_restoring, ..answer })
+        answer.await
     }
 
-    /// Says whether the rows of a backup are still being put. Until then answers are incomplete.
+    /// Says whether the rows of a backup are still being put. Until then the answers of all
+    /// members are incomplete.
     pub fn set_restoring(&self, is_restoring: bool) {
         self.0.iter().for_each(|it| it.is_restoring.store(is_restoring, Ordering::Relaxed));
     }

@@ -52,7 +52,7 @@ pub struct Health {
     pub is_in_memory: bool,
     /// The room that the file takes on the disk.
     pub file_bytes: Option<u64>,
-    /// Files that were damaged, or were given up for room.
+    /// Files that were damaged.
     pub files_replaced: u64,
     /// Traces and counts that were not stored.
     pub inputs_dropped: u64,

@@ -1,12 +1,12 @@
 //! The loop of the history's task. Each turn takes all that waits: first the layout, then events
 //! and what the node has seen, and last messages and calls, so that a read finds what came before.
 //!
-//! With little room left the file stops growing. It never makes room, for it has the audit log and
-//! the sums.
+//! With little room left the file stops growing. Only frames then make room for new rows.
 
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use clock::{Duration, Instant, Now};
 use eventual_store::Counts;
@@ -37,7 +37,7 @@ pub(crate) struct Worker {
     raft_id: u64,
     free_bytes_min: u64,
     files: Files,
-    /// `None` until the cluster has a history, and while the file is made anew.
+    /// `None` until the cluster has a history, and while a damaged file is replaced.
     member: Option<Member>,
     basis: Option<Basis>,
     position: LogPosition,
@@ -164,7 +164,9 @@ impl Worker {
             return false;
         };
         self.tick_at = now.instant;
-        let Some(store) = self.files.open(now, basis, self.environment.incarnation()) else {
+        let free = self.environment.free_bytes();
+        let room = free.map_or(u64::MAX, |free| free.saturating_sub(self.free_bytes_min));
+        let Some(store) = self.files.open(now, basis, self.environment.incarnation(), room) else {
             return false;
         };
         let is_on_disk = !self.files.is_in_memory();
@@ -195,6 +197,7 @@ impl Worker {
         let (mut inputs, mut unread) = (observations.len() as u64, messages.len() as u64);
         if let Some(mut member) = self.member.take() {
             let (environment, now) = (&*self.environment, self.now());
+            member.store.set_restoring(self.mailbox.0.is_restoring.load(Ordering::Relaxed));
             member.handle_links(now, links);
             let lost = observations.iter().filter(|one| !member.observe(now, one, environment));
             (inputs, unread) = (lost.count() as u64, 0);

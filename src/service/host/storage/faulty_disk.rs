@@ -290,7 +290,7 @@ impl Medium for TornDisk {
 }
 
 impl super::HistoryMedium for TornDisk {
-    fn remove(&self) -> io::Result<()> {
+    fn set_aside(&self) -> io::Result<()> {
         self.with(|state| {
             state.step(false, false)?;
             state.names.remove(FINAL);

@@ -242,8 +242,11 @@ impl Medium for HistoryFolder {
 }
 
 impl HistoryMedium for HistoryFolder {
-    fn remove(&self) -> io::Result<()> {
-        remove_file(&self.0.join(HISTORY_FILE))
+    fn replace(&self) -> io::Result<()> {
+        let name = free_name(&self.0, HISTORY_FILE, "damaged");
+        fs::hard_link(self.0.join(HISTORY_FILE), self.0.join(&name))?;
+        tracing::warn!("the damaged file of the history is kept as {name}");
+        self.publish()
     }
 
     fn set_aside(&self) -> io::Result<()> {
@@ -282,9 +285,13 @@ fn remove_file(path: &Path) -> io::Result<()> {
 
 /// Returns the file's new name.
 fn set_aside(folder: &Path, file: &str) -> io::Result<String> {
-    let mut names = (1..).map(|number: u32| format!("{file}.other-{number}"));
-    let free = names.find(|name| !folder.join(name).exists()).unwrap_or_default();
+    let free = free_name(folder, file, "other");
     rename_durably(folder, file, &free).map(|()| free)
+}
+
+fn free_name(folder: &Path, file: &str, kind: &str) -> String {
+    let mut names = (1..).map(|number: u32| format!("{file}.{kind}-{number}"));
+    names.find(|name| !folder.join(name).exists()).unwrap_or_default()
 }
 
 fn rename_durably(folder: &Path, from: &str, to: &str) -> io::Result<()> {

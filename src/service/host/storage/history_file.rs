@@ -6,6 +6,8 @@
 //!
 //! While the disk is nearly full, the file takes only as many bytes as were removed from it.
 
+mod replacement;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -14,6 +16,7 @@ use eventual_store::{Entry, Storage, Update};
 use redb::{ReadOnlyTable, ReadableDatabase, ReadableTable, TableDefinition};
 use store::Id;
 
+pub(crate) use self::replacement::Replacement;
 use super::StorageError;
 use super::engine::{CACHE_BYTES, first};
 use super::medium::{Failure, HistoryMedium, Watched};
@@ -26,12 +29,14 @@ const HEADER: TableDefinition<'_, (), ([u8; 16], u64)> = TableDefinition::new("h
 const ALLOWANCE_BYTES: i64 = 1 << 20;
 
 /// Why the file was not opened.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OpenError {
     /// The file system refuses. Nothing is known to be wrong with the file.
     Unavailable(StorageError),
-    /// The file is of no more use.
+    /// The file needs a [`Replacement`].
     Damaged(String),
+    /// The disk lacks so many bytes for that.
+    NoRoom(u64),
     /// The file belongs to another cluster.
     Foreign,
 }
@@ -75,7 +80,8 @@ impl HistoryFile {
     ) -> Result<(Self, bool), OpenError> {
         let exists = medium.exists().map_err(|error| unavailable(&error))?;
         if !exists {
-            create(&*medium, cluster).map_err(OpenError::Unavailable)?;
+            drop(Engine::create(&*medium, cluster).map_err(OpenError::Unavailable)?);
+            medium.publish().map_err(|error| unavailable(&error))?;
         }
         let (engine, (owner, commits)) = Engine::open(&*medium)?;
         let engine = Some(engine);
@@ -122,7 +128,7 @@ impl HistoryFile {
                 Err(damaged(error))
             }
             Err(OpenError::Damaged(text)) => Err(damaged(text)),
-            Err(OpenError::Foreign) => Err(damaged("it has been replaced")),
+            Err(OpenError::Foreign | OpenError::NoRoom(_)) => Err(damaged("it has been replaced")),
         }
     }
 
@@ -171,6 +177,23 @@ impl Storage for HistoryFile {
 const READING: &str = "reading the history's file";
 
 impl Engine {
+    /// Creates a file without entries, under the temporary name.
+    fn create(medium: &dyn HistoryMedium, cluster: Id) -> Result<Self, StorageError> {
+        let doing = "creating the history's file";
+        let backend = medium.create_temporary().map_err(|error| of_file_system(doing, &error))?;
+        let (backend, failure) = Watched::new(backend);
+        let build = || -> Result<Self, redb::Error> {
+            let mut builder = redb::Builder::new();
+            let redb = builder.set_cache_size(CACHE_BYTES).create_with_backend(backend)?;
+            let txn = redb.begin_write()?;
+            txn.open_table(ENTRIES)?;
+            txn.open_table(HEADER)?.insert((), (cluster.0, 0))?;
+            txn.commit()?;
+            Ok(Self { reader: None, redb, failure: Arc::clone(&failure) })
+        };
+        guarded(doing, || build().map_err(|error| first(&failure, doing, &error)))
+    }
+
     /// Also returns the header.
     fn open(medium: &dyn HistoryMedium) -> Result<(Self, (Id, u64)), OpenError> {
         let (backend, failure) = Watched::new(medium.open().map_err(|error| unavailable(&error))?);
@@ -242,21 +265,6 @@ fn apply(txn: &redb::WriteTransaction, updates: &[Update]) -> Result<i64, redb::
         grown += value.as_deref().map_or(0, size) - old.map_or(0, |old| size(old.value()));
     }
     Ok(grown)
-}
-
-fn create(medium: &dyn HistoryMedium, cluster: Id) -> Result<(), StorageError> {
-    let doing = "creating the history's file";
-    let failed = |error: std::io::Error| of_file_system(doing, &error);
-    let (backend, failure) = Watched::new(medium.create_temporary().map_err(failed)?);
-    let build = || -> Result<(), redb::Error> {
-        let redb = redb::Builder::new().set_cache_size(CACHE_BYTES).create_with_backend(backend)?;
-        let txn = redb.begin_write()?;
-        txn.open_table(ENTRIES)?;
-        txn.open_table(HEADER)?.insert((), (cluster.0, 0))?;
-        Ok(txn.commit()?)
-    };
-    guarded(doing, || build().map_err(|error| first(&failure, doing, &error)))?;
-    medium.publish().map_err(failed)
 }
 
 fn of_file_system(doing: &'static str, error: &std::io::Error) -> StorageError {

@@ -119,12 +119,13 @@ pub trait Medium: Send + Sync + 'static {
 
 /// Gives access to the history's file. Unlike the storage file, that one can be made anew.
 pub trait HistoryMedium: Medium {
-    /// Deletes the file, if there is one. The file is closed.
-    fn remove(&self) -> io::Result<()>;
-
     /// Takes the file out of use, and keeps it if that is possible. The file is closed.
-    fn set_aside(&self) -> io::Result<()> {
-        self.remove()
+    fn set_aside(&self) -> io::Result<()>;
+
+    /// Publishes the temporary file in place of a damaged one, and keeps that if it is possible.
+    /// One of the two has the final name at any time. Both are closed.
+    fn replace(&self) -> io::Result<()> {
+        self.publish()
     }
 
     /// Returns the room that the file takes on the disk, if that is known.

@@ -1,4 +1,4 @@
-//! Tests the task turn by turn, as the only member, with an event log and a disk that fail.
+//! Tests the task turn by turn, with an event log and a disk that fail.
 
 use std::collections::BTreeMap;
 use std::future::{Future, pending, ready};
@@ -32,6 +32,7 @@ struct Node {
     missing: Vec<(u64, u64)>,
     free_bytes: Option<u64>,
     opened: u64,
+    sent: Vec<Bytes>,
 }
 
 impl Environment for Arc<Mutex<Node>> {
@@ -54,8 +55,9 @@ impl Environment for Arc<Mutex<Node>> {
         ready((0, None)).boxed()
     }
 
-    fn send(&self, _: u64, _: Bytes) -> bool {
-        false
+    fn send(&self, _: u64, bytes: Bytes) -> bool {
+        self.lock().unwrap().sent.push(bytes);
+        true
     }
 
     fn missing_events(&self) -> Vec<(u64, u64)> {
@@ -102,6 +104,11 @@ fn event(sequence: u64) -> EventRecord {
     }
 }
 
+fn all_of(table: eventual_store::TableId) -> Query {
+    let span = Span::ALL;
+    Query { table, subject: None, span, newest_first: false, limit: 2_000, filter: vec![] }
+}
+
 struct Bench {
     node: Arc<Mutex<Node>>,
     mailbox: Arc<Mailbox>,
@@ -112,14 +119,24 @@ struct Bench {
 impl Bench {
     /// Starts the task of a node whose next event is `live_from`.
     fn start(disk: &TornDisk, stored: impl Iterator<Item = u64>, live_from: u64) -> Self {
+        Self::start_among(&[1], 1, disk, stored, live_from)
+    }
+
+    fn start_among(
+        members: &[u64],
+        own: u64,
+        disk: &TornDisk,
+        stored: impl Iterator<Item = u64>,
+        live_from: u64,
+    ) -> Self {
         let log = stored.map(|sequence| (sequence, event(sequence))).collect();
         let node = Arc::new(Mutex::new(Node { log, ..Node::default() }));
         let mailbox = Arc::new(Mailbox::default());
         let tables = tables::Settings { partitions: 1, ..tables::Settings::default() };
-        let member = (1, Settings { tables, ..Settings::default() });
+        let member = (own, Settings { tables, ..Settings::default() });
         let (environment, medium) = (Box::new(Arc::clone(&node)), Arc::new(disk.clone()));
         let worker = Worker::new(environment, Some(medium), member, Arc::clone(&mailbox));
-        let members = [(1, eventual_store::Member::default())].into();
+        let members = members.iter().map(|id| (*id, eventual_store::Member::default())).collect();
         let layout = Layout { epoch: 1, factor: 2, members };
         let mut registry = HistoryRegistry::default();
         registry.keeps_latest = true;
@@ -158,16 +175,20 @@ impl Bench {
     }
 
     fn read(&mut self, table: eventual_store::TableId) -> Answer {
-        let (handle, span) = (self.handle.clone(), Span::ALL);
-        let query =
-            Query { table, subject: None, span, newest_first: false, limit: 2_000, filter: vec![] };
-        self.call(handle.read(query)).unwrap()
+        let handle = self.handle.clone();
+        self.call(handle.read(all_of(table))).unwrap()
     }
 
     /// Returns how many frames it has, and whether it says that some may be lacking.
     fn frames(&mut self) -> (usize, bool) {
         let answer = self.read(FRAMES);
         (answer.rows.len(), answer.is_incomplete)
+    }
+
+    fn find_damaged_note(&mut self) {
+        let handle = self.handle.clone();
+        let stopped = eventual_store::ReadError::Stopped.into();
+        assert_eq!(self.call(handle.read(all_of(NOTES))), Err(stopped));
     }
 
     fn write_note(&mut self) -> Result<(), HistoryError> {
@@ -224,7 +245,7 @@ fn events_that_the_mailbox_has_dropped_are_read_from_the_event_log() {
 }
 
 #[test]
-fn after_a_failed_fsync_the_file_is_made_anew_from_the_event_log() {
+fn after_a_failed_fsync_the_file_is_replaced() {
     let disk = TornDisk::default();
     let mut bench = Bench::start(&disk, 0..0, 1);
     bench.apply(1, 1..11);
@@ -236,6 +257,85 @@ fn after_a_failed_fsync_the_file_is_made_anew_from_the_event_log() {
     assert_eq!(bench.write_note(), Ok(()));
     let health = bench.handle.health();
     assert_eq!((health.files_replaced, health.file_error), (1, None));
+}
+
+/// Returns a disk with ten frames, and a note in which a bit has flipped.
+fn with_damaged_note() -> TornDisk {
+    let disk = TornDisk::default();
+    let mut bench = Bench::start(&disk, 1..11, 11);
+    let handle = bench.handle.clone();
+    bench.call(handle.write(NOTES, NOTE, Some("under the third tile".into()))).unwrap();
+    drop(bench);
+    assert!(disk.rot(b"under the third tile") > 0);
+    disk
+}
+
+#[test]
+fn a_damaged_row_costs_no_other_and_answers_tell_of_it() {
+    let mut bench = Bench::start(&with_damaged_note(), 10..11, 11);
+    bench.find_damaged_note();
+    bench.run(3);
+    assert_eq!((bench.frames(), bench.read(NOTES).is_incomplete), ((10, false), true));
+    assert_eq!(bench.handle.health().files_replaced, 1);
+}
+
+#[test]
+fn a_damaged_file_waits_for_the_room_that_its_replacement_needs() {
+    let mut bench = Bench::start(&with_damaged_note(), 10..11, 11);
+    bench.node.lock().unwrap().free_bytes = Some(1 << 29);
+    bench.find_damaged_note();
+    bench.run(20);
+    let health = bench.handle.health();
+    assert!(!health.is_in_memory && health.file_error.unwrap().contains("MiB for a copy"));
+    bench.node.lock().unwrap().free_bytes = None;
+    bench.run(60);
+    assert_eq!((bench.frames(), bench.handle.health().file_error), ((10, false), None));
+}
+
+#[test]
+fn a_replacement_that_finds_the_disk_full_is_made_later() {
+    for writes in (0..).step_by(7) {
+        let disk = with_damaged_note();
+        let mut bench = Bench::start(&disk, 10..11, 11);
+        bench.run(10);
+        disk.arm(Fault::Full(writes));
+        bench.find_damaged_note();
+        bench.run(3);
+        let was_spared = disk.disarm();
+        disk.free_space();
+        bench.run(10);
+        assert_eq!((bench.frames(), bench.read(NOTES).is_incomplete), ((10, false), true));
+        if was_spared {
+            break;
+        }
+    }
+}
+
+#[test]
+fn answers_of_all_members_are_incomplete_while_one_restores() {
+    let [mut restoring, mut other] =
+        [1, 2].map(|own| Bench::start_among(&[1, 2], own, &TornDisk::default(), 0..0, 1));
+    restoring.mailbox.set_link(2, true);
+    other.mailbox.set_link(1, true);
+    restoring.handle.set_restoring(true);
+    let handle = other.handle.clone();
+    let pass = |id, from: &mut Bench, to: &Bench| {
+        assert_eq!(from.worker.turn().now_or_never(), Some(true));
+        let sent = core::mem::take(&mut from.node.lock().unwrap().sent);
+        sent.into_iter().for_each(|bytes| to.mailbox.add_message(id, bytes));
+    };
+    let mut exchange = || {
+        for _ in 0..5 {
+            pass(1, &mut restoring, &other);
+            pass(2, &mut other, &restoring);
+        }
+    };
+    exchange();
+    let mut read = pin!(handle.read(all_of(FRAMES)));
+    assert_eq!((&mut read).now_or_never(), None);
+    exchange();
+    let answer = read.now_or_never().unwrap().unwrap();
+    assert_eq!((answer.missing.len(), answer.is_incomplete), (0, true));
 }
 
 #[test]

@@ -169,7 +169,7 @@ fn warnings(info: &DbInfo) -> Vec<String> {
         }
         if !history.file_error.is_empty() {
             let (name, why) = (&member.name, &history.file_error);
-            warnings.push(format!("{name} keeps its history only in memory: {why}"));
+            warnings.push(format!("{name} has no file for its history: {why}"));
         }
         if history.disk_full {
             warnings.push(format!("the disk of {} has no room for more history", member.name));
