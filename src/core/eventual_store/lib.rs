@@ -11,7 +11,7 @@
 //! * `write`, `counter`, `read`: what callers ask for.
 //! * `summary`, `pull`, `hints`: how copies become level.
 //! * `housekeeping`: what is removed, and when that is safe.
-//! * `local`: this member's rows, in pages under a hash tree, and what is left of them after damage.
+//! * `local`: this member's rows, in pages under a hash tree, and their salvage after damage.
 //!
 //! Sources: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (2007); Lamport,
 //! "Time, Clocks, and the Ordering of Events in a Distributed System" (1978).

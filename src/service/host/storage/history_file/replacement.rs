@@ -21,7 +21,7 @@ struct Source {
     medium: Arc<dyn HistoryMedium>,
     /// See [`HistoryFile::open`].
     clusters: (Id, Option<Id>),
-    /// An error other than [`OpenError::Damaged`] says nothing about the entries, and ends the copy.
+    /// An error other than [`OpenError::Damaged`] says nothing of the entries, and ends the copy.
     file: Result<HistoryFile, OpenError>,
 }
 
