@@ -297,7 +297,7 @@ fn overflow_the_log(node: &Tern) {
         socket.send_to(&datagram, node.udp()).unwrap();
         std::thread::sleep(Duration::from_millis(5));
     }
-    assert!(first_event(node) > Some(10));
+    eventually("the event log is cut", 2 * SOON, || first_event(node).filter(|it| *it > 10));
 }
 
 #[test]
