@@ -12,6 +12,7 @@ turns. The package `cryptography` must be installed.
 
 import argparse
 import asyncio
+import contextlib
 import re
 import secrets
 import socket
@@ -46,12 +47,13 @@ STALLED_EVENTS = 25 * RATE
 class Hook(asyncio.Protocol):
     """One connection of the web hook."""
 
-    def __init__(self, arrivals: list[float]) -> None:
-        self.arrivals, self.data = arrivals, b""
+    def __init__(self, arrivals: list[float], connections: contextlib.ExitStack) -> None:
+        self.arrivals, self.connections, self.data = arrivals, connections, b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
+        self.connections.callback(transport.abort)
 
     def data_received(self, data: bytes) -> None:
         self.data += data
@@ -89,11 +91,12 @@ async def receive(node: Node, listener: socket.socket) -> list[float]:
     """Resume the integration, and return when its events have arrived."""
     arrivals: list[float] = []
     loop = asyncio.get_running_loop()
-    await loop.create_server(lambda: Hook(arrivals), sock=listener, backlog=4_096)
-    await asyncio.to_thread(node.command, "integration", "resume", "hook")
-    async with asyncio.timeout(120):
-        while len(arrivals) < HOOK_EVENTS:
-            await asyncio.sleep(0.1)
+    with contextlib.ExitStack() as connections:
+        await loop.create_server(lambda: Hook(arrivals, connections), sock=listener, backlog=4_096)
+        await asyncio.to_thread(node.command, "integration", "resume", "hook")
+        async with asyncio.timeout(120):
+            while len(arrivals) < HOOK_EVENTS:
+                await asyncio.sleep(0.1)
     return arrivals
 
 
