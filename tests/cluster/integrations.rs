@@ -52,7 +52,7 @@ pub(super) fn has_error(text: &'static str) -> impl Fn(&Value) -> bool {
     move |status| status["lastError"].as_str().is_some_and(|error| error.contains(text))
 }
 
-fn counters(hook: &Webhook) -> Vec<Value> {
+pub(super) fn counters(hook: &Webhook) -> Vec<Value> {
     hook.endpoint().taken.iter().map(|post| post.body["fCnt"].clone()).collect()
 }
 

@@ -7,6 +7,7 @@
 mod alerts;
 mod audit;
 mod backlogs;
+mod bad_disks;
 mod certificates;
 mod clocks;
 mod cookie;

@@ -241,7 +241,7 @@ fn a_short_problem_is_no_alert_and_an_unknown_state_no_all_clear() {
     site.pass(20);
     site.member(&[DiskAlmostFull, ClockSkew, CertExpiring]);
     site.pass(60);
-    assert_eq!(site.subjects(), ["3 raised, 0 cleared. The disk of n2 is running full"]);
+    assert_eq!(site.subjects(), ["3 raised, 0 cleared. The disk of n2 needs attention"]);
     site.member(&[Disconnected]);
     site.pass(60);
     assert_eq!(site.subjects(), ["Node n2 is unreachable"]);

@@ -38,7 +38,7 @@ const TITLES: Record<Schema<'Alert'>['kind'], RegExp> = {
   data_dropped: /Messages were dropped/,
   device_silent: /Device .* is silent/,
   device_without_keys: /1 device of .* has no keys/,
-  disk: /The disk of .* is running full/,
+  disk: /The disk of .* needs attention/,
   downlinks_failing: /Downlinks of .* are not sent/,
   frames_dropped: /Node .* has dropped frames/,
   gateway_airtime: /Gateway .* is out of air time/,

@@ -220,6 +220,8 @@ pub trait WriteObserver: Send + Sync + std::fmt::Debug {
 struct Waiting {
     batches: Vec<(Batch, OnceTx<ResultSender>)>,
     committer: Option<Waker>,
+    /// The virtual time at which the present commit has begun.
+    busy_since: Option<Duration>,
 }
 
 /// A handle to a node's open database. The node opens a new `Store` each time it boots. All clones
@@ -272,6 +274,7 @@ impl Store {
         loop {
             let (batches, answers): (Vec<_>, Vec<_>) =
                 Gather(&self.waiting).await.into_iter().unzip();
+            locked(&self.waiting).busy_since = Some(virtual_now());
             let results = self.database.commit(&batches);
             self.report_refused(&batches, &results);
             let flush = self.disk.enqueue();
@@ -287,6 +290,7 @@ impl Store {
                 // commit results no longer exist.
                 return;
             }
+            locked(&self.waiting).busy_since = None;
             respond(&mut pending);
         }
     }
@@ -345,6 +349,11 @@ impl HostDisk for Store {
         }
         let died = |_| Err(StorageError::Stopped { text: "the machine has died".to_owned() });
         Box::pin(async move { receiver.await.unwrap_or_else(died) })
+    }
+
+    fn busy_for(&self) -> Duration {
+        let since = locked(&self.waiting).busy_since;
+        since.map_or(Duration::ZERO, |at| virtual_now().saturating_sub(at))
     }
 
     fn database(&self) -> &Database {

@@ -23,12 +23,6 @@ fn passes_with(file: &str, seed: u64) {
 }
 
 #[test]
-#[ignore = "known fault: a follower whose disk hangs keeps its devices, and they get no commands"]
-fn known_fault_devices_are_served_beside_a_hung_disk() {
-    passes("hung_disk.toml");
-}
-
-#[test]
 #[ignore = "known fault: a snapshot over a narrow link costs the healthy nodes their leader"]
 fn known_fault_a_snapshot_over_a_narrow_link_leaves_the_leader_alone() {
     passes("narrow_snapshot.toml");
@@ -120,12 +114,6 @@ fn known_fault_a_node_serves_soon_after_a_heal_by_reboot() {
 #[ignore = "known fault: after a kill, a shared subscription can miss a message or get it twice"]
 fn known_fault_a_shared_subscription_gets_each_message_once_after_a_kill() {
     passes_with("shared_group_misses.toml", 4);
-}
-
-#[test]
-#[ignore = "known fault: after stalled streams and a hung disk, a device can stay unacknowledged"]
-fn known_fault_a_device_is_acknowledged_after_stalled_streams() {
-    passes_with("unacknowledged_after_stall.toml", 4383);
 }
 
 #[test]

@@ -328,6 +328,8 @@ bugs! {
     ReadWithoutBarrier: "read-without-barrier";
     /// A leader with a full disk fails to transfer leadership to a node with free space.
     FullLeaderStays: "full-leader-stays";
+    /// A node whose disk hangs keeps its devices, its clients and the leadership.
+    StallIgnored: "stall-ignored";
     /// A leader with a broken link fails to transfer leadership to a better-connected node.
     BrokenLinkIgnored: "broken-link-ignored";
     /// A node with a copied data folder votes in Raft as if it were up to date.

@@ -21,6 +21,8 @@ pub struct Voter {
     pub lag: Option<u64>,
     /// Whether the voter's disk is full.
     pub disk_full: bool,
+    /// Whether the voter's disk hangs or crawls.
+    pub disk_stalled: bool,
     /// Whether the voter's wall clock is correct. If the field is `None` (unknown), the voter's
     /// clock is assumed to be correct.
     pub clock_right: Option<bool>,
@@ -32,13 +34,10 @@ pub struct Voter {
 }
 
 impl Voter {
-    /// Checks three conditions that would make this voter a poor leader, and returns the results
-    /// with the most serious condition first. The result is the tuple
-    /// `(disk_full, clock_wrong, is_witness)`. A witness is a node that only votes. A full disk is
-    /// the worst condition for a leader, because appending to the Raft log might fail at any
-    /// moment.
+    /// Returns what would make this voter a poor leader, the worst first: a disk that may not take
+    /// the next log entry, a wrong clock, and being a witness.
     fn flaws(&self) -> (bool, bool, bool) {
-        (self.disk_full, self.clock_right == Some(false), self.is_witness)
+        (self.disk_full || self.disk_stalled, self.clock_right == Some(false), self.is_witness)
     }
 
     /// Returns a sort key that the current leader uses to decide whether another voter would be a
@@ -56,8 +55,8 @@ impl Voter {
     /// Reach counts before the clock: voters that hear different members judge clocks differently,
     /// and would pass the leadership back and forth.
     fn flaws_as_leader(&self) -> (bool, u64, bool, bool) {
-        let (disk_full, clock_wrong, is_witness) = self.flaws();
-        (disk_full, self.unreachable.unwrap_or(u64::MAX), clock_wrong, is_witness)
+        let (bad_disk, clock_wrong, is_witness) = self.flaws();
+        (bad_disk, self.unreachable.unwrap_or(u64::MAX), clock_wrong, is_witness)
     }
 
     /// Returns whether the voter's log is nearly up to date, lagging by fewer than
@@ -71,7 +70,7 @@ impl Voter {
 /// Sorts the voters by their suitability as leader. The best candidate comes first.
 ///
 /// Voters that have responded recently come first. Next, voters are sorted by three criteria, in
-/// this order: whether the voter's log is nearly up to date, whether its disk has free space, and
+/// this order: whether the voter's log is nearly up to date, whether its disk takes writes, and
 /// whether its clock is correct. If two voters tie on these criteria, an ordinary node ranks higher
 /// than a witness (a node that only votes). Ties are broken in favour of the voter with the
 /// smallest replication lag.
@@ -125,6 +124,7 @@ mod tests {
             is_alive: true,
             lag: Some(0),
             disk_full: false,
+            disk_stalled: false,
             clock_right: None,
             is_witness: false,
             unreachable: Some(0),
@@ -163,6 +163,13 @@ mod tests {
         ] {
             assert_eq!(better_leader(1, &[full(1), second, third]), to, "{second:?} {third:?}");
         }
+    }
+
+    #[test]
+    fn a_leader_whose_disk_stalls_transfers_to_a_voter_whose_disk_does_not() {
+        let stalled = |id| Voter { disk_stalled: true, ..voter(id) };
+        assert_eq!(better_leader(1, &[stalled(1), stalled(2), voter(3)]), Some(3));
+        assert_eq!(better_leader(1, &[stalled(1), stalled(2), stalled(3)]), None);
     }
 
     #[test]

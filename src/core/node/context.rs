@@ -64,6 +64,8 @@ pub(crate) struct Context {
     /// Whether the quorum is back, but this node still applies the entries that it has missed.
     pub(crate) is_catching_up: bool,
     pub(crate) disk_full: bool,
+    /// Whether the node's disk hangs or crawls.
+    pub(crate) disk_stalled: bool,
     /// Whether the node has stopped serving gateways because a second cluster manages the same
     /// devices. Two clusters that serve the same device would send it conflicting downlinks. A
     /// second cluster can arise if an operator restores a backup although the original cluster is
@@ -141,6 +143,7 @@ impl Context {
             Phase::Starting => NodeState::Starting,
             Phase::Draining(_) => NodeState::Draining,
             Phase::Serving if self.halted => NodeState::Draining,
+            Phase::Serving if self.disk_stalled => NodeState::DiskStalled,
             Phase::Serving if self.disk_full => NodeState::DiskFull,
             Phase::Serving if !self.quorum => NodeState::NoQuorum,
             Phase::Serving if self.rules.witness => NodeState::Witness,
@@ -173,6 +176,20 @@ impl Context {
         self.announce();
     }
 
+    /// While the disk is stalled, leaves devices, integrations and MQTT clients to the other nodes.
+    /// The node still passes its gateways' frames on, and sends the downlinks of the others.
+    pub(crate) fn follow_disk(&mut self, now: Now) {
+        if self.phase != Phase::Serving {
+            return;
+        }
+        self.announce();
+        let sheds_clients = self.disk_stalled && self.peers.has_server();
+        self.broker.set_serving(!sheds_clients && !self.rules.witness);
+        if sheds_clients {
+            self.broker.disconnect_for_drain(BrokerView { now, state: &self.state }, true);
+        }
+    }
+
     /// Tells the other nodes whether this node is currently available to process uplinks.
     pub(crate) fn announce(&mut self) {
         // A node with a full disk and no known leader cannot append to its Raft log. In that case
@@ -180,7 +197,9 @@ impl Context {
         // nodes for processing.
         let log_is_stopped = self.disk_full && self.leader.is_none();
         let serves = self.phase == Phase::Serving && !self.halted && !log_is_stopped;
-        let serves = serves && !self.rules.witness;
+        // A node that is alone does what its disk still allows.
+        let gives_way = self.disk_stalled && self.peers.links().next().is_some();
+        let serves = serves && !gives_way && !self.rules.witness;
         self.peers.set_serving(serves);
     }
 

@@ -45,6 +45,15 @@ pub enum Load {
     Deferring,
 }
 
+/// What has become of a damaged event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DamageOutcome {
+    /// Another member had it.
+    Repaired,
+    /// No member had it.
+    Lost,
+}
+
 /// An external event, for example a datagram from a gateway.
 #[derive(Debug)]
 pub enum Input {
@@ -161,6 +170,11 @@ pub enum Input {
         disk_full: bool,
         /// Raft id of the leader, if one is known.
         leader: Option<u64>,
+    },
+    /// The node's disk has begun to hang or crawl, or keeps up again.
+    DiskStalled {
+        /// Whether it hangs or crawls.
+        is_stalled: bool,
     },
     /// Reports the room on the node's disk.
     FreeSpace {

@@ -40,7 +40,7 @@ pub use frames::local_records::{
     BUFFERED, buffered_join, buffered_name, buffered_queue, buffered_uplinks,
 };
 pub use gateway_path::GatewayPath;
-pub use input::{Input, Load, Token};
+pub use input::{DamageOutcome, Input, Load, Token};
 pub use machine::Node;
 pub use membership::rules::{HealMode, MemberSettings};
 pub use network_settings::{NetworkSettings, radio_plan, station_trust, uses_class_b};

@@ -25,7 +25,7 @@ pub enum AlertKind {
     MemberDown,
     /// A node is not in contact with a majority of the voters.
     NoMajority,
-    /// A member's disk is full, or more than 80 % of it is in use.
+    /// A member's disk hangs, is full, or has more than 80 % in use.
     Disk,
     /// A member's clock is wrong.
     Clock,

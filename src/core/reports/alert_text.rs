@@ -127,7 +127,7 @@ fn title_of(alert: &Alert) -> String {
     match (alert.key.kind, alert.key.subject == AlertSubject::Group) {
         (AlertKind::NoMajority, _) => format!("Node {name} has no majority"),
         (AlertKind::MemberDown, _) => format!("Node {name} is unreachable"),
-        (AlertKind::Disk, _) => format!("The disk of {name} is running full"),
+        (AlertKind::Disk, _) => format!("The disk of {name} needs attention"),
         (AlertKind::Overloaded, _) => format!("Node {name} is overloaded"),
         (AlertKind::FramesDropped, _) => format!("Node {name} has dropped frames"),
         (AlertKind::CodecFailing, _) => some("codec", ["keeps failing", "keep failing"]),

@@ -81,6 +81,8 @@ pub enum MemberAlert {
     /// More than 80 % of the disk under the member's data folder is in use, or the free space is
     /// below `storage.reserve`.
     DiskAlmostFull,
+    /// The member's disk hangs or crawls.
+    DiskStalled,
     /// The member knows no leader.
     RaftNoLeader,
     /// The member lacks more than 1,000 log entries.

@@ -27,6 +27,8 @@ pub enum NodeState {
     /// The node serves gateways and clients, but its disk has less free space than the configured
     /// reserve.
     DiskFull,
+    /// The node's disk hangs or crawls. The other nodes serve its devices and clients.
+    DiskStalled,
     /// The node is draining, either because an operator told it to stop serving gateways or because
     /// it is shutting down. Gateways and MQTT clients switch to other nodes.
     Draining,

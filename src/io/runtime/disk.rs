@@ -83,8 +83,8 @@ struct Shared {
 struct Queue {
     waiting: VecDeque<PendingBatch>,
     closed: bool,
-    /// Whether the thread is committing batches that it has taken.
-    is_busy: bool,
+    /// Since when the thread is at a commit or a checkpoint.
+    busy_since: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -155,7 +155,7 @@ impl Disk for FileDisk {
             return Box::pin(CommitFuture(ticket));
         }
         // A lazy batch that overtakes no other one need not wake the thread.
-        let is_idle = queue.waiting.is_empty() && !queue.is_busy;
+        let is_idle = queue.waiting.is_empty() && queue.busy_since.is_none();
         match if is_idle { shared.database.try_commit(batch) } else { Err(batch) } {
             Ok(()) => drop(reply.send(Ok(()))),
             Err(batch) => {
@@ -171,6 +171,10 @@ impl Disk for FileDisk {
 
     fn hasten_lazy(&self) {
         drop(self.commit(Batch::new()));
+    }
+
+    fn busy_for(&self) -> Duration {
+        lock(&self.writer.shared.queue).busy_since.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
     fn database(&self) -> &Database {
@@ -211,15 +215,17 @@ impl Shared {
             if group.is_empty() {
                 if Instant::now() >= checkpoint_at {
                     checkpoint_at = Instant::now() + QUIET_CHECKPOINT_EVERY;
+                    lock(&self.queue).busy_since = Some(Instant::now());
                     // The next commit meets the same error, and reports it.
                     self.database.checkpoint_now().ok();
+                    lock(&self.queue).busy_since = None;
                 }
                 continue;
             }
             let (batches, replies): (Vec<_>, Vec<_>) =
                 group.into_iter().map(|waiting| (waiting.batch, waiting.reply)).unzip();
             let results = self.commit(&batches);
-            lock(&self.queue).is_busy = false;
+            lock(&self.queue).busy_since = None;
             for (reply, result) in replies.into_iter().zip(results) {
                 // Sending fails only if the caller has dropped its `CommitFuture` and no longer
                 // wants the result.
@@ -238,7 +244,7 @@ impl Shared {
         if queue.waiting.is_empty() {
             return (!queue.closed).then(Vec::new);
         }
-        queue.is_busy = true;
+        queue.busy_since = Some(Instant::now());
         let mut group = Vec::new();
         let mut bytes = 0;
         while group.len() < GROUP_BATCHES && bytes < GROUP_BYTES {

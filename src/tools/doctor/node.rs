@@ -179,7 +179,8 @@ fn state(health: &Health, data: &Path) -> Finding {
         let state = if health.ready { "ready" } else { "a witness" };
         return ok("node", format!("the node on {data} is {state}"));
     }
-    let stops = matches!(health.state, NodeState::NoQuorum | NodeState::DiskFull);
+    let stops =
+        matches!(health.state, NodeState::NoQuorum | NodeState::DiskFull | NodeState::DiskStalled);
     let text = format!("the node on {data} is not ready: {}", health.reason);
     super::failure_if(stops).of("node", text, "see the lines below, and the node's log")
 }

@@ -13,6 +13,7 @@ const STATES: Record<Schema<'NodeState'>, [title: string, effect: string] | unde
   forming: ['This node waits for other nodes', 'It has not joined a cluster yet.'],
   starting: ['This node is starting', 'Figures may be out of date until it has caught up.'],
   diskfull: ['The disk of this node is nearly full', 'Free some space on it.'],
+  diskstalled: ['The disk of this node hangs', 'Check it. Other nodes take over its work.'],
   draining: ['This node is drained', 'Gateways and MQTT clients use the other nodes.'],
   stopping: ['This node is stopping', 'Open the page on another node.'],
   witness: ['This node is a witness', 'It votes, but serves no gateways, devices or clients.'],

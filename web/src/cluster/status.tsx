@@ -11,6 +11,7 @@ const STATES: Record<Schema<'NodeState'>, [Tone, string]> = {
   starting: ['info', 'Starting'],
   noquorum: ['warning', 'No majority'],
   diskfull: ['bad', 'Disk full'],
+  diskstalled: ['bad', 'Disk hangs'],
   draining: ['info', 'Drained'],
   stopping: ['neutral', 'Stopping'],
   left: ['neutral', 'Left'],

@@ -77,6 +77,8 @@ function explain(member: Member, alert: Schema<'MemberAlert'>, cluster: Cluster)
       return member.diskFull
         ? { tone: 'bad', title: `The disk of ${name} is full`, text: 'Free some space on it.' }
         : warning(`The disk of ${name} is almost full`, 'More than 80 % of it is in use.');
+    case 'disk_stalled':
+      return { tone: 'bad', title: `The disk of ${name} hangs`, text: 'Check or replace it.' };
     case 'raft_no_leader':
       return warning(`${name} has no leader`, 'It keeps its frames until it finds one.');
     case 'replication_lag':

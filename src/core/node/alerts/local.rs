@@ -121,6 +121,7 @@ impl LocalAlerts {
             name: cx.identity.name.clone(),
             leader: cx.leader,
             is_stopped_by_disk: cx.disk_full && !cx.quorum,
+            is_stalled_alone: cx.disk_stalled && !cx.peers.has_server(),
             is_halted: cx.halted,
             recent_loss: cx.metrics.drops.recent_loss(now.instant),
             state: cx.state.clone(),

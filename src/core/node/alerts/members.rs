@@ -15,6 +15,8 @@ const NO_MAJORITY: &str = "It reaches no leader, so it refuses changes and buffe
 const SPLIT_BRAIN: &str = "It was restored or recovered from a cluster that still runs, so it \
                            serves no gateways. Decide which of the two shall stay.";
 const DISK_FULL: &str = "Less than storage.reserve is free under the data folder. Free some space.";
+const DISK_STALLED: &str = "It hangs, or takes seconds for a write, so the node is not ready. \
+                            Check the disk and the kernel's log.";
 const OVERLOADED: &str = "Frames arrive faster than it can handle them. Look for a gateway that \
                           floods it, or give it a faster machine.";
 
@@ -42,6 +44,9 @@ impl Findings {
             if view.leader.is_some_and(|leader| leader != view.node) {
                 findings.left_to_leader.insert(disk);
             }
+        }
+        if view.is_stalled_alone {
+            findings.add(disk, &view.name, DISK_STALLED.to_owned());
         }
         if view.is_halted {
             findings.add(about(view.node, AlertKind::SplitBrain), &view.name, SPLIT_BRAIN.into());
@@ -198,6 +203,9 @@ impl Findings {
                 MemberAlert::DiskAlmostFull => {
                     (AlertKind::Disk, "More than 80 % of it is in use. Free some space.".to_owned())
                 }
+                // A leader on such a disk cannot commit the alert, and tells of it itself.
+                MemberAlert::DiskStalled if info.leads => continue,
+                MemberAlert::DiskStalled => (AlertKind::Disk, DISK_STALLED.to_owned()),
                 MemberAlert::ClockSkew => {
                     let text = "It is more than 2 s away from the others. Set it by NTP.";
                     (AlertKind::Clock, text.to_owned())

@@ -79,6 +79,8 @@ pub struct View {
     pub leader: Option<NodeId>,
     /// Whether the node's own full disk keeps it from committing anything.
     pub is_stopped_by_disk: bool,
+    /// Whether its disk hangs or crawls, and no other node serves that could tell of it.
+    pub is_stalled_alone: bool,
     /// Whether it serves nothing, because a second cluster has the same devices.
     pub is_halted: bool,
     /// Which frames it has dropped lately; empty if none.

@@ -20,6 +20,7 @@ use crate::alerts::{Notification, TEST_TOPIC};
 use crate::context::Phase;
 use crate::effect::Effect;
 use crate::frames::{local_records, notices};
+use crate::input::DamageOutcome;
 use crate::integrations::LocalProgress;
 use crate::metrics::drops::DropReason;
 use crate::{
@@ -262,6 +263,17 @@ impl Node {
     /// Counts records and counts that the history's task had no room for.
     pub fn count_history_dropped(&mut self, now: Now, count: u64) {
         self.cx.metrics.drops.add(now, DropReason::HistoryOverload, count, "");
+    }
+
+    /// Counts stored events that have failed their checksum.
+    pub fn count_damaged(&mut self, now: Now, sequences: &[u64], outcome: DamageOutcome) {
+        let reason = match outcome {
+            DamageOutcome::Repaired => DropReason::DamagedCopy,
+            DamageOutcome::Lost => DropReason::EventDamaged,
+        };
+        for sequence in sequences {
+            self.cx.metrics.drops.add(now, reason, 1, &format!("event {sequence}"));
+        }
     }
 
     /// Reports all counts now. Call it before the history's task stops.

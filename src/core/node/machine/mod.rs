@@ -162,6 +162,7 @@ impl Node {
             quorum: false,
             is_catching_up: false,
             disk_full: false,
+            disk_stalled: false,
             halted: false,
             has_left: false,
             has_advised_finish: false,
@@ -297,6 +298,10 @@ impl Node {
             Input::MessagePosted { request, response } => {
                 self.join_servers.handle_answer(&mut self.cx, now, request, response);
             }
+            Input::DiskStalled { is_stalled } => {
+                self.cx.disk_stalled = is_stalled;
+                self.cx.follow_disk(now);
+            }
             Input::FreeSpace { bytes } => self.cx.inbox.set_free_bytes(bytes),
             Input::Halt { halted } => self.cx.halt(now, halted),
             Input::PeerLink { node, up, transit } => {
@@ -356,6 +361,9 @@ impl Node {
 
     /// Passes each component's output to the component that consumes it, until no output is left.
     fn settle(&mut self, now: Now) {
+        if self.cx.disk_stalled {
+            self.cx.follow_disk(now);
+        }
         self.hand_in(now);
         self.take_gateway_inputs(now);
         loop {

@@ -39,7 +39,8 @@ const LOST_FRAMES: [DropReason; 6] = [
 ];
 
 /// The same for `data_dropped`. It leaves out what a user has caused and was told of.
-const LOST_DATA: [DropReason; 9] = [
+const LOST_DATA: [DropReason; 10] = [
+    DropReason::EventDamaged,
     DropReason::EventNotDelivered,
     DropReason::SessionQueueFull,
     DropReason::SessionExpired,
@@ -75,6 +76,8 @@ pub(crate) enum DropReason {
     SlowReader,
     EventNotFound,
     EventNotDelivered,
+    EventDamaged,
+    DamagedCopy,
     HistoryFrameLimit,
     HistoryOverload,
     AuditRecord,
@@ -158,6 +161,16 @@ impl DropReason {
                 "event_not_delivered",
                 "events that left the event log before an integration had read them",
                 "keep more, as with `tern cluster set --max-event-bytes 8GiB --max-event-age 30d`",
+            ),
+            Self::EventDamaged => (
+                "event_damaged",
+                "events that the disk has damaged, and that no other member had",
+                "check or replace the disk; a cluster repairs such events from its other nodes",
+            ),
+            Self::DamagedCopy => (
+                "damaged_copy",
+                "damaged copies of events, which were replaced from another member",
+                "nothing is lost; check this machine's disk and memory",
             ),
             Self::AuditRecord => (
                 "audit_record",

@@ -82,6 +82,8 @@ pub struct Metadata {
     /// Whether the cluster had a quorum when the backup was taken. A backup taken without a quorum
     /// might be missing log entries that only other nodes had.
     pub quorum: bool,
+    /// Whether the node had all events that any member had. A gap between them is then for good.
+    pub has_all_events: bool,
     /// Whether the backup has the history.
     pub history: bool,
     /// The keys for the data in the backup, in encrypted form.

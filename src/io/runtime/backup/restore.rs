@@ -165,13 +165,12 @@ impl EventStats {
         Ok(())
     }
 
-    /// The backup's event log can have gaps. Returns the first sequence number after the last gap
-    /// in the event log.
-    fn complete_from(&self, state: &State) -> u64 {
+    /// Returns the first sequence number after the last gap that the node had yet to fill.
+    fn complete_from(&self, state: &State, about: &Metadata) -> u64 {
         let next = state.next_event();
         let from = self.whole.filter(|(_, end)| *end == next).map_or(next, |(from, _)| from);
-        // The gaps between spared events are meant.
-        self.oldest.filter(|_| from <= state.first_event()).unwrap_or(from)
+        // The gaps between spared events are meant, and so is that of a lost event.
+        self.oldest.filter(|_| about.has_all_events || from <= state.first_event()).unwrap_or(from)
     }
 }
 
@@ -233,7 +232,7 @@ async fn restore_into(
     let renewal = Renewal {
         cluster,
         elapsed,
-        first_event: events.complete_from(&state),
+        first_event: events.complete_from(&state, &about),
         usage: events.usage,
         log_end: state.applied_index(),
         end_sessions: choice.end_sessions,

@@ -23,7 +23,7 @@ const WAITING: usize = 4;
 /// Maximum number of event records in one chunk of the backup file.
 const EVENTS: usize = 500;
 /// How long a backup waits for the newest events to be written to disk. The same timeout applies to
-/// retries when the database reports a full disk.
+/// retries after a full disk or a damaged event.
 const EVENTS_WAIT: Duration = Duration::from_secs(3);
 /// Pause between two attempts to read records from the event log.
 const EVENTS_PAUSE: Duration = Duration::from_millis(50);
@@ -85,7 +85,9 @@ fn write(
 ) -> Result<(), Option<io::Error>> {
     let send = |bytes: Vec<u8>| chunks.blocking_send(Ok(bytes.into())).map_err(|_| None);
     let store = options.history.as_ref();
-    let about = Metadata { history: store.is_some(), ..metadata(frozen, options) };
+    let missing = missing_events_of(frozen.disk.database()).map_err(|it| Some(it.into()))?;
+    let has_all_events = missing.is_none() && !options.without_events;
+    let about = Metadata { has_all_events, history: store.is_some(), ..metadata(frozen, options) };
     let (mut writer, head) = Writer::begin(&about);
     send(head)?;
     for chunk in frozen.state.snapshot() {
@@ -93,7 +95,6 @@ fn write(
     }
     if !options.without_events {
         // A restore counts the spared events as lost unless the backup has the oldest of them.
-        let missing = missing_events_of(frozen.disk.database()).map_err(|it| Some(it.into()))?;
         let (whole_from, to) = (frozen.state.first_event(), frozen.state.next_event());
         let has_spared = missing.is_none_or(|missing| missing.start >= whole_from);
         let mut from = if has_spared { frozen.state.oldest_event() } else { whole_from };
@@ -136,6 +137,7 @@ fn read_events(frozen: &BackupSource, from: u64, to: u64) -> io::Result<Option<V
                 }
             }
             Err(StorageError::Full) if since.elapsed() < EVENTS_WAIT => {}
+            Err(error) if error.is_damaged_event() && since.elapsed() < EVENTS_WAIT => {}
             Err(error) => return Err(error.into()),
         }
         std::thread::sleep(EVENTS_PAUSE);
@@ -169,6 +171,7 @@ fn metadata(frozen: &BackupSource, options: &BackupOptions) -> Metadata {
         gateways: count(state.gateways().count()),
         users: count(state.users().count()),
         quorum: *has_quorum,
+        has_all_events: false,
         history: false,
         secrets: secrets.seal(&options.passphrase, salt, nonce),
     }

@@ -20,6 +20,8 @@ use crate::raft::machine::respond;
 use crate::storage::{StorageError, read_records};
 
 const STOPPING: ApiError = ApiError::Unavailable(Unavailable::Stopping);
+/// How long a call waits for the repair of a damaged event.
+const REPAIR_WAIT_MAX: Duration = Duration::from_secs(3);
 
 impl Handle {
     fn backend(&self) -> &dyn Backend {
@@ -61,6 +63,7 @@ impl Backend for Handle {
 
     fn read_events(&self, from: u64, limit: usize) -> Pending<'_, Vec<EventRecord>> {
         Box::pin(async move {
+            let patient_until = self.peers.now() + REPAIR_WAIT_MAX;
             loop {
                 let disk = self.context.disk.clone();
                 let read = move || read_records(disk.database().events(from, limit));
@@ -68,6 +71,12 @@ impl Backend for Handle {
                     Ok(records) => return Ok(records),
                     // A full disk closes the file for a moment.
                     Err(StorageError::Full) => Runtime::sleep(READ_AGAIN).await,
+                    Err(error) if error.is_damaged_event() => {
+                        if self.peers.now() >= patient_until {
+                            return Err(ApiError::Unavailable(Unavailable::CatchingUp));
+                        }
+                        Runtime::sleep(READ_AGAIN).await;
+                    }
                     Err(error) => {
                         self.local.push(Local::End(StopReason::Failed(error.to_string())));
                         return Err(STOPPING);

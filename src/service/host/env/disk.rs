@@ -7,6 +7,7 @@
 //! also handles failures. After a failed fsync, nothing more is written. A full disk is only a
 //! temporary failure: writes succeed again as soon as space is freed.
 
+use clock::Duration;
 use futures_util::future::BoxFuture;
 
 use crate::storage::{Batch, Database, StorageError};
@@ -35,6 +36,11 @@ pub trait Disk: Send + Sync + 'static {
 
     /// Asks for the lazy batches to become durable soon. It is only a hint.
     fn hasten_lazy(&self) {}
+
+    /// Returns for how long the disk has been at its present commit; zero if it is idle.
+    fn busy_for(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// Returns the database from which the node's tasks read. Reads see every batch that has been
     /// written to the database, even if the batch's fsync has not completed yet.

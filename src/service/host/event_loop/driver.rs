@@ -38,7 +38,7 @@ use crate::raft::{self, Chunks, Content, MachineError, Outcome};
 use crate::storage::backfill::Backfill;
 use crate::storage::{Batch, Op, StorageError, read_records};
 
-/// Delay before retrying an event log read that failed because of a full disk.
+/// Delay before retrying a read that has met a full disk or a damaged event.
 pub(crate) const READ_AGAIN: clock::Duration = clock::Duration::from_millis(200);
 
 pub(crate) struct EventLoop {
@@ -468,7 +468,7 @@ impl EventLoop {
             Ok(input) => self.node.handle(self.world.now(), input),
             // A disk-full error temporarily closes the storage file, which makes reads fail too.
             // Retry the read later.
-            Err(StorageError::Full) => {
+            Err(error) if error == StorageError::Full || error.is_damaged_event() => {
                 let local = self.local.clone();
                 detach(async move {
                     Runtime::sleep(READ_AGAIN).await;

@@ -3,7 +3,7 @@
 //! The names of the alerts for memory, disk and connection, and the threshold of 80 %, are those of
 //! `src/lorawan_admin_servers.erl` and `doc/Server.md` in the gotthardp/lorawan-server repository.
 
-use reports::{MemberAlert, MemberDetails};
+use reports::{MemberAlert, MemberDetails, NodeState};
 
 /// Memory or a disk is almost full above this percentage.
 const ALMOST_FULL_PERCENT: u64 = 80;
@@ -34,9 +34,11 @@ pub(crate) fn of_member(
     let mut heard = all.iter().map(|one| &one.info.name).filter(|name| is_heard(name));
     let misses_one = report.is_some_and(|report| heard.any(|name| !report.hears.contains(name)));
     let expires_soon = report.is_some_and(|report| report.certificate_expires_at.is_some());
+    let is_stalled = report.is_some_and(|report| report.state == NodeState::DiskStalled);
     let alerts = [
         (lacks_memory, MemberAlert::SystemMemoryHighWatermark),
         (lacks_disk || member.info.disk_full, MemberAlert::DiskAlmostFull),
+        (is_stalled, MemberAlert::DiskStalled),
         (report.is_some_and(|report| !report.has_leader), MemberAlert::RaftNoLeader),
         (member.info.lag.is_some_and(|lag| lag > LAG_MAX), MemberAlert::ReplicationLag),
         (has_wrong_clock, MemberAlert::ClockSkew),
@@ -65,7 +67,7 @@ pub(crate) fn failure_tolerance<'a>(
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use reports::{DiskUsage, MemberContact, MemberInfo, MemberReport, MemoryUsage, NodeState};
+    use reports::{DiskUsage, MemberContact, MemberInfo, MemberReport, MemoryUsage};
 
     use super::*;
 

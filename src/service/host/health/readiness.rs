@@ -59,6 +59,10 @@ pub const fn reason(state: NodeState) -> &'static str {
             "the disk under the data folder has less free space than storage.reserve and 16 MiB: \
              free some, or set a smaller storage.reserve"
         }
+        NodeState::DiskStalled => {
+            "the disk under the data folder hangs, or takes seconds for a write: check it and the \
+             kernel's log; the node serves again by itself when the disk keeps up"
+        }
         NodeState::Draining => {
             "this node drains: its gateways and clients turn to other nodes; after `tern drain`, \
              `tern drain --undo` lets it serve again"

@@ -89,11 +89,11 @@ impl CatchUp {
         let events = match log.events(self.next, STEP_EVENTS).or_else(|_| log.events(self.next, 1))
         {
             Ok(events) => events,
-            Err(error @ (StorageError::Corrupt { .. } | StorageError::Unreadable { .. })) => {
+            Err(error @ StorageError::Unreadable { .. }) => {
                 tracing::warn!(%error, "the history goes on without an event");
                 return self.skip_to(self.next + 1);
             }
-            // The disk is full, or the node is about to stop for this error.
+            // The disk is full, an event awaits its repair, or the node is about to stop.
             Err(_) => return,
         };
         for record in events {

@@ -307,8 +307,11 @@ impl MemberContext {
     /// contains only the records before that gap. Another member might have the records that this
     /// node is missing.
     fn read_events(&self, from: u64, to: u64) -> Response {
-        let records = match self.disk.database().events(from, EVENTS_MAX) {
+        let records = match self.disk.database().first_events(from, EVENTS_MAX) {
             Ok(records) => records,
+            Err(error) if error.is_damaged_event() => {
+                return Response::EventsMissing { next: from.checked_add(1) };
+            }
             Err(error) => return Response::No(Rejection::Because(error.to_string())),
         };
         let next = records.first().map(|(sequence, _)| *sequence);

@@ -21,12 +21,14 @@ use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::raft::{ClientWriteResult, FlushPoint};
 use openraft_rt::{Select2, Select3, WatchReceiver, WatchSender};
 
+use super::covered_log;
 use super::health::{ConsensusError, Health, ProposeError, RaftStatus};
 use super::log::{Fault, LogReader, LogStore};
 use super::machine::Machine;
 use super::network::{NoPeers, PeerNetwork, Transport};
 use super::rpc::Incoming;
 use super::settings::{COMMAND_MAX_BYTES, LOW_SPACE_BYTES, Settings};
+use super::stall::Stall;
 use super::state_machine::{Shared, StateMachine};
 use super::transfer::Transfer;
 use super::watermarks::Watermarks;
@@ -85,6 +87,7 @@ pub(super) struct Inner {
     pub(super) log: Mutex<Option<LogReader>>,
     /// Whether this node was the only voter when openraft last stopped.
     pub(super) was_alone: AtomicBool,
+    pub(super) stall: Stall,
     // The lock makes both channels change in one step.
     health: Mutex<[WatchTx<Health>; 2]>,
     watch: WatchRx<Health>,
@@ -174,6 +177,7 @@ impl Consensus {
             raft,
             log: Mutex::default(),
             was_alone: AtomicBool::new(false),
+            stall: Stall::default(),
             health,
             watch,
             leadership,
@@ -344,6 +348,9 @@ impl Inner {
         // Remove the chunks of any incomplete snapshot.
         let sweep = Batch::new().with(Op::DropSnapshotsExcept { keep: keep.into_iter().collect() });
         self.disk.commit(sweep).await?;
+        if let Some(through) = self.shared.current().and_then(|it| it.meta.last_log_id) {
+            covered_log::purge_if_damaged(&*self.disk, through).await?;
+        }
         let fault = Fault::default();
         let growth = Arc::clone(&self.shared.growth);
         let (disk, cache) = (self.disk.clone(), self.settings.cache_bytes);

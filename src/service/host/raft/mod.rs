@@ -11,6 +11,7 @@
 //! * `codec` and `wire` encode Raft's data for the disk and for other nodes.
 //! * Three tasks run beside the log: `proposer` sends proposals to the leader, `quorum` checks for
 //!   a quorum, and `early_election` starts an election when the leader's process has exited.
+//! * `stall` finds out whether the disk hangs.
 //!
 //! The version of openraft is pinned.
 
@@ -19,6 +20,7 @@ mod cache;
 mod clock_watch;
 pub(crate) mod codec;
 mod consensus;
+mod covered_log;
 pub(crate) mod early_election;
 mod election_floor;
 mod health;
@@ -31,6 +33,7 @@ mod rpc;
 mod settings;
 mod snapshot;
 mod snapshot_pace;
+mod stall;
 mod state_machine;
 mod transfer;
 pub(crate) mod types;

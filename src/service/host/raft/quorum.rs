@@ -68,6 +68,7 @@ pub(crate) async fn watch(consensus: Consensus, peers: Peers, local: Mailbox<Loc
             fatal.raise(StopReason::Failed(text.clone()));
             return;
         }
+        consensus.check_disk(&peers, &local);
         let before = core::mem::replace(&mut disks, DiskStatus::collect(&consensus, &peers));
         disks.note_change(&before, &peers);
         // Most changes are too small to be worth waking the node.

@@ -72,6 +72,7 @@ impl Consensus {
             Request::PreVote(form) if !form.reaches(floor) && !form.is_about_log() => {
                 failed(&SHORTER_LOG)
             }
+            Request::Append(_) if self.is_hung() => not_ready,
             Request::Append(form) => match form.build() {
                 Ok(request) => match raft.append_entries(request).await {
                     Ok(response) => Response::Append(WireAppendResponse::of(&response)),

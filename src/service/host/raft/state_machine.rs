@@ -132,7 +132,7 @@ impl Shared {
         Ok(generation)
     }
 
-    fn current(&self) -> Option<SnapshotRecord> {
+    pub(super) fn current(&self) -> Option<SnapshotRecord> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

@@ -35,9 +35,17 @@ impl Consensus {
     pub(crate) fn node_status(&self) -> NodeStatus {
         let status = self.status();
         let refuses = status.leader == Some(status.id) && self.lacks_disk_space();
-        let witness = self.inner.settings.witness;
-        let unreachable = Some(self.unreachable());
-        NodeStatus { disk_full: self.is_full(), refuses, wall: None, witness, unreachable }
+        NodeStatus { refuses, ..self.own_status() }
+    }
+
+    fn own_status(&self) -> NodeStatus {
+        NodeStatus {
+            disk_full: self.is_full(),
+            disk_stalled: self.is_stalled(),
+            witness: self.inner.settings.witness,
+            unreachable: Some(self.unreachable()),
+            ..NodeStatus::default()
+        }
     }
 
     /// Returns the number of members that have not responded to this node recently. Learners count,
@@ -53,10 +61,7 @@ impl Consensus {
     /// stopped.
     pub(crate) fn voters(&self) -> Vec<Voter> {
         let MembershipView { voters, lag, .. } = self.membership();
-        let witness = self.inner.settings.witness;
-        let unreachable = Some(self.unreachable());
-        let ours =
-            NodeStatus { disk_full: self.is_full(), witness, unreachable, ..NodeStatus::default() };
+        let ours = self.own_status();
         let mut alive = self.inner.members.alive();
         alive.insert(self.status().id, ours);
         let mut ahead = self.inner.members.clocks();
@@ -76,6 +81,7 @@ impl Consensus {
                 is_alive: status.is_some(),
                 lag: lag.get(&id).copied(),
                 disk_full: status.is_some_and(|status| status.disk_full),
+                disk_stalled: status.is_some_and(|status| status.disk_stalled),
                 clock_right: is_clock_right(id),
                 is_witness: status.is_some_and(|status| status.witness),
                 unreachable: if ignored {

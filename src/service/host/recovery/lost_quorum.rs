@@ -94,7 +94,7 @@ fn usage_of(database: &Database, state: &State) -> Result<Usage, StorageError> {
     let mut usage = Usage::default();
     let mut from = state.first_event().max(state.next_event().saturating_sub(EVENTS_COUNTED));
     loop {
-        let records = database.events(from, EVENTS_PER_READ)?;
+        let records = database.sound_events(from, EVENTS_PER_READ)?;
         let Some((last, _)) = records.last() else { return Ok(usage) };
         from = last + 1;
         // Skip records that cannot be decoded. The only harm of skipping an unreadable event is

@@ -156,6 +156,12 @@ pub enum Op {
     },
     /// Removes the events of a range that are not spared.
     ThinEvents(store::Thinning),
+    /// Writes a damaged event again as it is. After a crash, redb refuses a file that has a page
+    /// with a wrong checksum, and this gives the page a new one. The event's own stays wrong.
+    RewriteEvent {
+        /// Sequence number of the event.
+        sequence: u64,
+    },
     /// Inserts or replaces a local key-value record, which is not replicated to other nodes. For
     /// example, a node records how many of its reserved downlink frame counters it has used.
     PutLocalRecord {
@@ -261,6 +267,7 @@ impl Op {
             | Self::PutSnapshotChunk { .. }
             | Self::DropSnapshotChunks { .. }
             | Self::DropSnapshotsExcept { .. }
+            | Self::RewriteEvent { .. }
             | Self::ThinEvents(_) => true,
             Self::PutLog { .. }
             | Self::PutMeta { .. }
@@ -284,6 +291,7 @@ impl Op {
             | Self::DropSnapshotChunks { .. }
             | Self::DropSnapshotsExcept { .. }
             | Self::DropEventsBelow { .. }
+            | Self::RewriteEvent { .. }
             | Self::ThinEvents(_) => 0,
         }
     }

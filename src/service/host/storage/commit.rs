@@ -323,6 +323,7 @@ impl Position {
                 | Op::PutEvent { .. }
                 | Op::DropEventsBelow { .. }
                 | Op::ThinEvents(_)
+                | Op::RewriteEvent { .. }
                 | Op::PutLocalRecord { .. }
                 | Op::DropLocalRecord { .. } => {}
             }

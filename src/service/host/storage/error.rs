@@ -95,6 +95,12 @@ pub enum StorageError {
 }
 
 impl StorageError {
+    /// Returns whether a read has met a damaged event. A running node repairs or gives up that
+    /// event, so the read is worth another try.
+    pub fn is_damaged_event(&self) -> bool {
+        matches!(self, Self::Corrupt { table: "events", .. })
+    }
+
     /// Creates a [`StorageError::Io`].
     pub(crate) fn io(doing: &'static str, error: impl core::fmt::Display) -> Self {
         Self::Io { doing, text: error.to_string() }

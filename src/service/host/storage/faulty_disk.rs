@@ -215,15 +215,17 @@ impl TornDisk {
     /// number of occurrences.
     pub(crate) fn rot(&self, needle: &[u8]) -> usize {
         self.with(|state| {
-            let bytes = &mut state.inodes[state.names[FINAL]].seen;
-            let places: Vec<usize> = bytes
+            let inode = &mut state.inodes[state.names[FINAL]];
+            let places: Vec<usize> = inode
+                .seen
                 .windows(needle.len())
                 .enumerate()
                 .filter(|(_, w)| *w == needle)
                 .map(|(i, _)| i)
                 .collect();
             for &place in &places {
-                bytes[place] ^= 1;
+                inode.seen[place] ^= 1;
+                inode.durable[place] ^= 1;
             }
             places.len()
         })

@@ -50,6 +50,7 @@ impl Memtable {
                 | Op::PutSnapshotChunk { .. }
                 | Op::DropSnapshotChunks { .. }
                 | Op::DropSnapshotsExcept { .. }
+                | Op::RewriteEvent { .. }
                 | Op::ThinEvents(_) => unreachable!("these need a checkpoint"),
             }
         }

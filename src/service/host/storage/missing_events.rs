@@ -83,9 +83,11 @@ pub(crate) struct KeptEvents {
     pub(crate) end: u64,
 }
 
-/// Reads up to `limit` events from `from` on, and stops where this node lacks one.
+/// Reads up to `limit` events from `from` on, and stops where this node has yet to get one. It
+/// passes over those that no member has: they were not spared, or are lost.
 ///
-/// * `whole_from`: see [`store::State::first_event`]. Below it, only spared events are kept.
+/// * `whole_from`: see [`store::State::first_event`]. If the disk begins later, the caller's state
+///   is old, and a newer one must account for the deleted events.
 /// * Errors: the disk cannot be read.
 pub(crate) fn read_kept(
     database: &Database,
@@ -94,13 +96,16 @@ pub(crate) fn read_kept(
     whole_from: u64,
 ) -> Result<KeptEvents, StorageError> {
     // A gap is noted before any later event is stored, so the bounds must be read first.
-    let stored_to = database.event_bounds()?.map_or(0, |(_, last)| last + 1);
+    let (first, stored_to) = database.event_bounds()?.map_or((0, 0), |(at, last)| (at, last + 1));
     let gap = missing_events_of(database)?.filter(|gap| gap.end > from);
-    let thinned_to = whole_from.min(stored_to).min(gap.map_or(u64::MAX, |gap| gap.start));
+    let mut final_to = stored_to.min(gap.map_or(u64::MAX, |gap| gap.start));
+    if first > from.max(whole_from) {
+        final_to = final_to.min(whole_from);
+    }
     let mut kept = KeptEvents { records: Vec::new(), end: from };
     for (sequence, record) in database.events(from, limit)? {
-        if sequence > kept.end.max(thinned_to) {
-            kept.end = kept.end.max(thinned_to);
+        if sequence > kept.end.max(final_to) {
+            kept.end = kept.end.max(final_to);
             break;
         }
         kept.records.push((sequence, record));

@@ -20,13 +20,14 @@
 //! Every record has a CRC-32C checksum over its table, its key and its content.
 //!
 //! Three modules build on the database: `backfill`, an async task, fetches the events that a
-//! snapshot has skipped, `log_state` reads where the log ends, and [`inspect`] decodes records.
-//! The history has a second file, with other rules: see `history_file`.
+//! snapshot has skipped or that are damaged, `log_state` reads where the log ends, and [`inspect`]
+//! decodes records. The history has a second file, with other rules: see `history_file`.
 
 pub(crate) mod backfill;
 mod batch;
 mod boot_marker;
 mod commit;
+mod damaged_events;
 mod engine;
 mod error;
 #[cfg(test)]
@@ -53,6 +54,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuar
 
 pub use batch::{Batch, Meta, Op};
 use commit::Writer;
+use damaged_events::DamagedEvents;
 use engine::Engine;
 pub use error::StorageError;
 pub use file::{CONSENT_FILE, Folder, FolderLock, HISTORY_FILE, HistoryFolder, WAL_FILE};
@@ -73,6 +75,7 @@ pub struct Database {
     memtable: Mutex<Memtable>,
     writer: Mutex<Writer>,
     allows_wal: AtomicBool,
+    damaged: Mutex<DamagedEvents>,
     stopped: OnceLock<StorageError>,
 }
 
@@ -107,6 +110,7 @@ impl Database {
             memtable: Mutex::new(Memtable::on(position.serial)),
             writer: Mutex::new(Writer::new(position)),
             allows_wal: AtomicBool::new(false),
+            damaged: Mutex::default(),
             stopped: OnceLock::new(),
         };
         if let Err(error) = database.recover() {

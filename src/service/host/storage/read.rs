@@ -1,7 +1,8 @@
 //! Reads from the storage's tables: the Raft log, metadata, snapshots, the event log, and local
 //! key-value records.
 //!
-//! If a record is corrupt, the error identifies the record. A corrupt record is never skipped.
+//! If a record is corrupt, the error identifies the record. Only an event that no member has
+//! is skipped: see [`super::damaged_events`].
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -99,21 +100,30 @@ impl Database {
     }
 
     /// Returns at most `limit` event records in order, beginning at sequence number `from`.
+    ///
+    /// Errors: see [`StorageError::is_damaged_event`].
     pub fn events(&self, from: u64, limit: usize) -> Result<Vec<(u64, Bytes)>, StorageError> {
         self.read(|view| {
             let table = view.table(EVENTS)?;
             let Memtable { events, events_from, .. } = &view.memtable;
             let mut recent = events.range(from..).map(|(at, it)| (*at, it.clone())).peekable();
-            let mut records = Vec::new();
-            for found in view.noting(table.range(from.max(*events_from)..))?.take(limit) {
+            let (mut records, mut damaged) = (Vec::new(), Vec::new());
+            for found in view.noting(table.range(from.max(*events_from)..))? {
                 let (key, value) = view.noting(found)?;
                 let sequence = key.value();
                 records.extend(core::iter::from_fn(|| recent.next_if(|(at, _)| *at <= sequence)));
-                if records.last().is_none_or(|(last, _)| *last != sequence) {
-                    let record = open("events", &sequence.to_le_bytes(), value.value(), sequence)?;
-                    records.push((sequence, record));
+                if records.len() < limit && records.last().is_none_or(|(at, _)| *at != sequence) {
+                    match open("events", &sequence.to_le_bytes(), value.value(), sequence) {
+                        Ok(record) => records.push((sequence, record)),
+                        Err(_) if lock(&self.damaged).meet(sequence) => {}
+                        Err(error) => damaged.push(error),
+                    }
+                }
+                if records.len() + damaged.len() >= limit {
+                    break;
                 }
             }
+            damaged.into_iter().next().map_or(Ok(()), Err)?;
             records.extend(recent.take(limit.saturating_sub(records.len())));
             records.truncate(limit);
             Ok(records)

@@ -114,6 +114,12 @@ impl Tables<'_> {
             }
             Op::DropEventsBelow { sequence } => self.drop_events_below(*sequence)?,
             Op::ThinEvents(thinning) => self.thin_events(thinning)?,
+            Op::RewriteEvent { sequence } => {
+                let stored = self.events.get(*sequence)?.map(|record| record.value().to_vec());
+                if let Some(record) = stored {
+                    self.events.insert(*sequence, &record[..])?;
+                }
+            }
             Op::PutLocalRecord { key, value } => {
                 let record = seal("cursors", key, value);
                 self.local_records.insert(&key[..], &record[..])?;

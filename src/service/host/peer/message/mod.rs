@@ -441,6 +441,10 @@ pub(crate) struct NodeStatus {
     /// Number of members that have not responded to the node recently.
     #[n(4)]
     pub(crate) unreachable: Option<u64>,
+    /// Whether the node's disk hangs or crawls.
+    #[n(5)]
+    #[cbor(default)]
+    pub(crate) disk_stalled: bool,
 }
 
 /// One event record, as it is sent to other nodes.

@@ -301,7 +301,8 @@ impl Merge<'_> {
             let at = self.buffered.partition_point(|record| record.sequence < self.next);
             return Ok(self.buffered[at..].iter().take(MERGE_ITEMS_MAX).cloned().collect());
         }
-        let mut records = read_records(self.disk.database().events(self.next, MERGE_ITEMS_MAX))?;
+        let mut records =
+            read_records(self.disk.database().sound_events(self.next, MERGE_ITEMS_MAX))?;
         records.retain(|record| record.sequence < self.stored);
         Ok(records)
     }

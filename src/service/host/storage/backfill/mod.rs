@@ -4,7 +4,7 @@
 //!
 //! After the node installs a snapshot, it calls [`Backfill::jump`] to record the gap. A background
 //! task fetches the missing events from other members in chunks, skipping events that have already
-//! expired.
+//! expired. It fetches damaged events in the same way, and scrubs the log while it has no gaps.
 //!
 //! The node records on disk which events are missing, but does not fsync that record. A crash might
 //! lose the record of missing events, but the node can still work out what to fetch. Suppose that
@@ -12,13 +12,17 @@
 //! reach the disk in order, so a crash that loses the record also loses event 20 and all later
 //! events. The restarted node then fetches everything after its last stored event.
 
+mod scrub;
+
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use clock::{Duration, Instant};
 use futures_util::FutureExt as _;
+use node::DamageOutcome;
 use store::State;
 
+use self::scrub::Scrub;
 use crate::env::disk::Disk;
 use crate::env::mailbox::{Inbox, Mailbox, mailbox};
 use crate::env::runtime::{AsyncRuntime as _, Runtime, detach};
@@ -26,8 +30,9 @@ use crate::event_loop::message::Local;
 use crate::peer::Peers;
 use crate::peer::message::{EventRecord, Request, Response};
 use crate::peer::rpc::MemberContext;
+use crate::storage::damaged_events::DamagedEvents;
 use crate::storage::missing_events::MissingEvents;
-use crate::storage::{Batch, Database, Meta, Op, StorageError};
+use crate::storage::{Batch, Database, Meta, Op, StorageError, lock};
 
 /// Timeout for a member to send one chunk of the event log, which takes 33 s at 256 kbit/s. A
 /// silent member is noticed sooner, by its link.
@@ -85,11 +90,32 @@ impl Backfill {
         let missing =
             noted.map_or(Ok(MissingEvents::default()), |bytes| MissingEvents::decode(&bytes))?;
         let (wake, woken) = mailbox();
+        *lock(&disk.database().damaged) = DamagedEvents::repaired_by(wake.clone());
         Ok((Self { disk, missing: Mutex::new(missing), wake }, woken))
     }
 
     fn missing(&self) -> MutexGuard<'_, MissingEvents> {
         self.missing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn damaged(&self) -> MutexGuard<'_, DamagedEvents> {
+        lock(&self.disk.database().damaged)
+    }
+
+    /// Makes gaps of the damaged events that reads have found.
+    fn add_damaged(&self) {
+        let found = self.damaged().take_found();
+        if found.is_empty() {
+            return;
+        }
+        tracing::warn!(events = ?found, "stored events are damaged");
+        let rewrite = |sequence: &u64| Op::RewriteEvent { sequence: *sequence };
+        drop(self.disk.commit(found.iter().map(rewrite).collect()));
+        let mut missing = self.missing();
+        for sequence in found {
+            missing.remove(sequence, sequence + 1);
+            missing.add(sequence, sequence + 1);
+        }
     }
 
     /// Returns the gaps in this node's event log as ranges of sequence numbers.
@@ -139,6 +165,7 @@ impl Backfill {
     /// expired from the event log.
     fn trim(&self, first: u64) {
         self.missing().remove(0, first);
+        self.damaged().give_up(0, first);
     }
 
     /// Returns the range to fetch next. MQTT clients wait for the whole part of the log, which
@@ -179,18 +206,24 @@ impl Backfill {
     /// `from..to` in order and marks each event as present, stopping at the first event that is not
     /// on disk. Returns true if at least one event was found on disk.
     fn skip_present(&self, from: u64, to: u64) -> Result<bool, StorageError> {
-        let records = self.disk.database().events(from, SCAN_EVENTS)?;
+        let records = match self.disk.database().first_events(from, SCAN_EVENTS) {
+            Err(error) if error.is_damaged_event() => return Ok(false),
+            read => read?,
+        };
         let present = (from..to).zip(records).take_while(|(wanted, (found, _))| wanted == found);
         let end = from + u64::try_from(present.count()).unwrap_or(0);
         if end > from {
             self.remove(from, end);
+            self.damaged().forget(from, end);
         }
         Ok(end > from)
     }
 
-    fn give_up(&self, from: u64, to: u64) {
+    /// Returns those of the events that are on the disk, but damaged.
+    fn give_up(&self, from: u64, to: u64) -> Vec<u64> {
         tracing::error!(from, to, "events are lost: no member has them");
         self.remove(from, to);
+        self.damaged().give_up(from, to)
     }
 
     fn remove(&self, from: u64, to: u64) {
@@ -260,24 +293,27 @@ impl Fetcher {
     async fn run(mut self, mut woken: Inbox<()>) {
         let mut logged: Option<(Instant, Duration)> = None;
         let mut barren: Option<(u64, Instant)> = None;
+        let mut scrub = Scrub::new(self.peers.now());
         loop {
             let look = |state: &State| (state.oldest_event(), state.first_event(), live(state));
             let Some((oldest, whole_from, members)) = self.context.with_state(look).await else {
                 return;
             };
+            self.backfill.add_damaged();
             self.backfill.trim(oldest);
             let Some((from, to)) = self.backfill.next(whole_from) else {
                 if logged.take().is_some() {
                     tracing::info!("no events are missing any more");
                 }
                 self.notify_loop();
-                if woken.take().await.is_none() {
+                if self.scrub_until_woken(&mut scrub, &mut woken).await.is_none() {
                     return;
                 }
                 continue;
             };
             self.log_progress(&mut logged, to - from);
-            let request = match from < whole_from {
+            let is_damaged = self.backfill.damaged().is_wanted(from);
+            let request = match from < whole_from && !is_damaged {
                 true => Request::SparedEvents { from, to },
                 false => Request::Events { from, to },
             };
@@ -287,10 +323,15 @@ impl Fetcher {
                     let now = self.peers.now();
                     let known = barren.filter(|(at, _)| *at == from);
                     let (_, since) = *barren.insert(known.unwrap_or((from, now)));
-                    if now.since(since) >= LOST_AFTER {
-                        self.backfill.give_up(from, next.unwrap_or(to).clamp(from + 1, to));
+                    let is_only_copy =
+                        is_damaged && members.len() <= 1 && self.context.consensus.is_alone();
+                    if is_only_copy || now.since(since) >= LOST_AFTER {
+                        let end = next.unwrap_or(to).clamp(from + 1, to);
+                        self.report(self.backfill.give_up(from, end), DamageOutcome::Lost);
+                        CHUNK_PAUSE
+                    } else {
+                        RETRY_DELAY
                     }
-                    RETRY_DELAY
                 }
                 Ok(FetchOutcome::Later) => {
                     barren = None;
@@ -306,6 +347,23 @@ impl Fetcher {
         }
     }
 
+    async fn scrub_until_woken(&self, scrub: &mut Scrub, woken: &mut Inbox<()>) -> Option<()> {
+        loop {
+            match Runtime::timeout(scrub.due.since(self.peers.now()), woken.take()).await {
+                Ok(wakes) => return wakes.map(drop),
+                Err(_) => scrub.step(self.peers.now(), Arc::clone(&self.context.disk)).await,
+            }
+        }
+    }
+
+    fn report(&self, damaged: Vec<u64>, outcome: DamageOutcome) {
+        if !damaged.is_empty() {
+            let count =
+                move |node: &mut node::Node, now| node.count_damaged(now, &damaged, outcome);
+            self.context.local.push(Local::WithNode(Box::new(count)));
+        }
+    }
+
     async fn step(
         &mut self,
         (from, to): (u64, u64),
@@ -316,13 +374,15 @@ impl Fetcher {
             return Ok(FetchOutcome::Events(Vec::new(), from));
         }
         // Stop fetching old events while the disk is nearly full, because the remaining space is
-        // reserved for essential writes.
-        if self.context.consensus.is_full() {
+        // reserved for essential writes. Readers wait for a damaged one, and it takes little room.
+        if self.context.consensus.is_full() && !self.backfill.damaged().is_wanted(from) {
             return Ok(FetchOutcome::Later);
         }
         let mut outcome = self.fetch((from, to), request, members).await;
         if let FetchOutcome::Events(records, end) = &mut outcome {
             self.backfill.store(from, *end, core::mem::take(records)).await?;
+            let repaired = self.backfill.damaged().forget(from, *end);
+            self.report(repaired, DamageOutcome::Repaired);
         }
         Ok(outcome)
     }

@@ -188,5 +188,98 @@ fn a_reader_passes_the_gaps_between_spared_events_only_where_none_is_missing() {
     assert_eq!(read(3, 20), (vec![5, 6], 10));
     Runtime::run(backfill.store(10, 20, Vec::new())).unwrap();
     assert_eq!(read(3, 20), (vec![5, 6, 20, 21], 22));
-    assert_eq!(read(7, 15), (vec![], 15), "the whole part has no gaps");
+    assert_eq!(read(7, 15), (vec![20, 21], 22), "what no member has is not waited for");
+    disk.0.commit_one(Batch::new().with(Op::DropEventsBelow { sequence: 20 })).unwrap();
+    assert_eq!(read(7, 15), (vec![], 15), "the state has yet to account for 15 to 19");
+}
+
+/// Returns a disk with the events 1 to 5, of which 3 is damaged.
+fn with_damage() -> Inline {
+    with_damage_on(&TornDisk::default())
+}
+
+fn with_damage_on(torn: &TornDisk) -> Inline {
+    let (disk, needle) = (Inline::open(torn), Bytes::from_static(b"the third of five events"));
+    disk.put(1..6);
+    let third = Op::PutEvent { sequence: 3, record: needle.clone() };
+    disk.0.commit_one(Batch::new().with(third)).unwrap();
+    drop(disk);
+    assert!(torn.rot(&needle) >= 1);
+    Inline::open(torn)
+}
+
+fn sequences(read: Result<Vec<(u64, Bytes)>, StorageError>) -> Vec<u64> {
+    read.unwrap().into_iter().map(|(sequence, _)| sequence).collect()
+}
+
+#[test]
+fn a_damaged_event_is_a_gap_until_it_is_stored_again() {
+    let disk = with_damage();
+    let (backfill, mut woken) = Backfill::load(Arc::new(disk.clone())).unwrap();
+    assert_eq!((sequences(disk.0.events(1, 2)), woken.try_take()), (vec![1, 2], None));
+    assert!(disk.0.events(1, 9).unwrap_err().is_damaged_event() && woken.try_take().is_some());
+    assert_eq!(sequences(disk.0.first_events(2, 9)), [2]);
+    backfill.add_damaged();
+    assert_eq!((backfill.ranges(), backfill.skip_present(3, 4)), (vec![(3, 4)], Ok(false)));
+    store(&backfill, 3..4).unwrap();
+    assert_eq!(sequences(disk.0.events(1, 9)), [1, 2, 3, 4, 5]);
+}
+
+#[test]
+fn reads_pass_over_a_damaged_event_that_no_member_has() {
+    let disk = with_damage();
+    let backfill = backfill(&disk);
+    assert!(read_kept(&disk.0, 1, 9, 1).is_err());
+    backfill.add_damaged();
+    assert_eq!(backfill.give_up(3, 4), [3]);
+    assert_eq!(sequences(disk.0.events(3, 1)), [4]);
+    let kept = read_kept(&disk.0, 1, 9, 1).unwrap();
+    assert_eq!((sequences(Ok(kept.records)), kept.end), (vec![1, 2, 4, 5], 6));
+    assert_eq!(sequences(with_damage().0.sound_events(2, 2)), [2, 4]);
+}
+
+/// Returns whether the storage opens after a power cut.
+fn outlasts_a_crash(torn: &TornDisk, disk: Inline) -> bool {
+    for _ in 0..2 {
+        // redb could go back by one commit.
+        disk.0.commit_one(Batch::new()).unwrap();
+    }
+    torn.cut();
+    drop(disk);
+    torn.reboot(&mut Rng(0));
+    Database::open(torn.clone()).is_ok()
+}
+
+#[test]
+fn a_damaged_event_that_was_found_does_not_stop_the_start_after_a_crash() {
+    let torn = TornDisk::default();
+    let disk = with_damage_on(&torn);
+    let backfill = backfill(&disk);
+    assert!(disk.0.events(1, 9).is_err());
+    backfill.add_damaged();
+    drop(backfill);
+    assert!(outlasts_a_crash(&torn, disk));
+}
+
+#[test]
+#[ignore = "known fault: after a crash, a damaged event that no read has found stops the start"]
+fn known_fault_a_damaged_event_does_not_stop_the_start_after_a_crash() {
+    let torn = TornDisk::default();
+    assert!(outlasts_a_crash(&torn, with_damage_on(&torn)));
+}
+
+#[test]
+fn the_scrub_finds_a_damaged_event_that_nobody_reads() {
+    let disk = with_damage();
+    let (backfill, mut scrub) = (backfill(&disk), Scrub::new(Instant::ZERO));
+    let step = |scrub: &mut Scrub| {
+        let now = scrub.due;
+        Runtime::run(scrub.step(now, Arc::new(disk.clone())));
+        scrub.due.since(now).as_secs()
+    };
+    assert_eq!(step(&mut scrub), 0, "the step is repeated");
+    backfill.add_damaged();
+    assert_eq!(backfill.ranges(), [(3, 4)]);
+    store(&backfill, 3..4).unwrap();
+    assert_eq!(step(&mut scrub), 86_400, "the pass is over");
 }

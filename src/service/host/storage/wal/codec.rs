@@ -37,6 +37,7 @@ pub(in crate::storage) fn encode<'a>(batches: impl Iterator<Item = &'a Batch>) -
             | Op::PutSnapshotChunk { .. }
             | Op::DropSnapshotChunks { .. }
             | Op::DropSnapshotsExcept { .. }
+            | Op::RewriteEvent { .. }
             | Op::ThinEvents(_) => unreachable!("these need a checkpoint"),
         }
     }
