@@ -57,8 +57,13 @@ pub(crate) async fn play(world: Arc<World>, account: Account) {
     while virtual_now() < end {
         rounds.round += 1;
         if rounds.is_calm() {
+            let faults = rounds.world.record.faults_begun();
             rounds.move_in().await;
             let tried = rounds.try_one().await;
+            // A round that waits in vain can outlast a whole fault.
+            if tried.is_err() && rounds.world.record.faults_begun() > faults {
+                rounds.calm_from = virtual_now() + CALM_AFTER;
+            }
             if let (Err(what), true) = (tried, rounds.is_calm()) {
                 rounds.violate(format!("round {}: {what}", rounds.round));
             }

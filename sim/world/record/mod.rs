@@ -579,6 +579,11 @@ impl Record {
         locked(&self.0).counts
     }
 
+    /// Returns how many faults have begun.
+    pub fn faults_begun(&self) -> u64 {
+        locked(&self.0).faults.values().sum()
+    }
+
     /// Returns what the faults have cost so far.
     pub fn measures(&self) -> Measures {
         locked(&self.0).meter.measures().clone()
