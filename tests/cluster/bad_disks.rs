@@ -10,7 +10,7 @@ use tests::{Tern, eventually, traffic};
 
 use super::disks::leader;
 use super::integrations::{GATEWAY, add, await_alert, counters, provision, send, single};
-use super::{SOON, cluster_of, joined, prepared};
+use super::{SOON, cluster_with, joined, optimised_program, prepared};
 
 fn await_state(node: &Tern, status: u16, state: &str) {
     eventually(state, SOON, || {
@@ -119,7 +119,7 @@ fn a_single_server_names_a_damaged_event_and_serves_and_backs_up_the_rest() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_damaged_event_is_repaired_from_another_member() {
-    let [mut first, _second] = cluster_of::<2>();
+    let [mut first, _second] = cluster_with(|node| node.use_binary(&optimised_program()));
     provision(&first, 1);
     damage_the_third_of_five(&mut first);
     assert_eq!(f_cnts(&first), [1, 2, 3, 4, 5]);
