@@ -113,13 +113,13 @@ fn known_fault_a_node_serves_soon_after_a_heal_by_reboot() {
 #[test]
 #[ignore = "known fault: after a kill, a shared subscription can miss a message or get it twice"]
 fn known_fault_a_shared_subscription_gets_each_message_once_after_a_kill() {
-    passes_with("shared_group_misses.toml", 4);
+    passes_with("shared_group_misses.toml", 27);
 }
 
 #[test]
 #[ignore = "known fault: after a clock jump and a power cut, a class B device can get no commands"]
 fn known_fault_a_device_gets_commands_after_a_clock_jump() {
-    passes_with("no_command_after_jump.toml", 5354);
+    passes_with("no_command_after_jump.toml", 2);
 }
 
 #[test]
@@ -135,9 +135,9 @@ fn known_fault_only_a_member_that_was_cut_off_is_restarted() {
 }
 
 #[test]
-#[ignore = "known fault: during a stream of malformed datagrams, a device can stay unacknowledged"]
+#[ignore = "known fault: during a stream of malformed datagrams, a device can go unanswered"]
 fn known_fault_a_device_is_acknowledged_beside_malformed_datagrams() {
-    passes_with("unacknowledged_beside_junk.toml", 5393);
+    passes_with("unacknowledged_beside_junk.toml", 2);
 }
 
 #[test]
